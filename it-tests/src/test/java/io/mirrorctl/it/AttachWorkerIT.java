@@ -99,7 +99,7 @@ class AttachWorkerIT {
     command.addAll(1, Worker.JAVA_OPTIONS);
     installScript(
         "exec "
-            + command.stream().map(ShellQuoter::of).collect(Collectors.joining(" "))
+            + command.stream().map(ShellQuoter::quote).collect(Collectors.joining(" "))
             + " \"$@\"");
   }
 
@@ -284,7 +284,7 @@ class AttachWorkerIT {
 
       assertThat(list).contains("waits: the worker process failed to start");
       assertThat(waited).isTrue();
-      assertThatThrownBy(() -> Await.joined(flush)).hasMessageContaining("Input/output error");
+      assertThatThrownBy(() -> Await.join(flush)).hasMessageContaining("Input/output error");
     }
   }
 }

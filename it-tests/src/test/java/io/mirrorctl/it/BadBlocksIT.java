@@ -38,7 +38,7 @@ class BadBlocksIT {
 
   @Test
   @Tag("nightly")
-  void linuxReadsItToo() throws Exception {
+  void linuxReadsAnArrayWithBadBlocks() throws Exception {
     List<Path> disks = writeWithBadPlaces();
     int sectors = (int) MemberFiles.superblock(disks.getFirst()).size();
     byte[] all = Arrays.copyOf(written(), sectors * SectorRange.SECTOR_BYTES);

@@ -75,7 +75,7 @@ class BadInputIT {
   }
 
   @Test
-  void aTruncatedMember() throws IOException {
+  void aTruncatedMemberIsRejected() throws IOException {
     try (var channel = FileChannel.open(b, StandardOpenOption.WRITE)) {
       channel.truncate(DISK_BYTES / 2);
     }
@@ -85,7 +85,7 @@ class BadInputIT {
   }
 
   @Test
-  void aSuperblockWithAWrongChecksum() throws IOException {
+  void aSuperblockWithAWrongChecksumIsRejected() throws IOException {
     try (var channel = FileChannel.open(b, StandardOpenOption.WRITE)) {
       channel.write(ByteBuffer.wrap(new byte[] {'X'}), 4096 + 40);
     }
@@ -94,7 +94,7 @@ class BadInputIT {
   }
 
   @Test
-  void aFileSystemThatIsNotAMember() throws IOException {
+  void aDiskWithAFileSystemIsRejectedAndLeftUnchanged() throws IOException {
     Path ext4 = directory.resolve("ext4");
     Files.write(ext4, new byte[0]);
     Tool.of("truncate", "-s", "16M", ext4).run();
@@ -109,7 +109,7 @@ class BadInputIT {
   }
 
   @Test
-  void membersOfDifferentArrays() {
+  void membersOfDifferentArraysAreRejected() {
     Path other = directory.resolve("c");
     MemberFiles.create(DISK_BYTES, other, directory.resolve("d"));
 
@@ -117,13 +117,13 @@ class BadInputIT {
   }
 
   @Test
-  void aMissingMemberAndANonexistentOne() {
+  void assemblyFailsIfAMemberIsOmittedOrDoesNotExist() {
     assertRefused(run("assemble", "m", a), 4, "--run", "lost");
     assertRefused(run("assemble", "m", a, directory.resolve("gone")), 1, "gone");
   }
 
   @Test
-  void aMemberThatIsOpenElsewhere() {
+  void aMemberThatAnotherNodeHasOpenIsRejected() {
     try (NodeProcess other =
         NodeProcess.start(
             directory.resolve("other.log"),
@@ -140,7 +140,8 @@ class BadInputIT {
   }
 
   @Test
-  void aFileSystemWithoutSpaceForAMember() throws IOException, InterruptedException {
+  void aMemberOnAFullFileSystemIsFailedAndTheWriteSucceeds()
+      throws IOException, InterruptedException {
     Path small = Files.createDirectory(directory.resolve("small"));
     Tool.of("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", small).run();
     try {
@@ -159,7 +160,7 @@ class BadInputIT {
         client.read(0, back);
         assertThat(back.flip()).isEqualTo(data.flip());
       }
-      ArrayDetail array = new NodeClient(node.ready().socket()).ask(new NodeRequest.Detail("m"));
+      ArrayDetail array = new NodeClient(node.ready().socket()).call(new NodeRequest.Detail("m"));
       assertThat(array.state()).isEqualTo("degraded");
       assertThat(array.members())
           .filteredOn(member -> member.path().equals(full.toString()))

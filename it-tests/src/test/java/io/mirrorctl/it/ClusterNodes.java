@@ -100,7 +100,7 @@ final class ClusterNodes implements AutoCloseable {
 
   static <T> T ask(NodeProcess node, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    return new NodeClient(node.ready().socket()).ask(request);
+    return new NodeClient(node.ready().socket()).call(request);
   }
 
   static ArrayDetail detail(NodeProcess node) throws IOException, InterruptedException {

@@ -48,7 +48,7 @@ class ClustermdIT {
    * scenario.
    */
   @Test
-  void scenariosLoseANodeInOneWayEach() {
+  void scenariosPassWithOneKindOfNodeLossEach() {
     List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
     assertThat(all).hasSizeGreaterThanOrEqualTo(real.size());
@@ -66,7 +66,7 @@ class ClustermdIT {
   /** {@code -Dscenario=REGEX} and {@code -Dloss=REGEX} select a subset of the combinations. */
   @Tag("nightly")
   @Test
-  void everyScenarioLosesANodeInEveryWay() {
+  void everyScenarioPassesWithEveryKindOfNodeLoss() {
     Pattern names = Pattern.compile(System.getProperty("scenario", ""));
     Pattern losses = Pattern.compile(System.getProperty("loss", ""));
     List<Scenario> chosen =

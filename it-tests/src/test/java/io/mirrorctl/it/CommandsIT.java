@@ -23,7 +23,7 @@ class CommandsIT {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"", "C"})
-  void withoutALocaleADiskMayHaveAnUmlaut(String locale) throws IOException {
+  void aNonAsciiDiskNameWorksWithoutALocale(String locale) throws IOException {
     Path first = disk("Süd-1");
 
     Tool.Output created =

@@ -59,7 +59,7 @@ class ConflictingCommandsIT {
   /** An operator who issues commands to one node. */
   private record Operator(NodeProcess node) {
     ArrayDetail ask(NodeRequest<ArrayDetail> request) throws IOException, InterruptedException {
-      return new NodeClient(node.ready().socket()).ask(request);
+      return new NodeClient(node.ready().socket()).call(request);
     }
 
     boolean hasArray() throws InterruptedException {
@@ -183,7 +183,7 @@ class ConflictingCommandsIT {
   private static String give(Operator operator, NodeRequest<?> request, CyclicBarrier barrier) {
     try {
       barrier.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      var _ = new NodeClient(operator.node().ready().socket()).ask(request);
+      var _ = new NodeClient(operator.node().ready().socket()).call(request);
       return "done";
     } catch (IOException e) {
       return e.getMessage();

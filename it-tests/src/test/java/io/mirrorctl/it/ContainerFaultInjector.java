@@ -82,7 +82,7 @@ final class ContainerFaultInjector {
       case UPGRADE -> {
         for (int next = 0; next < nodes.count(); next++) {
           nodes.replace(next);
-          nodes.awaitAll();
+          nodes.awaitAllServing();
         }
       }
       case CUT_FROM_A_DISK -> {
@@ -96,7 +96,7 @@ final class ContainerFaultInjector {
         Thread.sleep(session); // The disk may return before or after the nodes fail it.
       }
     }
-    nodes.awaitAll();
+    nodes.awaitAllServing();
     nodes.await("all disks are in sync", this::reAddDisks);
     System.out.printf(
         "ContainersIT: %s of %s, all well after %d s%n",
@@ -119,7 +119,8 @@ final class ContainerFaultInjector {
    * have started by then.
    */
   private void awaitRemoval(Incarnation life, String why) throws InterruptedException {
-    nodes.await("the others go on without %s, as %s".formatted(life, why), () -> nodes.isOut(life));
+    nodes.await(
+        "the others go on without %s, as %s".formatted(life, why), () -> nodes.hasLeft(life));
   }
 
   /** Re-adds the disks that all nodes had lost, which is an operator's task. */

@@ -120,12 +120,12 @@ final class ContainerNodes extends SoakNodeConnections {
   }
 
   @Override
-  protected Path control(int node) {
+  protected Path controlSocket(int node) {
     return directory.resolve(name(node)).resolve("node.sock");
   }
 
   @Override
-  protected Path nbd(int node) {
+  protected Path nbdSocket(int node) {
     return directory.resolve(name(node)).resolve("nbd.sock");
   }
 

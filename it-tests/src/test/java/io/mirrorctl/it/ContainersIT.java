@@ -77,7 +77,7 @@ class ContainersIT {
     createArray(disks);
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, Duration.ofSeconds(20))) {
       try {
-        nodes.awaitAll();
+        nodes.awaitAllServing();
         new RollingReboot(nodes).run();
         stopCleanly(nodes);
       } catch (AssertionError | RuntimeException | IOException e) {
@@ -99,7 +99,7 @@ class ContainersIT {
     createArray(disks);
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, SESSION)) {
       try {
-        nodes.awaitAll();
+        nodes.awaitAllServing();
         List<SoakWriteClient> clients = strike(nodes, blows, length, random);
         assertAllIsThere(nodes, clients);
         assertThat(nodes.logs()).doesNotContain("Linux AIO");
@@ -205,14 +205,14 @@ class ContainersIT {
       throws InterruptedException {
     nodes.await("the disks are in sync", () -> isInSync(nodes, 0));
     for (SoakWriteClient client : clients) {
-      System.out.printf("ContainersIT: %s%n", client.account());
+      System.out.printf("ContainersIT: %s%n", client.summary());
       for (int node = 0; node < nodes.count(); node++) {
         int asked = node;
         nodes.await(
-            "%s is read through %s".formatted(client.account(), ContainerNodes.name(node)),
+            "%s is read through %s".formatted(client.summary(), ContainerNodes.name(node)),
             () -> isRead(client, asked));
       }
-      assertThat(client.checks()).as(client.account()).isPositive();
+      assertThat(client.checks()).as(client.summary()).isPositive();
     }
   }
 

@@ -122,7 +122,7 @@ class CreateIT {
         "--cluster=lab --nodes=2 --bitmap-chunk=4K",
         "--cluster=lab --nodes=16"
       })
-  void theKernelAcceptsEveryShape(String options) throws IOException {
+  void theKernelAcceptsEveryArrayLayout(String options) throws IOException {
     assertThat(kernelOn(options))
         .containsEntry("clustered", options.contains("--cluster") ? "yes" : "no")
         .containsEntry("assemble_rc", "0")

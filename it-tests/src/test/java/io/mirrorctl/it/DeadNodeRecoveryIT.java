@@ -137,7 +137,7 @@ class DeadNodeRecoveryIT {
       MemberFiles.corrupt(files.get(1), 4096); // Simulates a write that reached only one member.
       assertThat(differingSectors(files)).isEqualTo(8);
 
-      Awaitility.await().atMost(TestTimeout.AFTER).until(() -> nodes.sharesWith(0, 1));
+      Awaitility.await().atMost(TestTimeout.AFTER).until(() -> nodes.seesActiveNodes(0, 1));
       endInSync(nodes);
     }
     assertEqualAndClean(files);
@@ -212,7 +212,7 @@ class DeadNodeRecoveryIT {
 
       nodes.node(0).restart();
       nodes.node(1).restart();
-      nodes.awaitAll();
+      nodes.awaitAllServing();
       for (SoakWriteClient writer : writers) {
         writer.stop();
         writer.check(0);

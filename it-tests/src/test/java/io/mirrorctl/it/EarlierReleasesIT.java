@@ -225,7 +225,7 @@ class EarlierReleasesIT {
               new TargetChangeRequest.Allow(target, TargetChangeRequest.ANY))) {
         var _ = ClusterNodes.ask(released, new NodeRequest.ChangeTarget(change));
       }
-      try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {
+      try (PlainInitiator owner = PlainInitiator.loginWithRetries(oldPortal)) {
         owner.reserve(7);
         owner.write(0, 'x');
         if (together) { // Each head has to yield to a change that the other head makes.
@@ -243,7 +243,7 @@ class EarlierReleasesIT {
       assertThat(present.terminate()).as(present.log()).isZero();
 
       awaitBlock(oldPortal, 'x');
-      try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {
+      try (PlainInitiator owner = PlainInitiator.loginWithRetries(oldPortal)) {
         assertThat(owner.keys()).containsExactlyInAnyOrder(7L, 8L);
         assertThat(owner.holder()).containsExactly(7L);
       }

@@ -30,10 +30,11 @@ public final class EngineBench {
         var in = new Scanner(System.in, StandardCharsets.UTF_8)) {
       System.out.println("ready");
       while (in.hasNext()) {
-        var kind = MirrorBenchmark.Load.Kind.valueOf(in.next().toUpperCase(Locale.ROOT));
-        var load = new MirrorBenchmark.Load(kind, in.nextInt(), in.nextInt());
+        var kind = MirrorBenchmark.Workload.Kind.valueOf(in.next().toUpperCase(Locale.ROOT));
+        var load = new MirrorBenchmark.Workload(kind, in.nextInt(), in.nextInt());
         Duration turn = Duration.ofSeconds(in.nextLong());
-        System.out.println(Math.round(bench.rate(mirror.device(), size, load, turn, random)));
+        System.out.println(
+            Math.round(bench.measureRate(mirror.device(), size, load, turn, random)));
       }
     }
   }

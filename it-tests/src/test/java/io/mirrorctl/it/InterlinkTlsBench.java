@@ -20,7 +20,10 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
 
 /**
- * A benchmark of the minimum cost that proxy mode adds to a 4 KiB request. Two threads do nothing but exchange messages over TLS. The benchmark prints their combined CPU time per request for each batch size. Adding this time to the direct result of the {@code heads} benchmark gives a lower bound for its proxy results.
+ * A benchmark of the minimum cost that proxy mode adds to a 4 KiB request. Two threads do nothing
+ * but exchange messages over TLS. The benchmark prints their combined CPU time per request for each
+ * batch size. Adding this time to the direct result of the {@code heads} benchmark gives a lower
+ * bound for its proxy results.
  *
  * <pre>
  * openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=bench -keyout key.pem -out cert.pem

@@ -48,7 +48,7 @@ class IscsiHeadFailoverIT {
 
   private static void change(NodeProcess node, TargetChangeRequest change)
       throws IOException, InterruptedException {
-    var _ = new NodeClient(node.ready().socket()).ask(new NodeRequest.ChangeTarget(change));
+    var _ = new NodeClient(node.ready().socket()).call(new NodeRequest.ChangeTarget(change));
   }
 
   /**
@@ -82,7 +82,8 @@ class IscsiHeadFailoverIT {
   }
 
   @Test
-  void theNextHeadHasWhatTheKilledOneAcknowledged() throws IOException, InterruptedException {
+  void acknowledgedWritesSurviveAFailoverFromAKilledHead()
+      throws IOException, InterruptedException {
     disks = MemberFiles.createShared(64 << 20, directory.resolve("a"), directory.resolve("b"));
     zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
     var second = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
@@ -108,7 +109,7 @@ class IscsiHeadFailoverIT {
       assertThat(written.count).isPositive();
 
       await().atMost(TestTimeout.AFTER).until(() -> isServing(n2));
-      try (PlainInitiator initiator = PlainInitiator.loginPatiently(second)) {
+      try (PlainInitiator initiator = PlainInitiator.loginWithRetries(second)) {
         assertThat(initiator.keys()).containsExactly(7L);
         assertThat(initiator.holder()).containsExactly(7L);
         written.assertIsThere(initiator);
@@ -128,7 +129,7 @@ class IscsiHeadFailoverIT {
 
   private static boolean isServing(NodeProcess node) throws IOException, InterruptedException {
     return new NodeClient(node.ready().socket())
-        .ask(new NodeRequest.Targets()).stream()
+        .call(new NodeRequest.Targets()).stream()
             .anyMatch(target -> target.head().filter("n2"::equals).isPresent());
   }
 }

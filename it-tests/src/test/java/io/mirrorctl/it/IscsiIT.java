@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChangeRequest;
-import io.mirrorctl.node.targets.TargetRecord.Proof;
+import io.mirrorctl.node.targets.TargetRecord.ChapCredential;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -66,8 +66,8 @@ class IscsiIT {
         new TargetChangeRequest.Allow(
             TARGET,
             GUARDED,
-            Optional.of(new Proof("host", secret("secret-of-host"))),
-            Optional.of(new Proof("disks", secret("secret-of-disks")))));
+            Optional.of(new ChapCredential("host", secret("secret-of-host"))),
+            Optional.of(new ChapCredential("disks", secret("secret-of-disks")))));
   }
 
   private static void change(TargetChangeRequest change) throws IOException, InterruptedException {
@@ -181,7 +181,7 @@ class IscsiIT {
    */
   @Tag("slow")
   @Test
-  void libiscsisTestsOfTargetsPass() throws IOException {
+  void theLibiscsiTestSuitePasses() throws IOException {
     String said =
         Tool.of("iscsi-test-cu", "--dataloss", "--test", "ALL", url(), url()).runUnchecked().out();
     Path output = Files.writeString(directory.resolve("iscsi-test-cu"), said);

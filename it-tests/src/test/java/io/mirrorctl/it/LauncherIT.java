@@ -188,7 +188,7 @@ class LauncherIT {
   }
 
   @Test
-  void withoutMavenItSaysWhatToInstall() throws IOException {
+  void theLauncherReportsWhatToInstallIfMavenIsMissing() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
 
     var output = mirrorctl("status").runUnchecked();
@@ -198,7 +198,7 @@ class LauncherIT {
   }
 
   @Test
-  void withoutANewJdkItSaysWhatToInstall() throws IOException {
+  void theLauncherReportsWhatToInstallWithoutARecentJdk() throws IOException {
     jdk(jvms.resolve("jdk-17"), "17.0.15");
     maven();
 
@@ -209,7 +209,7 @@ class LauncherIT {
   }
 
   @Test
-  void javaHomeComesFirstThenThePathThenTheOldestJdkThatWillDo() throws IOException {
+  void theLauncherPrefersJavaHomeThenThePathThenTheOldestSuitableJdk() throws IOException {
     maven();
     jdk(jvms.resolve("a"), "27");
     jdk(jvms.resolve("b"), "25.0.9");
@@ -242,7 +242,7 @@ class LauncherIT {
   }
 
   @Test
-  void aLinkToTheScriptIsAsGoodAsTheScript() throws IOException {
+  void theLauncherWorksThroughALink() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
     Path link = Files.createSymbolicLink(directory.resolve("mc"), script);
@@ -251,7 +251,7 @@ class LauncherIT {
   }
 
   @Test
-  void besideItsJarItNeedsNeitherACheckoutNorMaven() throws IOException {
+  void aLauncherNextToItsJarNeedsNoCheckoutOrMaven() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     Path installed = directory.resolve("opt");
     Files.createDirectories(installed.resolve("bin"));
@@ -263,7 +263,7 @@ class LauncherIT {
   }
 
   @Test
-  void argumentsArriveAsTheyAre() throws IOException {
+  void argumentsArePassedUnchanged() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -288,7 +288,7 @@ class LauncherIT {
    * Otherwise the JVM fills a young generation of several gigabytes before its first collection.
    */
   @Test
-  void serversKeepLittleMemoryUnlessTheUserWantsItOtherwise() throws IOException {
+  void serversUseLowMemorySettingsUnlessOverridden() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -308,7 +308,7 @@ class LauncherIT {
 
   /** The service's process has the same limits as the one that attach starts in the background. */
   @Test
-  void anAttachmentKeepsLittleMemoryUnlessTheUserWantsItOtherwise() throws IOException {
+  void anAttachmentUsesLowMemorySettingsUnlessOverridden() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -368,7 +368,7 @@ class LauncherIT {
   }
 
   @Test
-  void anInstallationHasItsClassesArchivedOnRequestAndWorksWithout() throws IOException {
+  void theClassDataArchiveOfAnInstallationIsOptionalAndCreatedOnRequest() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     Path installed = directory.resolve("opt");
     Path program = installed.resolve("bin/mirrorctl");
@@ -419,7 +419,7 @@ class LauncherIT {
         home.resolve("bin/java"),
         """
         case " $* " in
-          *" io.mirrorctl.cli.Rehearsal "*) touch "$XDG_STATE_HOME/loaded"; exit ;;
+          *" io.mirrorctl.cli.ClassArchiveTrainingRun "*) touch "$XDG_STATE_HOME/loaded"; exit ;;
           *" -Xshare:dump "*) echo classes >"${!##*=}"; exit ;;
         esac
         echo java %s "$@"; while [ $1 != io.mirrorctl.cli.Main ]; do shift; done; shift; printf '<%%s>' "$@"\

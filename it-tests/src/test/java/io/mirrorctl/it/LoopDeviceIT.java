@@ -17,7 +17,7 @@ class LoopDeviceIT {
 
   @ParameterizedTest
   @ValueSource(ints = {512, 4096})
-  void theDeviceHasTheSectorSizeAskedFor(int sectorBytes) throws IOException {
+  void theDeviceHasTheRequestedSectorSize(int sectorBytes) throws IOException {
     try (var loop = SectorLoopDevice.attach(image(), sectorBytes)) {
       assertThat(Tool.of("blockdev", "--getss", loop.path()).run().out())
           .isEqualTo(sectorBytes + "\n");
@@ -27,7 +27,7 @@ class LoopDeviceIT {
   }
 
   @Test
-  void whatIsWrittenToTheDeviceIsInTheFileAfterwards() throws IOException {
+  void writesToTheDeviceReachTheBackingFile() throws IOException {
     Path image = image();
     try (var loop = SectorLoopDevice.attach(image)) {
       Tool.of("dd", "of=" + loop.path(), "bs=512", "seek=3", "conv=fsync").input("hello").run();

@@ -257,12 +257,12 @@ class ManualIT {
   }
 
   @Test
-  void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
+  void confirmLocatesAnAddedDiskThatHasADifferentPathOnAnotherNode() throws IOException {
     HostPrerequisites.requireRoot();
     String node = "mirrorctl node --cluster lab --assemble vol=a,b";
     String withoutIt =
         Mounts.shellInNewNamespace("mount -t tmpfs none only1 && exec \"$@\"").stream()
-            .map(ShellQuoter::of)
+            .map(ShellQuoter::quote)
             .collect(joining(" "));
 
     String printed =

@@ -44,7 +44,7 @@ class MdadmReadsOurFormatIT {
 
   @ParameterizedTest
   @ValueSource(ints = {512, 4096})
-  void everyFieldOfAClusteredMemberAndOfEachSlot(int sectorBytes) {
+  void mdadmReadsEveryFieldOfAClusteredMemberAndItsSlots(int sectorBytes) {
     MemberLayout layout = layout(2048 * MIB_SECTORS, BitmapKind.CLUSTERED, 4, 0);
     BitmapArea area = layout.bitmapArea().orElseThrow();
     BitmapHeader header = header(layout).build();
@@ -113,7 +113,7 @@ class MdadmReadsOurFormatIT {
   }
 
   @Test
-  void aMemberWithAnInternalBitmapAndBadBlocks() {
+  void mdadmReadsAMemberWithAnInternalBitmapAndBadBlocks() {
     HostPrerequisites.requireRoot(); // mdadm lists bad blocks only for root.
     MemberLayout layout = layout(64 * MIB_SECTORS, BitmapKind.INTERNAL, 0, 65536);
     Superblock s = superblock(layout).with(SuperblockFeature.BAD_BLOCKS).build();
@@ -156,7 +156,7 @@ class MdadmReadsOurFormatIT {
   }
 
   @Test
-  void aMemberWithoutBitmap() {
+  void mdadmReadsAMemberWithoutABitmap() {
     MemberLayout layout = layout(64 * MIB_SECTORS, BitmapKind.NONE, 0, 0);
     MemberImage image =
         image(layout, superblock(layout).resyncOffset(Superblock.MAX_SECTOR).build());
@@ -184,7 +184,7 @@ class MdadmReadsOurFormatIT {
     "1, 65534 1, 0, 2, Active device 1, .A, 0x101",
     "0, 1 0, 0, 3, Active device 1, AA, 0x101"
   })
-  void everyRoleAndFlag(
+  void mdadmReadsEveryRoleAndFlag(
       int number,
       String roles,
       int features,

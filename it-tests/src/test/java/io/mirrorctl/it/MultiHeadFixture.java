@@ -135,7 +135,7 @@ final class MultiHeadFixture implements AutoCloseable {
     }
 
     <A> A ask(NodeRequest<A> request) throws IOException, InterruptedException {
-      return new NodeClient(node.ready().socket()).ask(request);
+      return new NodeClient(node.ready().socket()).call(request);
     }
 
     IscsiHeadsStatus status() throws IOException, InterruptedException {

@@ -183,7 +183,7 @@ class MultiHeadIT {
 
   @Tag("nightly")
   @Test
-  void libiscsisTestsFindOneDiskBehindTwoHeads() throws IOException, InterruptedException {
+  void theLibiscsiTestsSeeOneDiskThroughTwoHeads() throws IOException, InterruptedException {
     List<IscsiTargetMultipathMode> modes =
         List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes)) {

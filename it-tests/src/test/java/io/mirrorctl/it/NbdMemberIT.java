@@ -57,7 +57,7 @@ class NbdMemberIT {
   }
 
   @Test
-  void whatTheServerLostWithItsCacheIsResynced() throws Exception {
+  void writesLostFromTheServersCacheAreResynced() throws Exception {
     Path file = TestArrayCreator.files(directory, MEMBER_BYTES, 1).getFirst();
     var disk = new SimDisk("remote", MEMBER_BYTES);
     try (BlockDevice local = FileDevice.open(file, new DeviceAccess.Exclusive())) {

@@ -107,8 +107,7 @@ class NodeIT {
 
   @Tag("slow")
   @Test
-  void aNodeThatWasKilledComesBackAndMakesTheMembersEqual()
-      throws IOException, InterruptedException {
+  void aKilledNodeResyncsTheMembersAfterARestart() throws IOException, InterruptedException {
     List<Path> disks = disks();
     ByteBuffer data = random(1 << 17, 2);
     try (NodeProcess node = node(disks)) {
@@ -127,7 +126,7 @@ class NodeIT {
       node.restart();
       ArrayDetail array =
           new NodeClient(node.ready().socket())
-              .ask(
+              .call(
                   new NodeRequest.Wait(
                       "m",
                       NodeRequest.Wait.Until.IN_SYNC,

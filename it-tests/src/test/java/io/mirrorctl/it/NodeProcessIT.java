@@ -16,7 +16,7 @@ class NodeProcessIT {
   @TempDir Path directory;
 
   @Test
-  void aNodeServesOnceItsReadyLineIsThere() {
+  void aNodeServesOnceItHasPrintedItsReadyLine() {
     try (var node = fake("n1")) {
       assertThat(node.isAlive()).isTrue();
       assertThat(node.ready().name()).isEqualTo("n1");

@@ -59,7 +59,7 @@ final class RollingReboot {
     }
 
     services.reversed().forEach(ServiceContainer::startAgain);
-    nodes.awaitAll();
+    nodes.awaitAllServing();
     awaitOkToStop(next);
     awaitWrites(writer);
   }

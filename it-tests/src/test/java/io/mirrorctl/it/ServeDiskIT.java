@@ -88,12 +88,12 @@ class ServeDiskIT {
   }
 
   @Test
-  void aNodeThatIsKilledIsRefusedByAllDisksWhateverIsSentInItsName() throws Exception {
+  void allDisksRejectRequestsWithTheIdentityOfAKilledNode() throws Exception {
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     NodeIdentity victim = identity(first, 2);
-    var inItsName = NbdClientConfig.DEFAULT.sharedBy(victim).withRetryLimit(Duration.ZERO);
+    var inItsName = NbdClientConfig.DEFAULT.withNode(victim).withRetryLimit(Duration.ZERO);
     try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
         NbdDevice ghost =
             NbdDevice.connect(NbdUri.parse(disks.getFirst().url()), inItsName, Env.system())) {
@@ -123,7 +123,7 @@ class ServeDiskIT {
 
   @Tag("slow")
   @Test
-  void aNodeThatSleepsBeyondItsSessionWithWritesInFlightIsRefusedAndComesBack() throws Exception {
+  void aNodePausedBeyondItsSessionWithWritesInFlightIsFencedAndRejoins() throws Exception {
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");

@@ -99,7 +99,7 @@ final class ServedArray implements AutoCloseable {
 
   /** Sends a request to the node and returns the response. */
   <T> T ask(NodeRequest<T> request) throws IOException, InterruptedException {
-    return new NodeClient(node.ready().socket()).ask(request);
+    return new NodeClient(node.ready().socket()).call(request);
   }
 
   ArrayDetail detail() throws IOException, InterruptedException {

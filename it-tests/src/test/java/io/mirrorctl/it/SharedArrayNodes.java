@@ -76,9 +76,9 @@ final class SharedArrayNodes extends SoakNodeConnections {
         "--session-timeout",
         session.toSeconds() + "s",
         "--socket",
-        control(node),
+        controlSocket(node),
         "--nbd",
-        "unix:" + nbd(node),
+        "unix:" + nbdSocket(node),
         "--http",
         ":0",
         "--assemble",
@@ -86,12 +86,12 @@ final class SharedArrayNodes extends SoakNodeConnections {
   }
 
   @Override
-  protected Path control(int node) {
+  protected Path controlSocket(int node) {
     return directory.resolve(name(node) + ".sock");
   }
 
   @Override
-  protected Path nbd(int node) {
+  protected Path nbdSocket(int node) {
     return directory.resolve(name(node) + ".nbd");
   }
 
@@ -102,7 +102,7 @@ final class SharedArrayNodes extends SoakNodeConnections {
 
   /** Opens a raw NBD connection to a node. */
   RawNbd connect(int node) throws IOException {
-    return RawNbd.connect(nbd(node), ARRAY);
+    return RawNbd.connect(nbdSocket(node), ARRAY);
   }
 
   /** Returns the process of a node, so that a test can control it. */

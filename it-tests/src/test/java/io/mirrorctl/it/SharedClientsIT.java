@@ -44,7 +44,7 @@ class SharedClientsIT {
   }
 
   @Test
-  void aGuestsDiskIsOpenOnTwoNodesWhileTheGuestMoves() throws IOException, InterruptedException {
+  void aGuestsDiskIsOpenOnTwoNodesDuringMigration() throws IOException, InterruptedException {
     try (QemuIo source = QemuIo.open(nodes.uri(0));
         QemuIo target = QemuIo.open(nodes.uri(1))) {
       target.run("read -P 0 0 4M");

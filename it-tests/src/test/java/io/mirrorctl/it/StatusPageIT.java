@@ -45,7 +45,7 @@ class StatusPageIT {
   }
 
   @Test
-  void namesThatAreLongOrHoldMarkupAreShownAsTheyAre() throws Exception {
+  void longNamesAndNamesWithMarkupAreShownVerbatim() throws Exception {
     String markup = "<img src=x onerror=document.body.remove()>";
     try (Browser browser = Browser.start(directory)) {
       List<Path> disks =

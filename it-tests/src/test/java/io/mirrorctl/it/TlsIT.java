@@ -183,7 +183,7 @@ class TlsIT {
     NodeProcess node = outer(url, file);
     var client = new NodeClient(node.ready().socket());
     ArrayDetail array =
-        client.ask(
+        client.call(
             new NodeRequest.Wait(
                 "outer",
                 NodeRequest.Wait.Until.IN_SYNC,
@@ -192,10 +192,10 @@ class TlsIT {
 
     Path in = random("data", 4 << 20);
     Tool.of("nbdcopy", "--flush", in, node.ready().uri("outer")).run();
-    client.ask(new NodeRequest.Fail("outer", url));
-    client.ask(new NodeRequest.Remove("outer", url));
-    client.ask(new NodeRequest.ReAdd("outer", url)); // The node opens the disk again.
-    client.ask(
+    client.call(new NodeRequest.Fail("outer", url));
+    client.call(new NodeRequest.Remove("outer", url));
+    client.call(new NodeRequest.ReAdd("outer", url)); // The node opens the disk again.
+    client.call(
         new NodeRequest.Wait(
             "outer",
             NodeRequest.Wait.Until.IN_SYNC,

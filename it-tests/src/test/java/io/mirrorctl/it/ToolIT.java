@@ -20,7 +20,7 @@ class ToolIT {
   }
 
   @Test
-  void bothStreamsMayBeLongerThanAPipeHolds() {
+  void bothStreamsMayExceedThePipeBuffer() {
     var output =
         Tool.of("sh", "-c", "head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2").run();
 

@@ -35,7 +35,7 @@ class WhyIT {
 
   private static List<BlockedOperation> why(SharedArrayNodes nodes)
       throws IOException, InterruptedException {
-    return nodes.ask(0, new NodeRequest.Why(Optional.empty()));
+    return nodes.query(0, new NodeRequest.Why(Optional.empty()));
   }
 
   /** Returns a waiter and all of its causes. */
@@ -67,7 +67,7 @@ class WhyIT {
                 NbdUri.parse(nodes.uri(0)),
                 NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO),
                 Env.system())) {
-      nodes.awaitAll();
+      nodes.awaitAllServing();
       Awaitility.await().ignoreExceptions().until(() -> why(nodes).isEmpty());
 
       nodes.node(1).pause();

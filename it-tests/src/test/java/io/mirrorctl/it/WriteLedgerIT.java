@@ -82,7 +82,7 @@ class WriteLedgerIT {
   }
 
   @Test
-  void zeroesAreAWriteToo() {
+  void zeroingCountsAsAWrite() {
     ledger.settle(holding(ledger.write(0, 1)));
     ledger.completed(ledger.zero(0, 1), true);
 

@@ -8,31 +8,35 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock the host, because the processes that serve the array need memory to write a page out, and may even be swapped out themselves.
+ * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock
+ * the host, because the processes that serve the array need memory to write a page out, and may
+ * even be swapped out themselves.
  */
 final class ActiveSwapDetector {
-  private static final Path TABLE = Path.of("/proc/swaps");
+  private static final Path PROC_SWAPS = Path.of("/proc/swaps");
 
   private ActiveSwapDetector() {}
 
   /** Returns the swap partitions and swap files on a device. */
-  static List<Path> on(Path device) throws IOException {
+  static List<Path> swapAreasOn(Path device) throws IOException {
     List<String> table =
-        Files.exists(TABLE) ? Files.readAllLines(TABLE, StandardCharsets.ISO_8859_1) : List.of();
+        Files.exists(PROC_SWAPS)
+            ? Files.readAllLines(PROC_SWAPS, StandardCharsets.ISO_8859_1)
+            : List.of();
     if (table.size() <= 1) {
       return List.of();
     }
-    List<Path> places = new ArrayList<>(BlockDeviceBackend.withPartitions(device));
-    MountPoint.of(device).forEach(mount -> places.add(mount.path()));
-    return within(table, places);
+    List<Path> paths = new ArrayList<>(BlockDeviceBackend.withPartitions(device));
+    MountPoint.of(device).forEach(mount -> paths.add(mount.path()));
+    return swapAreasUnder(table, paths);
   }
 
   /** Returns the entries of {@code /proc/swaps} that are at or below one of the given paths. */
-  static List<Path> within(List<String> table, List<Path> places) {
+  static List<Path> swapAreasUnder(List<String> table, List<Path> paths) {
     return table.stream()
         .filter(line -> line.startsWith("/"))
         .map(line -> MountPoint.path(line.split("\\s", 2)[0]))
-        .filter(area -> places.stream().anyMatch(area::startsWith))
+        .filter(area -> paths.stream().anyMatch(area::startsWith))
         .toList();
   }
 }

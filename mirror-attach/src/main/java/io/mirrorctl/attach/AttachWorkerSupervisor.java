@@ -46,7 +46,7 @@ final class AttachWorkerSupervisor implements Closeable {
     void resize(long bytes);
 
     /** Reports that the kernel has closed the device. */
-    void closed();
+    void onClosed();
 
     /** Returns the directories whose content is stored on the device. */
     List<Path> directories() throws IOException;
@@ -91,7 +91,7 @@ final class AttachWorkerSupervisor implements Closeable {
       current = startWorker(WorkerProcess.installedCommand(socket));
       beforeServing.run();
       env.io().execute(this::supervise);
-      boolean _ = Await.joined(firstReport);
+      boolean _ = Await.join(firstReport);
     } catch (IOException e) {
       close();
       throw new IOException("the worker process failed to start: " + e.getMessage(), e);
@@ -130,7 +130,7 @@ final class AttachWorkerSupervisor implements Closeable {
           delay = Duration.ZERO;
         }
         if (status != 0 && !finished.isDone()) {
-          state.restarting(
+          state.onRestarting(
               "the worker process exited with status %d and is being restarted".formatted(status));
         }
         delay = replaceWorker(delay);
@@ -138,7 +138,7 @@ final class AttachWorkerSupervisor implements Closeable {
     } catch (InterruptedException | RuntimeException | Error e) {
       finished.complete(false);
       firstReport.completeExceptionally(e);
-      state.restarting(
+      state.onRestarting(
           "the worker process cannot be restarted (%s); %s"
               .formatted(e, ExclusiveClientAttachLock.PERMANENT_REFUSAL));
     }
@@ -153,14 +153,14 @@ final class AttachWorkerSupervisor implements Closeable {
   private Duration replaceWorker(Duration firstDelay) throws InterruptedException {
     Duration delay = firstDelay;
     for (boolean installed = false;
-        !promoteStandby() && !Await.ends(finished, delay);
+        !promoteStandby() && !Await.completesWithin(finished, delay);
         installed = !installed) {
       delay = RESTART_BACKOFF.after(delay);
       try {
         prepareStandby(
             installed ? WorkerProcess.installedCommand(socket) : currentWorker().command());
       } catch (IOException | OutOfMemoryError e) {
-        state.restarting("the worker process failed to start: " + e.getMessage());
+        state.onRestarting("the worker process failed to start: " + e.getMessage());
       }
     }
     return delay;
@@ -184,7 +184,7 @@ final class AttachWorkerSupervisor implements Closeable {
   private void handle(SupervisorWorkerChannel.Message report) {
     switch (report.type()) {
       case SIZE -> env.ioWhenPossible(() -> device.resize(Long.parseLong(report.text())));
-      case CLOSED -> device.closed();
+      case CLOSED -> device.onClosed();
       case DETACHED -> finished.complete(Boolean.parseBoolean(report.text()));
       default -> state.update(report);
     }
@@ -202,11 +202,11 @@ final class AttachWorkerSupervisor implements Closeable {
         standby.close();
       }
       standby = next;
-      state.reloaded("");
+      state.onReloaded("");
       currentWorker().stop();
       LOG.log(System.Logger.Level.INFO, "switched to a worker of the installed version");
     } catch (IOException e) {
-      state.reloaded(
+      state.onReloaded(
           "the reload failed, so the previous version is still running: " + e.getMessage());
     }
   }

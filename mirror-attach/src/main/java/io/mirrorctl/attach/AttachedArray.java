@@ -36,7 +36,7 @@ import java.util.stream.Stream;
  *     are not yet durable
  * @param node the node that serves the array to this host; if there is no connection, the most
  *     recently used node
- * @param trouble the reason for the reported state, or an empty string if there is no problem
+ * @param reason the reason for the reported state, or an empty string if there is no problem
  * @param reported the state that the process recorded last
  * @param since the time at which the reported state began
  */
@@ -46,7 +46,7 @@ public record AttachedArray(
     BlockDeviceBackend via,
     Optional<Path> device,
     String node,
-    String trouble,
+    String reason,
     AttachmentStatus.State reported,
     Instant since) {
   /**
@@ -57,7 +57,7 @@ public record AttachedArray(
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
           .resolve("attach");
 
-  private static final String FILE = "state";
+  private static final String STATE_FILE = "state";
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(15);
   private static final Duration EXIT_TIMEOUT = Duration.ofSeconds(5);
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -107,7 +107,7 @@ public record AttachedArray(
 
   /** Returns the array with the given name, if it is attached. */
   public static Optional<AttachedArray> find(String name) throws IOException {
-    Path file = directory(name).resolve(FILE);
+    Path file = directory(name).resolve(STATE_FILE);
     if (!Files.exists(file)) {
       return Optional.empty();
     }
@@ -139,11 +139,11 @@ public record AttachedArray(
       }
     }
     // Earlier releases record only the reason.
-    String trouble = file.getProperty("trouble");
-    if (trouble.isEmpty()) {
+    String reason = file.getProperty("trouble");
+    if (reason.isEmpty()) {
       return AttachmentStatus.State.SERVING;
     }
-    return trouble.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)
+    return reason.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)
         ? AttachmentStatus.State.FAILED
         : AttachmentStatus.State.WAITING_FOR_NODE;
   }
@@ -154,7 +154,7 @@ public record AttachedArray(
    */
   AttachedArray withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
-    return new AttachedArray(name, process, via, owned, node, trouble, reported, since);
+    return new AttachedArray(name, process, via, owned, node, reason, reported, since);
   }
 
   void save() throws IOException {
@@ -163,15 +163,15 @@ public record AttachedArray(
     state.setProperty("via", via.name());
     state.setProperty("device", device.map(Path::toString).orElse(""));
     state.setProperty("node", node);
-    state.setProperty("trouble", trouble);
+    state.setProperty("trouble", reason);
     state.setProperty("state", reported.name());
     state.setProperty("since", Long.toString(since.toEpochMilli()));
     var text = new StringWriter();
     state.store(text, null);
-    Path file = directory(name).resolve(FILE);
-    Path fresh = file.resolveSibling(FILE + ".new");
-    Files.writeString(fresh, text.toString());
-    Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
+    Path file = directory(name).resolve(STATE_FILE);
+    Path temporary = file.resolveSibling(STATE_FILE + ".new");
+    Files.writeString(temporary, text.toString());
+    Files.move(temporary, file, StandardCopyOption.ATOMIC_MOVE);
   }
 
   /**
@@ -179,38 +179,38 @@ public record AttachedArray(
    * contains the start time relative to the host's boot, because a wall-clock time would change
    * when the host's clock is set.
    */
-  static String identity(long pid) {
+  static String processIdentity(long pid) {
     String fields;
     try {
       fields = Files.readString(Path.of("/proc", Long.toString(pid), "stat"), ISO_8859_1);
     } catch (IOException e) {
       return ""; // The process has exited.
     }
-    String behindName = fields.substring(fields.lastIndexOf(')') + 2);
-    return pid + "@" + behindName.split(" ", 21)[19];
+    String afterName = fields.substring(fields.lastIndexOf(')') + 2);
+    return pid + "@" + afterName.split(" ", 21)[19];
   }
 
   /** Returns the process that serves the attachment, if it is running. */
-  Optional<ProcessHandle> server() {
+  Optional<ProcessHandle> supervisorProcess() {
     return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
-        .filter(handle -> handle.isAlive() && identity(handle.pid()).equals(process));
+        .filter(handle -> handle.isAlive() && processIdentity(handle.pid()).equals(process));
   }
 
   /**
    * Tries to acquire the attachment's lock. Only the holder of this lock may create and remove the
    * array's device and files on this host.
    */
-  static Optional<LockFile> lock(String name) throws IOException {
-    return LockFile.take(directory(name).resolve("attachment"));
+  static Optional<LockFile> tryLock(String name) throws IOException {
+    return LockFile.tryAcquire(directory(name).resolve("attachment"));
   }
 
   /** Returns whether the attachment's process is running, so that the device can be used. */
   boolean isServed() {
-    return server().isPresent();
+    return supervisorProcess().isPresent();
   }
 
   private static Instant lastChange(String name) throws IOException {
-    return Files.getLastModifiedTime(directory(name).resolve(FILE)).toInstant();
+    return Files.getLastModifiedTime(directory(name).resolve(STATE_FILE)).toInstant();
   }
 
   AttachmentStatus.State state() {
@@ -224,9 +224,9 @@ public record AttachedArray(
   public String stateText() {
     return switch (state()) {
       case SERVING -> "ok";
-      case RELOAD_FAILED -> "ok, but " + trouble;
-      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + trouble;
-      case FAILED -> "fails: " + trouble;
+      case RELOAD_FAILED -> "ok, but " + reason;
+      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + reason;
+      case FAILED -> "fails: " + reason;
       case DETACHING -> "is being detached";
       case DEAD -> "its process has exited; detach it";
     };
@@ -253,15 +253,15 @@ public record AttachedArray(
     }
     Path disk = device.get();
     List<MountPoint> mounts = mountPoints();
-    boolean byProgram = mounts.stream().anyMatch(MountPoint::isFuseMount);
-    if (!byProgram) {
-      awaitUsers(disk, env);
+    boolean hasFuseMount = mounts.stream().anyMatch(MountPoint::isFuseMount);
+    if (!hasFuseMount) {
+      awaitDeviceClosed(disk, env);
     }
     for (MountPoint mount : mounts) {
       try {
         ExternalProgramRunner.run("umount", mount.path().toString());
       } catch (IOException e) {
-        Optional<String> user = OpenFileProcessFinder.first(List.of(mount.path()));
+        Optional<String> user = OpenFileProcessFinder.describeFirstUser(List.of(mount.path()));
         throw new CommandException(
             ExitCode.FAILED,
             user.isPresent()
@@ -271,8 +271,8 @@ public record AttachedArray(
             e);
       }
     }
-    if (byProgram) {
-      awaitUsers(disk, env);
+    if (hasFuseMount) {
+      awaitDeviceClosed(disk, env);
     }
     Optional<DeviceException> claim = exclusiveClaim(disk);
     if (claim.isPresent()) {
@@ -280,7 +280,7 @@ public record AttachedArray(
           ExitCode.FAILED,
           "%s: %s"
               .formatted(
-                  name, OpenFileProcessFinder.obstacle(disk).orElse(claim.get().getMessage())),
+                  name, OpenFileProcessFinder.busyReason(disk).orElse(claim.get().getMessage())),
           claim.get());
     }
   }
@@ -320,9 +320,9 @@ public record AttachedArray(
     }
   }
 
-  private void awaitUsers(Path disk, Env env) throws IOException {
+  private void awaitDeviceClosed(Path disk, Env env) throws IOException {
     List<Path> parts = BlockDeviceBackend.withPartitions(disk);
-    OpenFileProcessFinder.awaitClosed(name, parts, OpenFileProcessFinder.all(parts), env);
+    OpenFileProcessFinder.awaitClosed(name, parts, OpenFileProcessFinder.findUsers(parts), env);
   }
 
   /**
@@ -342,11 +342,11 @@ public record AttachedArray(
             "device",
             "disk",
             "nbdfuse.log",
-            BlockDeviceBackend.SOCKET,
-            BlockDeviceBackend.CLIENT_PID,
+            BlockDeviceBackend.LEGACY_SOCKET,
+            BlockDeviceBackend.CLIENT_PID_FILE,
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
-            FILE)) {
+            STATE_FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
     }
   }
@@ -356,7 +356,7 @@ public record AttachedArray(
    * no requests are stalled.
    */
   interface StallCheck {
-    Optional<AttachmentStatus> now() throws IOException;
+    Optional<AttachmentStatus> check() throws IOException;
   }
 
   /**
@@ -364,17 +364,17 @@ public record AttachedArray(
    *
    * @throws CommandException if the requests remain stalled for longer than a failover takes
    */
-  static void awaitNode(String name, StallCheck trouble, Env env)
+  static void awaitNode(String name, StallCheck stallCheck, Env env)
       throws IOException, InterruptedException {
-    long until = env.millis() + FAILOVER_TIMEOUT.toMillis();
+    long deadline = env.millis() + FAILOVER_TIMEOUT.toMillis();
     while (true) {
-      Optional<AttachmentStatus> why = trouble.now();
-      if (why.isEmpty()) {
+      Optional<AttachmentStatus> stall = stallCheck.check();
+      if (stall.isEmpty()) {
         return;
       }
-      if (env.millis() > until) {
-        String obstacle = why.get().detail();
-        if (why.get().state() == AttachmentStatus.State.WAITING_FOR_NODE) {
+      if (env.millis() > deadline) {
+        String obstacle = stall.get().detail();
+        if (stall.get().state() == AttachmentStatus.State.WAITING_FOR_NODE) {
           obstacle =
               "its requests wait for a node (%s); start a node, or assemble the array on one (mirrorctl assemble %s DISK...)"
                   .formatted(obstacle, name);
@@ -389,22 +389,22 @@ public record AttachedArray(
   }
 
   AttachmentStatus status() {
-    return new AttachmentStatus(name, state(), since, trouble);
+    return new AttachmentStatus(name, state(), since, reason);
   }
 
   /**
-   * Waits for the attachment's process to exit. It keeps running as long as
-   * the device is in use.
+   * Waits for the attachment's process to exit. It keeps running as long as the device is in use.
    */
-  private void awaitEnd(ProcessHandle process, Consumer<String> notes)
+  private void awaitExit(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {
-    String noted = "";
-    while (!Await.ends(process.onExit(), EXIT_TIMEOUT)) {
+    String lastReported = "";
+    while (!Await.completesWithin(process.onExit(), EXIT_TIMEOUT)) {
       Optional<Path> used = find(name).flatMap(AttachedArray::device);
-      String why = used.isPresent() ? OpenFileProcessFinder.obstacle(used.get()).orElse("") : "";
-      if (!why.isEmpty() && !why.equals(noted)) {
-        notes.accept("waiting, because " + why);
-        noted = why;
+      String obstacle =
+          used.isPresent() ? OpenFileProcessFinder.busyReason(used.get()).orElse("") : "";
+      if (!obstacle.isEmpty() && !obstacle.equals(lastReported)) {
+        notes.accept("waiting, because " + obstacle);
+        lastReported = obstacle;
       }
     }
   }
@@ -420,39 +420,40 @@ public record AttachedArray(
    */
   public void detach(boolean force, Consumer<String> notes, Env env)
       throws IOException, InterruptedException {
-    Optional<ProcessHandle> server = server();
+    Optional<ProcessHandle> supervisor = supervisorProcess();
     if (!force) {
-      if (server.isPresent()) {
+      if (supervisor.isPresent()) {
         awaitNode(
             name,
             () -> find(name).filter(now -> !now.reported.isServing()).map(AttachedArray::status),
             env);
       }
       unmount(env);
-      server.ifPresent(ProcessHandle::destroy);
-    } else if (server.isPresent()) {
-      WorkerProcess.kill(server.get());
-      if (!Await.ends(server.get().onExit(), EXIT_TIMEOUT)) {
+      supervisor.ifPresent(ProcessHandle::destroy);
+    } else if (supervisor.isPresent()) {
+      WorkerProcess.kill(supervisor.get());
+      if (!Await.completesWithin(supervisor.get().onExit(), EXIT_TIMEOUT)) {
         via.abort(directory(name), device, env);
       }
     }
-    if (server.isPresent()) {
-      awaitEnd(server.get(), notes);
+    if (supervisor.isPresent()) {
+      awaitExit(supervisor.get(), notes);
     }
-    Optional<LockFile> lock = lock(name);
+    Optional<LockFile> lock = tryLock(name);
     if (lock.isPresent()) { // If another process holds the lock, the array is being attached again.
       try (var _ = lock.get()) {
-        Optional<AttachedArray> left = find(name);
-        if (left.isPresent()) { // The attachment's process was killed, either just now or earlier.
+        Optional<AttachedArray> leftover = find(name);
+        if (leftover
+            .isPresent()) { // The attachment's process was killed, either just now or earlier.
           if (force) {
-            left.get().via.abort(directory(name), left.get().device, env);
+            leftover.get().via.abort(directory(name), leftover.get().device, env);
           }
-          for (MountPoint mount : left.get().mountPoints()) {
+          for (MountPoint mount : leftover.get().mountPoints()) {
             ExternalProgramRunner.run("umount", "--lazy", mount.path().toString());
           }
-          left.get().disconnect(force, env);
+          leftover.get().disconnect(force, env);
           deleteFiles();
-          if (server.isPresent() && !force) {
+          if (supervisor.isPresent() && !force) {
             throw new CommandException(
                 ExitCode.FAILED,
                 "%s: it is detached, but its last writes may be lost; check the file system, and see %s"

@@ -27,7 +27,8 @@ public final class AttachmentProblemFinder {
             AttachmentStatus.ofThisHost(),
             node.name(),
             node.socket(),
-            () -> node.ask(new NodeRequest.Status()).stream().map(ArraySummary::name).toList()));
+            () ->
+                node.execute(new NodeRequest.Status()).stream().map(ArraySummary::name).toList()));
   }
 
   /**

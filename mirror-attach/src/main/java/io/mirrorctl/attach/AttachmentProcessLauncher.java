@@ -45,7 +45,7 @@ public final class AttachmentProcessLauncher {
   public static void start(BlockDeviceAttachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
     String name = request.array();
-    Path directory = BlockDeviceAttachment.makeDirectory(name);
+    Path directory = BlockDeviceAttachment.createDirectory(name);
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
     // The new process inherits the I/O flusher flag of this thread.
@@ -62,16 +62,16 @@ public final class AttachmentProcessLauncher {
               .redirectError(log.toFile())
               .start();
       process.getOutputStream().close();
-      var end = new Thread(process::destroy, "mirror-attach-end");
-      Runtime.getRuntime().addShutdownHook(end);
-      try (BufferedReader said = process.inputReader()) {
-        reportWaitReasons(process, said, log, notes);
+      var shutdownHook = new Thread(process::destroy, "mirror-attach-end");
+      Runtime.getRuntime().addShutdownHook(shutdownHook);
+      try (BufferedReader output = process.inputReader()) {
+        reportWaitReasons(process, output, log, notes);
         // The ready line is the only thing that the process prints on standard output.
-        if (said.readLine() == null) {
+        if (output.readLine() == null) {
           throw failure(name, process.waitFor(), log);
         }
       }
-      boolean _ = Runtime.getRuntime().removeShutdownHook(end);
+      boolean _ = Runtime.getRuntime().removeShutdownHook(shutdownHook);
       Files.move(log, directory.resolve("log"), StandardCopyOption.REPLACE_EXISTING);
     } finally {
       Files.deleteIfExists(log);
@@ -79,15 +79,15 @@ public final class AttachmentProcessLauncher {
   }
 
   private static void reportWaitReasons(
-      Process process, BufferedReader said, Path log, Consumer<String> notes)
+      Process process, BufferedReader output, Path log, Consumer<String> notes)
       throws IOException, InterruptedException {
-    String told = "";
-    while (!said.ready() && !process.waitFor(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS)) {
+    String lastReported = "";
+    while (!output.ready() && !process.waitFor(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS)) {
       String last = Files.readString(log).lines().reduce("", (_, line) -> line);
-      int from = last.indexOf(BlockDeviceAttachment.WAITS);
-      if (from >= 0 && !last.equals(told)) {
+      int from = last.indexOf(BlockDeviceAttachment.WAITING_MESSAGE);
+      if (from >= 0 && !last.equals(lastReported)) {
         notes.accept(last.substring(from));
-        told = last;
+        lastReported = last;
       }
     }
   }
@@ -97,7 +97,7 @@ public final class AttachmentProcessLauncher {
    * has set.
    */
   static List<String> javaOptions(List<String> specific) {
-    List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL, "-Xlog:disable"));
+    List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL_GC, "-Xlog:disable"));
     options.addAll(specific);
     options.addAll(JavaCommandLine.SMALL_HEAP_OPTIONS);
     options.addAll(
@@ -116,22 +116,22 @@ public final class AttachmentProcessLauncher {
         new ArrayList<>(
             List.of("attach", request.array(), "--foreground", "--via", request.via().name()));
     request.nodes().forEach(node -> command.addAll(List.of("--nbd", node.toString())));
-    add(command, "--at", request.at());
+    addPathOption(command, "--at", request.mountPoint());
     if (!request.mountOptions().isEmpty()) {
       command.addAll(List.of("--mount-options", request.mountOptions()));
     }
-    if (request.patient()) {
+    if (request.waitForNode()) {
       command.add("--wait");
     }
-    add(command, "--disk-tls-ca", request.tls().authorities());
-    add(command, "--disk-tls-cert", request.tls().certificate());
-    add(command, "--disk-tls-key", request.tls().key());
+    addPathOption(command, "--disk-tls-ca", request.tls().authorities());
+    addPathOption(command, "--disk-tls-cert", request.tls().certificate());
+    addPathOption(command, "--disk-tls-key", request.tls().key());
     List<String> process = new ArrayList<>(List.of("setsid"));
     process.addAll(JavaCommandLine.command(javaOptions(SUPERVISOR_OPTIONS), command));
     return process;
   }
 
-  private static void add(List<String> command, String option, Optional<Path> file) {
+  private static void addPathOption(List<String> command, String option, Optional<Path> file) {
     file.ifPresent(path -> command.addAll(List.of(option, path.toAbsolutePath().toString())));
   }
 
@@ -141,9 +141,10 @@ public final class AttachmentProcessLauncher {
             .filter(one -> one.code() == status)
             .findFirst()
             .orElse(ExitCode.FAILED);
-    String said = Files.readString(log).strip();
-    String why =
-        said.lines()
+    String output = Files.readString(log).strip();
+    String reason =
+        output
+            .lines()
             .filter(line -> line.startsWith(ERROR_PREFIX))
             .reduce((_, last) -> last)
             .map(line -> line.substring(ERROR_PREFIX.length()))
@@ -152,11 +153,11 @@ public final class AttachmentProcessLauncher {
                     .formatted(
                         array,
                         status,
-                        said.isEmpty()
+                        output.isEmpty()
                             ? "it printed no message; is there free space in "
                                 + log.getParent()
                                 + "?"
-                            : said));
-    return new CommandException(code, why);
+                            : output));
+    return new CommandException(code, reason);
   }
 }

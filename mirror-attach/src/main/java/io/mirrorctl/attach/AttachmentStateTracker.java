@@ -22,16 +22,16 @@ final class AttachmentStateTracker {
    * The state at one moment.
    *
    * @param node the address of the current node, or of the last one
-   * @param trouble the reason for the state; empty if all is well
+   * @param reason the reason for the state; empty if all is well
    */
-  record Snapshot(AttachmentStatus.State state, String node, String trouble) {}
+  record Snapshot(AttachmentStatus.State state, String node, String reason) {}
 
   private final String array;
   private final List<NbdUri> nodes;
   private final Consumer<Snapshot> listener;
-  private final Set<String> logged = new HashSet<>();
+  private final Set<String> loggedReasons = new HashSet<>();
   private AttachmentStatus.State state = AttachmentStatus.State.SERVING;
-  private String trouble = "";
+  private String currentReason = "";
   private String reloadFailure = "";
   private int node;
 
@@ -50,13 +50,13 @@ final class AttachmentStateTracker {
     switch (report.type()) {
       case CONNECTED -> {
         node = Integer.parseInt(report.text());
-        if (!logged.isEmpty()) {
+        if (!loggedReasons.isEmpty()) {
           LOG.log(
               System.Logger.Level.WARNING,
               "{0}: I/O continues through {1}",
               array,
               nodes.get(node).address());
-          logged.clear();
+          loggedReasons.clear();
         }
         enter(AttachmentStatus.State.SERVING, "");
       }
@@ -70,21 +70,23 @@ final class AttachmentStateTracker {
     }
   }
 
-  synchronized void restarting(String reason) {
+  synchronized void onRestarting(String reason) {
     enter(AttachmentStatus.State.RESTARTING, reason);
   }
 
   /** Records why a reload has failed, or an empty string if it has succeeded. */
-  synchronized void reloaded(String failure) {
+  synchronized void onReloaded(String failure) {
     reloadFailure = failure;
     if (!failure.isEmpty()) {
       LOG.log(System.Logger.Level.ERROR, "{0}: {1}", array, failure);
     }
-    enter(state, trouble);
+    enter(state, currentReason);
   }
 
   private void enter(AttachmentStatus.State next, String reason) {
-    if (!reason.isEmpty() && (next != state || logged.size() < MAX_LOGGED) && logged.add(reason)) {
+    if (!reason.isEmpty()
+        && (next != state || loggedReasons.size() < MAX_LOGGED)
+        && loggedReasons.add(reason)) {
       LOG.log(
           next == AttachmentStatus.State.FAILED
               ? System.Logger.Level.ERROR
@@ -94,11 +96,11 @@ final class AttachmentStateTracker {
           reason);
     }
     state = next;
-    trouble = reason;
+    currentReason = reason;
     String address = nodes.get(node).address().toString();
     listener.accept(
-        trouble.isEmpty() && !reloadFailure.isEmpty()
+        currentReason.isEmpty() && !reloadFailure.isEmpty()
             ? new Snapshot(AttachmentStatus.State.RELOAD_FAILED, address, reloadFailure)
-            : new Snapshot(state, address, trouble));
+            : new Snapshot(state, address, currentReason));
   }
 }

@@ -53,7 +53,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(BlockDeviceAttachment.class.getName());
 
   /** The beginning of the message that an attachment logs while it cannot reach any node. */
-  static final String WAITS = "waits for a node";
+  static final String WAITING_MESSAGE = "waits for a node";
 
   private static final String SEE_LIST = "see mirrorctl attach --list";
 
@@ -64,28 +64,28 @@ public final class BlockDeviceAttachment implements Closeable {
    * The maximum time that a shutdown waits for programs to stop using the device. During a
    * shutdown, systemd kills the remaining programs after 90 s.
    */
-  private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
+  private static final Duration DEVICE_BUSY_TIMEOUT = Duration.ofMinutes(2);
 
   /** The exit status of blkid when it recognizes nothing on the disk. */
-  private static final int NOTHING_FOUND = 2;
+  private static final int BLKID_NOTHING_FOUND = 2;
 
   /**
    * The settings for an attachment.
    *
    * @param nodes the nodes through which the array can be reached, in the order in which they are
    *     tried
-   * @param at the directory at which to mount the device
+   * @param mountPoint the directory at which to mount the device
    * @param mountOptions the mount options, in the format of {@code mount -o}; may be empty
-   * @param patient whether to wait for a node if none can be reached
+   * @param waitForNode whether to wait for a node if none can be reached
    */
   public record Request(
       String array,
       List<NbdUri> nodes,
       NbdClientTls tls,
       BlockDeviceBackend via,
-      Optional<Path> at,
+      Optional<Path> mountPoint,
       String mountOptions,
-      boolean patient) {}
+      boolean waitForNode) {}
 
   private final Request request;
   private final LockFile lock;
@@ -105,7 +105,7 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private Closeable writebackSocket = () -> {};
   private List<Path> reportedSwap = List.of();
-  private Optional<Future<?>> watch = Optional.empty();
+  private Optional<Future<?>> deviceCheckTask = Optional.empty();
 
   /** The target size of the most recent resize that the kernel refused. */
   private long refusedSize;
@@ -114,12 +114,12 @@ public final class BlockDeviceAttachment implements Closeable {
       new AttachmentStateTracker.Snapshot(AttachmentStatus.State.SERVING, "", "");
   private volatile Instant stateSince;
   private volatile Optional<Path> device = Optional.empty();
-  private volatile boolean ending;
+  private volatile boolean disconnecting;
   private volatile boolean detachAnnounced;
 
   /**
-   * Whether the detach has waited longer than {@link #USERS_TIMEOUT} because programs are still
-   * using the device.
+   * Whether the detach has waited longer than {@link #DEVICE_BUSY_TIMEOUT} because programs are
+   * still using the device.
    */
   private volatile boolean blockedByUsers;
 
@@ -130,7 +130,7 @@ public final class BlockDeviceAttachment implements Closeable {
     this.request = request;
     this.lock = lock;
     this.env = env;
-    var self = new ExclusiveClientAttachLock.Client(identity(), hostName());
+    var self = new ExclusiveClientAttachLock.Client(newClientId(), hostName());
     UsableNodeFinder.Found<NbdDevice> found = connect(self);
     firstConnection = found.connection();
     geometry =
@@ -151,7 +151,7 @@ public final class BlockDeviceAttachment implements Closeable {
             requestLog.path());
     var workerState =
         new AttachmentStateTracker(
-            request.array(), request.nodes(), found.node(), this::stateChanged);
+            request.array(), request.nodes(), found.node(), this::onStateChanged);
     supervisor =
         new AttachWorkerSupervisor(
             config,
@@ -168,44 +168,44 @@ public final class BlockDeviceAttachment implements Closeable {
     }
 
     @Override
-    public void closed() {
-      deviceEnded();
+    public void onClosed() {
+      onDeviceDisconnected();
     }
 
     @Override
     public List<Path> directories() throws IOException {
       Optional<Path> disk = device;
-      return disk.isPresent() ? BlockDeviceBackend.directories(disk.get()) : List.of();
+      return disk.isPresent() ? BlockDeviceBackend.mountDirectories(disk.get()) : List.of();
     }
   }
 
   /**
    * Attaches an array, and mounts it if the request says so.
    *
-   * @param begun a callback that receives the attachment before the setup creates anything that
+   * @param onCreated a callback that receives the attachment before the setup creates anything that
    *     needs cleanup. Once the callback has the attachment, any thread may close the attachment;
    *     closing waits until the setup has finished
    * @throws CommandException if the array is already attached on this host or another one
    */
   public static BlockDeviceAttachment start(
-      Request request, Consumer<BlockDeviceAttachment> begun, Env env) throws IOException {
+      Request request, Consumer<BlockDeviceAttachment> onCreated, Env env) throws IOException {
     String name = request.array();
-    Path _ = makeDirectory(name);
-    LockFile lock = AttachedArray.lock(name).orElseThrow(() -> attachedAlready(name, SEE_LIST));
+    Path _ = createDirectory(name);
+    LockFile lock = AttachedArray.tryLock(name).orElseThrow(() -> alreadyAttached(name, SEE_LIST));
     BlockDeviceAttachment attachment = null;
     boolean done = false;
     disableOomKiller();
-    ReloadSignalHandler.handle(() -> {}); // There is no worker to replace yet.
+    ReloadSignalHandler.install(() -> {}); // There is no worker to replace yet.
     try {
-      Optional<AttachedArray> left = AttachedArray.find(name);
-      if (left.isPresent()) { // A process that was killed has left this attachment behind.
-        left.get().unmount(env);
-        left.get().disconnect(false, env);
-        left.get().deleteFiles();
+      Optional<AttachedArray> leftover = AttachedArray.find(name);
+      if (leftover.isPresent()) { // A process that was killed has left this attachment behind.
+        leftover.get().unmount(env);
+        leftover.get().disconnect(false, env);
+        leftover.get().deleteFiles();
       }
       attachment = new BlockDeviceAttachment(request, lock, env);
-      ReloadSignalHandler.handle(attachment.supervisor::reload);
-      attachment.setUp(begun);
+      ReloadSignalHandler.install(attachment.supervisor::reload);
+      attachment.setUp(onCreated);
       done = true;
       return attachment;
     } finally {
@@ -219,7 +219,7 @@ public final class BlockDeviceAttachment implements Closeable {
     }
   }
 
-  static Path makeDirectory(String name) throws IOException {
+  static Path createDirectory(String name) throws IOException {
     Path directory = AttachedArray.directory(name);
     Files.createDirectories(
         directory,
@@ -230,24 +230,24 @@ public final class BlockDeviceAttachment implements Closeable {
   /**
    * Verifies that the array is not attached on this host.
    *
-   * @param at the directory at which the array is to be mounted, if any
+   * @param mountPoint the directory at which the array is to be mounted, if any
    * @throws CommandException if the array is already attached; the message may include the command
    *     that mounts it at that directory
    */
-  public static void checkFree(String name, Optional<Path> at) throws IOException {
+  public static void checkNotAttached(String name, Optional<Path> mountPoint) throws IOException {
     Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
     if (found.isPresent()) {
       AttachedArray attached = found.get();
       String advice = SEE_LIST;
-      if (at.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
-        String directory = ShellQuoter.of(at.get().toString());
+      if (mountPoint.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
+        String directory = ShellQuoter.quote(mountPoint.get().toString());
         advice = "to mount it: mount %s %s".formatted(attached.device().get(), directory);
       }
-      throw attachedAlready(name, advice);
+      throw alreadyAttached(name, advice);
     }
   }
 
-  private static CommandException attachedAlready(String name, String advice) {
+  private static CommandException alreadyAttached(String name, String advice) {
     return new CommandException(
         ExitCode.FAILED,
         "%s: this host has already attached the array; %s".formatted(name, advice));
@@ -255,7 +255,7 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private UsableNodeFinder.Found<NbdDevice> connect(ExclusiveClientAttachLock.Client self)
       throws IOException {
-    String told = "";
+    String lastLogged = "";
     while (true) {
       try {
         return UsableNodeFinder.attach(request.nodes(), request.tls(), self, env);
@@ -263,8 +263,8 @@ public final class BlockDeviceAttachment implements Closeable {
         Thread.currentThread().interrupt();
         throw new InterruptedIOException("interrupted while connecting to a node");
       } catch (IOException e) {
-        String trouble = CommandFailure.of(e).text();
-        if (!request.patient()) {
+        String reason = CommandFailure.of(e).text();
+        if (!request.waitForNode()) {
           throw DeviceException.kindOf(e) == IoFailure.GONE
               ? new CommandException(
                   ExitCode.FAILED,
@@ -272,9 +272,9 @@ public final class BlockDeviceAttachment implements Closeable {
                   e)
               : e;
         }
-        if (!trouble.equals(told)) {
-          LOG.log(Level.WARNING, "{0}: " + WAITS + ": {1}", request.array(), trouble);
-          told = trouble;
+        if (!reason.equals(lastLogged)) {
+          LOG.log(Level.WARNING, "{0}: " + WAITING_MESSAGE + ": {1}", request.array(), reason);
+          lastLogged = reason;
         }
         pause();
       }
@@ -302,17 +302,17 @@ public final class BlockDeviceAttachment implements Closeable {
    * attachments on this host get the same first half, because a new attachment process takes over
    * from the previous one.
    */
-  private UUID identity() throws IOException {
-    UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
-    return new UUID(start.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
+  private UUID newClientId() throws IOException {
+    UUID bootId = UUID.fromString(readKernelSetting("random/boot_id"));
+    return new UUID(bootId.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
   }
 
   private static String hostName() throws IOException {
     return readKernelSetting("hostname");
   }
 
-  private static String readKernelSetting(String what) throws IOException {
-    return Files.readString(Path.of("/proc/sys/kernel", what)).strip();
+  private static String readKernelSetting(String setting) throws IOException {
+    return Files.readString(Path.of("/proc/sys/kernel", setting)).strip();
   }
 
   private void pause() throws InterruptedIOException {
@@ -324,10 +324,10 @@ public final class BlockDeviceAttachment implements Closeable {
     }
   }
 
-  private void setUp(Consumer<BlockDeviceAttachment> begun) throws IOException {
+  private void setUp(Consumer<BlockDeviceAttachment> onCreated) throws IOException {
     lifecycleLock.lock();
     try {
-      begun.accept(this);
+      onCreated.accept(this);
       createDevice();
       mount();
     } finally {
@@ -341,7 +341,7 @@ public final class BlockDeviceAttachment implements Closeable {
     Path disk =
         request
             .via()
-            .make(
+            .create(
                 directory,
                 geometry,
                 kernel -> supervisor.start(kernel, firstConnection::close),
@@ -355,9 +355,9 @@ public final class BlockDeviceAttachment implements Closeable {
         WritebackRequestSocket.listen(
             directory.resolve(WritebackRequestSocket.NAME),
             this::writeBack,
-            this::watchProgress,
+            this::newProgressCheck,
             env);
-    watch =
+    deviceCheckTask =
         Optional.of(
             env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
   }
@@ -369,9 +369,9 @@ public final class BlockDeviceAttachment implements Closeable {
     }
     try {
       if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
-        deviceEnded();
+        onDeviceDisconnected();
       }
-      List<Path> swap = ActiveSwapDetector.on(disk);
+      List<Path> swap = ActiveSwapDetector.swapAreasOn(disk);
       for (Path area : swap) {
         if (!reportedSwap.contains(area)) {
           LOG.log(
@@ -379,7 +379,7 @@ public final class BlockDeviceAttachment implements Closeable {
               "{0}: swap space on an array can deadlock this host, because serving the array needs"
                   + " memory; run swapoff {1}",
               request.array(),
-              ShellQuoter.of(area.toString()));
+              ShellQuoter.quote(area.toString()));
         }
       }
       reportedSwap = swap;
@@ -391,7 +391,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called, so that a node or disk server that is shutting down waits until the array is detached.
+   * Announces that {@link #close} is about to be called, so that a node or disk server that is
+   * shutting down waits until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
@@ -401,7 +402,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * Returns a progress check for a writeback that starts now. The check reports whether the
    * writeback is still making progress.
    */
-  public BooleanSupplier watchProgress() {
+  public BooleanSupplier newProgressCheck() {
     var progress = new WritebackStallDetector(env.millis());
     return () -> {
       long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
@@ -414,7 +415,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * detached, this method also waits for the detach, because unmounting writes to the array.
    */
   private void writeBack() {
-    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    long deadline = env.millis() + DEVICE_BUSY_TIMEOUT.toMillis();
     try {
       do {
         // A signal that was sent to both the server and this process may reach this process later.
@@ -429,7 +430,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private static boolean isHostStopping() {
     try {
       return ExternalProgramRunner.runUnchecked("systemctl", "is-system-running")
-          .said()
+          .output()
           .equals("stopping");
     } catch (IOException e) {
       return false; // This host does not use systemd.
@@ -456,18 +457,20 @@ public final class BlockDeviceAttachment implements Closeable {
    * would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond
    * the new end instead.
    */
-  private void grow(long now) {
+  private void grow(long newBytes) {
     if (!lifecycleLock.tryLock()) {
       return; // The device is being removed.
     }
     try {
-      if (device.isPresent() && !ending && now > BlockDeviceBackend.bytes(device.get())) {
-        request.via().grow(AttachedArray.directory(request.array()), device.get(), now);
-        LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), now);
+      if (device.isPresent()
+          && !disconnecting
+          && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
+        request.via().grow(AttachedArray.directory(request.array()), device.get(), newBytes);
+        LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), newBytes);
       }
     } catch (IOException e) {
-      if (now != refusedSize) {
-        refusedSize = now;
+      if (newBytes != refusedSize) {
+        refusedSize = newBytes;
         LOG.log(
             Level.WARNING,
             "{0}: cannot resize the device; detach and attach the array to use its new size: {1}",
@@ -484,8 +487,8 @@ public final class BlockDeviceAttachment implements Closeable {
    * keep running, because a disconnected device returns only errors whether or not this process is
    * alive. Attaching the array again creates a new device.
    */
-  private void deviceEnded() {
-    if (device.isPresent() && !ending) {
+  private void onDeviceDisconnected() {
+    if (device.isPresent() && !disconnecting) {
       LOG.log(
           Level.ERROR,
           "{0}: another program has disconnected the device; detach it, and attach it again",
@@ -502,13 +505,13 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   private void mount() throws IOException {
-    if (request.at().isEmpty()) {
+    if (request.mountPoint().isEmpty()) {
       return;
     }
     String disk = device.orElseThrow().toString();
     checkFileSystem(disk);
     String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
-    ExternalProgramRunner.run("mount", "-o", options, disk, request.at().get().toString());
+    ExternalProgramRunner.run("mount", "-o", options, disk, request.mountPoint().get().toString());
   }
 
   /**
@@ -518,30 +521,30 @@ public final class BlockDeviceAttachment implements Closeable {
   private void checkFileSystem(String disk) throws IOException {
     ExternalProgramRunner.ExitResult found =
         ExternalProgramRunner.runUnchecked("blkid", "-p", "-o", "export", disk);
-    String why;
-    if (found.status() == NOTHING_FOUND) {
-      why =
+    String reason;
+    if (found.status() == BLKID_NOTHING_FOUND) {
+      reason =
           "there is no file system on it that Linux recognizes; attach it without --at,"
               + " and check for partitions or a damaged file system. If the array is new, format"
               + " it with mkfs.ext4, which destroys any existing data";
     } else if (found.status() != 0) {
-      why =
+      reason =
           "blkid cannot tell what is on it (%s); attach it without --at, and inspect the device"
-              .formatted(found.said().isEmpty() ? "status " + found.status() : found.said());
-    } else if (found.said().lines().noneMatch(line -> line.startsWith("TYPE="))) {
-      why =
+              .formatted(found.output().isEmpty() ? "status " + found.status() : found.output());
+    } else if (found.output().lines().noneMatch(line -> line.startsWith("TYPE="))) {
+      reason =
           "it has partitions, and no file system of its own; attach it without --at, run partx -a on its device, and mount one of them";
     } else {
       return;
     }
-    throw new CommandException(ExitCode.FAILED, request.array() + ": " + why);
+    throw new CommandException(ExitCode.FAILED, request.array() + ": " + reason);
   }
 
-  private void stateChanged(AttachmentStateTracker.Snapshot now) {
-    if (now.state() != state.state()) {
+  private void onStateChanged(AttachmentStateTracker.Snapshot snapshot) {
+    if (snapshot.state() != state.state()) {
       stateSince = env.wallClock().instant();
     }
-    state = now;
+    state = snapshot;
     saveState();
   }
 
@@ -564,8 +567,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. The {@code detach} command concludes from their absence that no data was lost. After
-   * this call, state changes are no longer written to the state file.
+   * Deletes the attachment's files. The {@code detach} command concludes from their absence that no
+   * data was lost. After this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
@@ -575,24 +578,22 @@ public final class BlockDeviceAttachment implements Closeable {
   private AttachedArray record() {
     return new AttachedArray(
         request.array(),
-        AttachedArray.identity(ProcessHandle.current().pid()),
+        AttachedArray.processIdentity(ProcessHandle.current().pid()),
         request.via(),
         device,
         state.node(),
-        state.trouble(),
+        state.reason(),
         state.state(),
         stateSince);
   }
 
-  /**
-   * Returns the line that tells the user or the parent process that the device is ready.
-   */
+  /** Returns the line that tells the user or the parent process that the device is ready. */
   public String readyLine() {
     return "ready name=%s device=%s%s"
         .formatted(
             request.array(),
             device.orElseThrow(),
-            request.at().map(directory -> " at=" + directory).orElse(""));
+            request.mountPoint().map(directory -> " at=" + directory).orElse(""));
   }
 
   /**
@@ -626,9 +627,9 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       if (device.isPresent()) {
         AttachedArray attached = record().withoutLostDevice();
-        waitForUsers(() -> attached.unmount(env));
-        ending = true;
-        waitForUsers(() -> attached.disconnect(false, env));
+        retryWhileBusy(() -> attached.unmount(env));
+        disconnecting = true;
+        retryWhileBusy(() -> attached.disconnect(false, env));
         device = Optional.empty();
         saveState(); // Another array may get the device before this process exits.
         if (!supervisor.detach()) {
@@ -641,7 +642,7 @@ public final class BlockDeviceAttachment implements Closeable {
         boolean _ = supervisor.detach();
       }
     } finally {
-      watch.ifPresent(looks -> looks.cancel(false));
+      deviceCheckTask.ifPresent(task -> task.cancel(false));
       supervisor.close();
       firstConnection.detach();
       requestLog.close();
@@ -653,22 +654,22 @@ public final class BlockDeviceAttachment implements Closeable {
   /** An operation that fails for as long as the device is in use. */
   @FunctionalInterface
   private interface Step {
-    void take() throws IOException;
+    void run() throws IOException;
   }
 
-  private void waitForUsers(Step step) throws IOException {
-    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
-    String told = "";
+  private void retryWhileBusy(Step step) throws IOException {
+    long deadline = env.millis() + DEVICE_BUSY_TIMEOUT.toMillis();
+    String lastLogged = "";
     while (true) {
       try {
-        step.take();
+        step.run();
         blockedByUsers = false;
         return;
       } catch (CommandException e) {
         String reason = requireNonNull(e.getMessage());
-        if (!reason.equals(told)) {
+        if (!reason.equals(lastLogged)) {
           LOG.log(Level.WARNING, "waiting to detach: {0}", reason);
-          told = reason;
+          lastLogged = reason;
         }
         sync(); // Sync now, because this process may be killed before the device is free.
         blockedByUsers = env.millis() > deadline;

@@ -25,14 +25,15 @@ public enum BlockDeviceBackend {
   /** The kernel's NBD client. */
   NBD {
     @Override
-    Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+    Path create(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
         throws IOException {
       List<NativeFileDescriptor> sockets = NativeFileDescriptor.socketPair();
       try (NativeFileDescriptor kernelEnd = sockets.getFirst()) {
         server.serve(sockets.getLast());
         Path device = KernelNbdConfigurator.connect(kernelEnd, geometry);
         try {
-          Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
+          Files.writeString(
+              directory.resolve(CLIENT_PID_FILE), Files.readString(sysfsPath(device, "pid")));
         } catch (IOException e) {
           ExternalProgramRunner.run("nbd-client", "-d", device.toString());
           throw e;
@@ -48,9 +49,9 @@ public enum BlockDeviceBackend {
 
     @Override
     boolean owns(Path directory, Path device) {
-      Path recorded = directory.resolve(CLIENT_PID);
+      Path recorded = directory.resolve(CLIENT_PID_FILE);
       try {
-        String client = Files.readString(sys(device, "pid"));
+        String client = Files.readString(sysfsPath(device, "pid"));
         // Older releases did not record the client.
         return Files.notExists(recorded) || Files.readString(recorded).equals(client);
       } catch (IOException e) {
@@ -73,10 +74,10 @@ public enum BlockDeviceBackend {
 
     @Override
     boolean isAvailable() {
-      return ExternalProgramRunner.exists("nbd-client") && isLoaded();
+      return ExternalProgramRunner.exists("nbd-client") && loadModule();
     }
 
-    private boolean isLoaded() {
+    private boolean loadModule() {
       if (!Files.exists(Path.of("/dev/nbd0")) && ExternalProgramRunner.exists("modprobe")) {
         try {
           ExternalProgramRunner.run("modprobe", "nbd");
@@ -95,19 +96,19 @@ public enum BlockDeviceBackend {
 
   /** A loop device backed by a FUSE file that this process serves. */
   FUSE {
-    private static final String FILE = "disk";
+    private static final String BACKING_FILE = "disk";
 
     // The backing file that the kernel reports after the file's file system has been unmounted.
-    private static final String NOWHERE = "/";
+    private static final String UNMOUNTED_BACKING_FILE = "/";
 
     @Override
-    Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+    Path create(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
         throws IOException {
       // Remove anything that a process killed at this point has left behind.
       disconnect(directory, Optional.empty(), true, env);
       boolean done = false;
       try {
-        Path file = directory.resolve(FILE);
+        Path file = directory.resolve(BACKING_FILE);
         Files.writeString(file, "");
         server.serve(FuseChannel.mount(file));
         // A loop device uses the file size that the kernel has cached, which is 0 until a stat.
@@ -138,9 +139,9 @@ public enum BlockDeviceBackend {
     @Override
     boolean owns(Path directory, Path device) {
       // The start of the path depends on symbolic links and on the reader's mount namespace.
-      String backing = file(device);
-      return backing.equals(NOWHERE)
-          || backing.contains("/" + directory.getFileName() + "/" + FILE);
+      String backing = backingFile(device);
+      return backing.equals(UNMOUNTED_BACKING_FILE)
+          || backing.contains("/" + directory.getFileName() + "/" + BACKING_FILE);
     }
 
     // The device is found through its backing file, even if no process has recorded the device's
@@ -148,14 +149,14 @@ public enum BlockDeviceBackend {
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
-      Path file = directory.resolve(FILE);
+      Path file = directory.resolve(BACKING_FILE);
       // The backing file has been unmounted.
-      Optional<Path> dead = device.filter(loop -> file(loop).equals(NOWHERE));
-      for (Path loop : Iterables.concat(loops(file), dead.stream().toList())) {
+      Optional<Path> dead = device.filter(loop -> backingFile(loop).equals(UNMOUNTED_BACKING_FILE));
+      for (Path loop : Iterables.concat(loopDevices(file), dead.stream().toList())) {
         release(loop);
         if (!force) {
           String array = directory.getFileName().toString();
-          OpenFileProcessFinder.awaitFree(array, loop, () -> isOver(file, loop), env);
+          OpenFileProcessFinder.awaitFree(array, loop, () -> isBackingFileOf(file, loop), env);
         }
       }
       if (MountPoint.exists(file)) {
@@ -167,7 +168,7 @@ public enum BlockDeviceBackend {
 
     @Override
     void abort(Path directory, Optional<Path> device, Env env) throws IOException {
-      Path file = directory.resolve(FILE);
+      Path file = directory.resolve(BACKING_FILE);
       if (MountPoint.exists(file)) {
         // The forced unmount aborts the FUSE connection, although the loop device makes the unmount
         // itself fail.
@@ -183,30 +184,30 @@ public enum BlockDeviceBackend {
         ExternalProgramRunner.run("losetup", "--detach", loop.toString());
       } catch (IOException e) {
         // If there is no backing file, the kernel has just removed the device.
-        if (!file(loop).isEmpty()) {
+        if (!backingFile(loop).isEmpty()) {
           throw e;
         }
       }
     }
 
-    private List<Path> loops(Path file) throws IOException {
+    private List<Path> loopDevices(Path file) throws IOException {
       try (Stream<Path> devices = Files.list(Path.of("/sys/block"))) {
         return devices
             .map(device -> Path.of("/dev").resolve(device.getFileName()))
-            .filter(device -> isOver(file, device))
+            .filter(device -> isBackingFileOf(file, device))
             .toList();
       }
     }
 
-    private boolean isOver(Path file, Path device) {
-      return file(device).startsWith(file.toString());
+    private boolean isBackingFileOf(Path file, Path device) {
+      return backingFile(device).startsWith(file.toString());
     }
 
     // Returns the backing file of a loop device, or an empty string if the device is not a loop
     // device or is unused.
-    private String file(Path device) {
+    private String backingFile(Path device) {
       try {
-        return Files.readString(sys(device, "loop/backing_file")).strip();
+        return Files.readString(sysfsPath(device, "loop/backing_file")).strip();
       } catch (IOException e) {
         return "";
       }
@@ -224,16 +225,16 @@ public enum BlockDeviceBackend {
   };
 
   /** The name of a socket file that earlier releases leave in an attachment's directory. */
-  static final String SOCKET = "nbd";
+  static final String LEGACY_SOCKET = "nbd";
 
   /**
    * The name of the file that stores the NBD client's process ID. The stored value is the ID that
    * the kernel reports for the attachment's NBD connection.
    */
-  static final String CLIENT_PID = "nbd-client.pid";
+  static final String CLIENT_PID_FILE = "nbd-client.pid";
 
   /** The index of the field that counts written sectors in a block device's {@code stat} file. */
-  private static final int SECTORS_WRITTEN = 6;
+  private static final int SECTORS_WRITTEN_FIELD = 6;
 
   /** Serves the requests of a new device. */
   interface Server {
@@ -248,14 +249,16 @@ public enum BlockDeviceBackend {
   static long sectorsWritten(Path device) {
     try {
       return Long.parseLong(
-          Files.readString(sys(device, "stat")).strip().split(" +", -1)[SECTORS_WRITTEN]);
+          Files.readString(sysfsPath(device, "stat"))
+              .strip()
+              .split(" +", -1)[SECTORS_WRITTEN_FIELD]);
     } catch (IOException e) {
       return 0;
     }
   }
 
   /** Creates the device and returns its path. */
-  abstract Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+  abstract Path create(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
       throws IOException;
 
   /**
@@ -276,8 +279,8 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device, even if a process still has its request descriptor open. That process might be
-   * suspended, or might be blocked on the device itself.
+   * Fails all current and future requests of the device, even if a process still has its request
+   * descriptor open. That process might be suspended, or might be blocked on the device itself.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 
@@ -288,14 +291,14 @@ public enum BlockDeviceBackend {
 
   /** Returns a block device and its partitions, or an empty list if the device does not exist. */
   static List<Path> withPartitions(Path device) throws IOException {
-    Path disk = sys(device, "");
+    Path disk = sysfsPath(device, "");
     if (!Files.exists(disk)) {
       return List.of();
     }
-    try (Stream<Path> inside = Files.list(disk)) {
+    try (Stream<Path> entries = Files.list(disk)) {
       return Stream.concat(
               Stream.of(device),
-              inside
+              entries
                   .filter(part -> Files.exists(part.resolve("partition")))
                   .map(part -> device.resolveSibling(part.getFileName())))
           .toList();
@@ -303,13 +306,13 @@ public enum BlockDeviceBackend {
   }
 
   /** Returns the mount points of a device and of devices stacked on it, such as LVM volumes. */
-  static List<Path> directories(Path device) throws IOException {
+  static List<Path> mountDirectories(Path device) throws IOException {
     List<Path> found = new ArrayList<>();
     MountPoint.of(device).forEach(mount -> found.add(mount.path()));
     for (Path part : withPartitions(device)) {
-      try (Stream<Path> holders = Files.list(sys(part, "holders"))) {
+      try (Stream<Path> holders = Files.list(sysfsPath(part, "holders"))) {
         for (Path holder : holders.toList()) {
-          found.addAll(directories(device.resolveSibling(holder.getFileName())));
+          found.addAll(mountDirectories(device.resolveSibling(holder.getFileName())));
         }
       }
     }
@@ -317,20 +320,21 @@ public enum BlockDeviceBackend {
   }
 
   /** Returns the size of a block device as known to the kernel. */
-  static long bytes(Path device) throws IOException {
-    return Long.parseLong(Files.readString(sys(device, "size")).strip()) * SectorRange.SECTOR_BYTES;
+  static long sizeBytes(Path device) throws IOException {
+    return Long.parseLong(Files.readString(sysfsPath(device, "size")).strip())
+        * SectorRange.SECTOR_BYTES;
   }
 
   /** Returns the sysfs path of an attribute of a disk or partition. */
-  static Path sys(Path device, String attribute) {
+  static Path sysfsPath(Path device, String attribute) {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }
 
   /** Returns the first mechanism that is available on this host. */
-  public static BlockDeviceBackend best() throws CommandException {
-    for (BlockDeviceBackend way : values()) {
-      if (way.isAvailable()) {
-        return way;
+  public static BlockDeviceBackend firstAvailable() throws CommandException {
+    for (BlockDeviceBackend backend : values()) {
+      if (backend.isAvailable()) {
+        return backend;
       }
     }
     throw new CommandException(
@@ -340,7 +344,7 @@ public enum BlockDeviceBackend {
   }
 
   /** Returns this mechanism, or throws an exception if it is not available on this host. */
-  public BlockDeviceBackend checked() throws CommandException {
+  public BlockDeviceBackend requireAvailable() throws CommandException {
     if (!isAvailable()) {
       throw new CommandException(
           ExitCode.FAILED,

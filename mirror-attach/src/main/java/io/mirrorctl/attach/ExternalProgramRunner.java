@@ -43,7 +43,7 @@ public final class ExternalProgramRunner {
   }
 
   /** The exit status and the output of a program. */
-  public record ExitResult(int status, String said) {}
+  public record ExitResult(int status, String output) {}
 
   /**
    * Runs a program and waits for it to exit.
@@ -52,20 +52,20 @@ public final class ExternalProgramRunner {
    * @throws IOException if the program fails; the message contains its output
    */
   public static String run(String... command) throws IOException {
-    ExitResult end = runUnchecked(command);
-    if (end.status() != 0) {
+    ExitResult result = runUnchecked(command);
+    if (result.status() != 0) {
       throw new IOException(
-          "%s failed: %s".formatted(String.join(" ", command), end.said().replace('\n', ' ')));
+          "%s failed: %s".formatted(String.join(" ", command), result.output().replace('\n', ' ')));
     }
-    return end.said();
+    return result.output();
   }
 
   public static ExitResult runUnchecked(String... command) throws IOException {
     Process process = builder(List.of(command)).start();
     process.getOutputStream().close();
-    String said = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
+    String output = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
     try {
-      return new ExitResult(process.waitFor(), said);
+      return new ExitResult(process.waitFor(), output);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while " + command[0] + " ran");

@@ -55,25 +55,28 @@ final class KernelNbdConfigurator {
         attribute(SOCKET_DESCRIPTOR, buffer(4).putInt(requests.descriptor()).flip());
     ByteBuffer settings =
         buffer(64)
-            .put(number(SIZE_BYTES, geometry.bytes()))
-            .put(number(BLOCK_SIZE_BYTES, geometry.sectorBytes()))
-            .put(number(TIMEOUT, 0)) // Requests wait indefinitely.
-            .put(number(SERVER_FLAGS, flags))
+            .put(longAttribute(SIZE_BYTES, geometry.bytes()))
+            .put(longAttribute(BLOCK_SIZE_BYTES, geometry.sectorBytes()))
+            .put(longAttribute(TIMEOUT, 0)) // Requests wait indefinitely.
+            .put(longAttribute(SERVER_FLAGS, flags))
             .put(attribute(SOCKETS, attribute(SOCKET_ITEM, descriptor)))
             .flip();
     try (NativeFileDescriptor socket = NativeFileDescriptor.netlink(NETLINK_GENERIC)) {
       return Path.of(
           "/dev/nbd"
-              + find(ask(socket, family(socket), REQUEST, CONNECT, settings), INDEX).getInt());
+              + findAttribute(
+                      request(socket, queryFamilyId(socket), REQUEST, CONNECT, settings), INDEX)
+                  .getInt());
     }
   }
 
-  private static short family(NativeFileDescriptor socket) throws IOException {
+  private static short queryFamilyId(NativeFileDescriptor socket) throws IOException {
     ByteBuffer name = attribute(FAMILY_NAME, ByteBuffer.wrap("nbd\0".getBytes(US_ASCII)));
-    return find(ask(socket, CONTROLLER, REQUEST, GET_FAMILY, name), FAMILY_ID).getShort();
+    return findAttribute(request(socket, CONTROLLER, REQUEST, GET_FAMILY, name), FAMILY_ID)
+        .getShort();
   }
 
-  private static ByteBuffer number(short type, long value) {
+  private static ByteBuffer longAttribute(short type, long value) {
     return attribute(type, buffer(8).putLong(value).flip());
   }
 
@@ -81,13 +84,13 @@ final class KernelNbdConfigurator {
   static void resize(Path device, long bytes) throws IOException {
     int index = Integer.parseInt(CharMatcher.inRange('0', '9').retainFrom(device.toString()));
     try (NativeFileDescriptor socket = NativeFileDescriptor.netlink(NETLINK_GENERIC)) {
-      short family = family(socket);
+      short family = queryFamilyId(socket);
       ByteBuffer changes =
           buffer(20)
               .put(attribute(INDEX, buffer(4).putInt(index).flip()))
-              .put(number(SIZE_BYTES, bytes))
+              .put(longAttribute(SIZE_BYTES, bytes))
               .flip();
-      ByteBuffer _ = ask(socket, family, (short) (REQUEST | ACKNOWLEDGE), RECONFIGURE, changes);
+      ByteBuffer _ = request(socket, family, (short) (REQUEST | ACKNOWLEDGE), RECONFIGURE, changes);
     }
   }
 
@@ -102,7 +105,7 @@ final class KernelNbdConfigurator {
   }
 
   /** Sends a netlink request and returns the attributes of the reply. */
-  private static ByteBuffer ask(
+  private static ByteBuffer request(
       NativeFileDescriptor socket, short type, short flags, byte command, ByteBuffer attributes)
       throws IOException {
     int length = HEADER_BYTES + GENERIC_HEADER_BYTES + attributes.remaining();
@@ -124,7 +127,7 @@ final class KernelNbdConfigurator {
     }
   }
 
-  private static ByteBuffer find(ByteBuffer attributes, short wanted) throws IOException {
+  private static ByteBuffer findAttribute(ByteBuffer attributes, short wanted) throws IOException {
     while (attributes.remaining() >= 4) {
       int start = attributes.position();
       int length = attributes.getShort();

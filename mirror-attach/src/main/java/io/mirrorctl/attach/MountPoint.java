@@ -35,8 +35,8 @@ record MountPoint(Path path, String device, String type, String source) {
 
   private static MountPoint parse(String line) {
     String[] fields = line.split(" ", 6);
-    String[] behind = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
-    return new MountPoint(path(fields[4]), fields[2], behind[0], behind[1]);
+    String[] afterSeparator = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
+    return new MountPoint(path(fields[4]), fields[2], afterSeparator[0], afterSeparator[1]);
   }
 
   /**
@@ -47,7 +47,7 @@ record MountPoint(Path path, String device, String type, String source) {
     Set<String> wanted = new HashSet<>();
     for (Path part : BlockDeviceBackend.withPartitions(device)) {
       wanted.add(part.toString());
-      wanted.add(Files.readString(BlockDeviceBackend.sys(part, "dev")).strip());
+      wanted.add(Files.readString(BlockDeviceBackend.sysfsPath(part, "dev")).strip());
     }
     return all().stream()
         .filter(

@@ -35,7 +35,7 @@ final class OpenFileProcessFinder {
   private static final String NBD_CLIENT = "nbd-client";
 
   /** The index of the field in a {@code mountinfo} line that contains the device numbers. */
-  private static final int DEVICE = 2;
+  private static final int DEVICE_FIELD = 2;
 
   private OpenFileProcessFinder() {}
 
@@ -43,22 +43,22 @@ final class OpenFileProcessFinder {
    * Returns a description of one process that is using any of the given paths. A process uses a
    * path if it has opened that file, or anything inside that directory.
    */
-  static Optional<String> first(List<Path> paths) {
-    return all(paths).stream().findFirst().map(OpenFileProcessFinder::name);
+  static Optional<String> describeFirstUser(List<Path> paths) {
+    return findUsers(paths).stream().findFirst().map(OpenFileProcessFinder::describe);
   }
 
   /**
    * Returns all processes that are using any of the given paths. A process uses a path if it has
    * opened that file, or anything inside that directory.
    */
-  static List<ProcessHandle> all(List<Path> paths) {
+  static List<ProcessHandle> findUsers(List<Path> paths) {
     return ProcessHandle.allProcesses()
         .filter(process -> uses(process.pid(), paths))
         .filter(process -> !program(process).equals(NBD_CLIENT))
         .toList();
   }
 
-  private static String name(ProcessHandle process) {
+  private static String describe(ProcessHandle process) {
     return "process %d (%s)".formatted(process.pid(), program(process));
   }
 
@@ -71,13 +71,13 @@ final class OpenFileProcessFinder {
     Path process = Path.of("/proc", Long.toString(pid));
     try (Stream<Path> files = Files.list(process.resolve("fd"))) {
       return Stream.concat(Stream.of(process.resolve("cwd"), process.resolve("root")), files)
-          .anyMatch(link -> leadsTo(paths, link));
+          .anyMatch(link -> pointsInto(paths, link));
     } catch (IOException | UncheckedIOException e) {
       return false; // The process has exited.
     }
   }
 
-  private static boolean leadsTo(List<Path> paths, Path link) {
+  private static boolean pointsInto(List<Path> paths, Path link) {
     try {
       return paths.stream().anyMatch(Files.readSymbolicLink(link)::startsWith);
     } catch (IOException e) {
@@ -89,21 +89,22 @@ final class OpenFileProcessFinder {
    * Finds a process that is using the block device, and returns a message for the user. The message
    * names the process and says what to do. The result is empty if no process is found.
    */
-  static Optional<String> obstacle(Path device) throws IOException {
-    String numbers = Files.readString(BlockDeviceBackend.sys(device, "dev")).strip();
-    Optional<String> elsewhere =
+  static Optional<String> busyReason(Path device) throws IOException {
+    String numbers = Files.readString(BlockDeviceBackend.sysfsPath(device, "dev")).strip();
+    Optional<String> namespaceMount =
         ProcessHandle.allProcesses()
             .filter(process -> hasMounted(process.pid(), numbers))
             .findFirst()
             .map(process ->
                 "%s has %s mounted in a mount namespace of its own, as containers do; stop it first"
-                    .formatted(name(process), device));
-    return elsewhere.isPresent()
-        ? elsewhere
-        : first(BlockDeviceBackend.withPartitions(device)).map(user -> isOpen(user, device));
+                    .formatted(describe(process), device));
+    return namespaceMount.isPresent()
+        ? namespaceMount
+        : describeFirstUser(BlockDeviceBackend.withPartitions(device))
+            .map(user -> stillOpenMessage(user, device));
   }
 
-  private static String isOpen(String user, Path device) {
+  private static String stillOpenMessage(String user, Path device) {
     return "%s has %s open; stop it first".formatted(user, device);
   }
 
@@ -116,7 +117,8 @@ final class OpenFileProcessFinder {
     Path namespace = Path.of("ns", "mnt");
     try (Stream<String> mounts =
         Files.lines(process.resolve("mountinfo"), StandardCharsets.ISO_8859_1)) {
-      return mounts.anyMatch(line -> Splitter.on(' ').splitToList(line).get(DEVICE).equals(numbers))
+      return mounts.anyMatch(
+              line -> Splitter.on(' ').splitToList(line).get(DEVICE_FIELD).equals(numbers))
           && !Files.readSymbolicLink(process.resolve(namespace))
               .equals(Files.readSymbolicLink(Path.of("/proc/self").resolve(namespace)));
     } catch (IOException | UncheckedIOException e) {
@@ -133,14 +135,14 @@ final class OpenFileProcessFinder {
    */
   static void awaitClosed(String array, List<Path> files, List<ProcessHandle> users, Env env)
       throws IOException {
-    List<ProcessHandle> left = new ArrayList<>(users);
+    List<ProcessHandle> remaining = new ArrayList<>(users);
     await(
         array,
         () -> {
-          left.removeIf(user -> !user.isAlive() || !uses(user.pid(), files));
-          return !left.isEmpty();
+          remaining.removeIf(user -> !user.isAlive() || !uses(user.pid(), files));
+          return !remaining.isEmpty();
         },
-        () -> isOpen(name(left.getFirst()), files.getFirst()),
+        () -> stillOpenMessage(describe(remaining.getFirst()), files.getFirst()),
         env);
   }
 
@@ -158,7 +160,7 @@ final class OpenFileProcessFinder {
         used,
         () -> {
           try {
-            return obstacle(device)
+            return busyReason(device)
                 .orElse(device + " is in use, but the process that uses it cannot be found");
           } catch (IOException e) {
             return device + " was still in use when the wait timed out";
@@ -167,12 +169,12 @@ final class OpenFileProcessFinder {
         env);
   }
 
-  private static void await(String array, BooleanSupplier used, Supplier<String> obstacle, Env env)
+  private static void await(String array, BooleanSupplier used, Supplier<String> reason, Env env)
       throws IOException {
-    long until = env.millis() + PROBE_TIMEOUT.toMillis();
+    long deadline = env.millis() + PROBE_TIMEOUT.toMillis();
     while (used.getAsBoolean()) {
-      if (env.millis() > until) {
-        throw new CommandException(ExitCode.FAILED, array + ": " + obstacle.get());
+      if (env.millis() > deadline) {
+        throw new CommandException(ExitCode.FAILED, array + ": " + reason.get());
       }
       try {
         env.sleep(POLL_INTERVAL);

@@ -19,7 +19,8 @@ import java.util.List;
  * Sets the {@code PR_SET_IO_FLUSHER} flag on threads; see {@code prctl(2)}. The flag is for threads
  * that serve a block device to their own host. When a flagged thread allocates memory, the kernel
  * does not make the thread wait for writeback. Waiting for writeback could deadlock, because the
- * writeback may depend on the waiting thread. New threads and processes inherit the flag, and it survives {@code exec}. Setting the flag requires {@code CAP_SYS_RESOURCE}.
+ * writeback may depend on the waiting thread. New threads and processes inherit the flag, and it
+ * survives {@code exec}. Setting the flag requires {@code CAP_SYS_RESOURCE}.
  */
 public final class PrctlIoFlusherFlag {
   private static final int F_SETFD = 2;
@@ -62,18 +63,18 @@ public final class PrctlIoFlusherFlag {
     closeSocketsOnExec();
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment text = arena.allocateFrom(ValueLayout.JAVA_BYTE, arguments);
-      List<MemorySegment> each = new ArrayList<>();
+      List<MemorySegment> pointers = new ArrayList<>();
       int start = 0;
       for (int i = 0; i < arguments.length; i++) {
         if (arguments[i] == 0) {
-          each.add(text.asSlice(start));
+          pointers.add(text.asSlice(start));
           start = i + 1;
         }
       }
       // The list is terminated by a null pointer.
-      MemorySegment list = arena.allocate(C.POINTER, each.size() + 1L);
-      for (int i = 0; i < each.size(); i++) {
-        list.setAtIndex(C.POINTER, i, each.get(i));
+      MemorySegment list = arena.allocate(C.POINTER, pointers.size() + 1L);
+      for (int i = 0; i < pointers.size(); i++) {
+        list.setAtIndex(C.POINTER, i, pointers.get(i));
       }
       int _ = (int) C.EXECV.invokeExact(arena.allocateFrom(program), list);
     } catch (Throwable t) {
@@ -112,9 +113,9 @@ public final class PrctlIoFlusherFlag {
     }
   }
 
-  private static int prctl(int what, long value) {
+  private static int prctl(int option, long value) {
     try {
-      return (int) C.PRCTL.invokeExact(what, value, 0L, 0L, 0L);
+      return (int) C.PRCTL.invokeExact(option, value, 0L, 0L, 0L);
     } catch (Throwable t) {
       throw new AssertionError("calling prctl", t);
     }
@@ -126,15 +127,17 @@ public final class PrctlIoFlusherFlag {
     private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
     private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
     static final MethodHandle PRCTL =
-        call(
+        downcall(
             "prctl",
             FunctionDescriptor.of(INT, INT, LONG, LONG, LONG, LONG),
             Linker.Option.firstVariadicArg(1));
     static final MethodHandle FCNTL =
-        call("fcntl", FunctionDescriptor.of(INT, INT, INT, INT), Linker.Option.firstVariadicArg(2));
-    static final MethodHandle EXECV = call("execv", FunctionDescriptor.of(INT, POINTER, POINTER));
+        downcall(
+            "fcntl", FunctionDescriptor.of(INT, INT, INT, INT), Linker.Option.firstVariadicArg(2));
+    static final MethodHandle EXECV =
+        downcall("execv", FunctionDescriptor.of(INT, POINTER, POINTER));
 
-    private static MethodHandle call(
+    private static MethodHandle downcall(
         String name, FunctionDescriptor type, Linker.Option... options) {
       Linker linker = Linker.nativeLinker();
       return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), type, options);

@@ -13,7 +13,7 @@ final class ReloadSignalHandler {
    * Installs an action that runs on a new thread for each SIGHUP. The action replaces any previous
    * action.
    */
-  static void handle(Runnable action) {
+  static void install(Runnable action) {
     try {
       // A direct reference to these classes causes a compiler warning that cannot be suppressed.
       Class<?> signal = Class.forName("sun.misc.Signal");

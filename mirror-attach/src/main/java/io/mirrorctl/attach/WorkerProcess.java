@@ -60,7 +60,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Returns a command that starts a worker with whichever version of mirrorctl is installed when it runs.
+   * Returns a command that starts a worker with whichever version of mirrorctl is installed when it
+   * runs.
    */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
@@ -90,7 +91,7 @@ final class WorkerProcess {
       BackgroundTasks.onSuccess(process.onExit(), _ -> stopAccepting(listener));
       Future<?> timeout = env.after(START_TIMEOUT, () -> kill(process.toHandle()));
       try {
-        return Await.joined(ready);
+        return Await.join(ready);
       } catch (IOException e) {
         kill(process.toHandle());
         int status = process.onExit().join().exitValue();
@@ -176,7 +177,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and kills it if it does not.
+   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and
+   * kills it if it does not.
    */
   void stop() {
     channel.send(SupervisorWorkerChannel.Type.STOP, "");

@@ -33,7 +33,7 @@ final class WritebackRequestSocket implements Closeable {
   /** The name of the socket in the attachment's directory. */
   static final String NAME = "sync";
 
-  private static final Duration HEARTBEAT = Duration.ofSeconds(1);
+  private static final Duration HEARTBEAT_INTERVAL = Duration.ofSeconds(1);
 
   private final ListeningSocket listener;
   private final Runnable writeback;
@@ -87,7 +87,7 @@ final class WritebackRequestSocket implements Closeable {
                 writeback.run();
                 return true;
               });
-      while (!Await.ends(done, HEARTBEAT)) {
+      while (!Await.completesWithin(done, HEARTBEAT_INTERVAL)) {
         if (!advancing.getAsBoolean()) {
           LOG.log(
               Level.WARNING,
@@ -114,10 +114,10 @@ final class WritebackRequestSocket implements Closeable {
     try (SocketChannel attachment = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
       while (true) {
         var read = Await.start(env.io(), () -> attachment.read(ByteBuffer.allocate(1)));
-        if (!Await.ends(read, timeout)) {
+        if (!Await.completesWithin(read, timeout)) {
           return false;
         }
-        if (Await.joined(read) < 0) {
+        if (Await.join(read) < 0) {
           return true;
         }
       }

@@ -16,7 +16,9 @@ class ActiveSwapDetectorTest {
             "/dev/nbd10    partition\t1020\t\t0\t\t-3",
             "/my\\040data/swap file\t\t1020\t\t0\t\t-4");
 
-    assertThat(ActiveSwapDetector.within(table, List.of(Path.of("/dev/nbd1"), Path.of("/my data"))))
+    assertThat(
+            ActiveSwapDetector.swapAreasUnder(
+                table, List.of(Path.of("/dev/nbd1"), Path.of("/my data"))))
         .containsExactly(Path.of("/dev/nbd1"), Path.of("/my data/swap"));
   }
 }

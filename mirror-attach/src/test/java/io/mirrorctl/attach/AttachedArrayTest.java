@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 class AttachedArrayTest {
   private long seconds;
 
-  private void detachWhileNodesAreAwayFor(long away) throws Exception {
+  private void detachDuringOutage(long away) throws Exception {
     Env real = Env.system();
     var ticker =
         new Ticker() {
@@ -42,14 +42,14 @@ class AttachedArrayTest {
 
   @Test
   void aFailoverIsWaitedFor() throws Exception {
-    detachWhileNodesAreAwayFor(12);
+    detachDuringOutage(12);
 
     assertThat(seconds).isEqualTo(12);
   }
 
   @Test
   void withoutANodeDetachSuggestsRecoveryBeforeForce() {
-    assertThatThrownBy(() -> detachWhileNodesAreAwayFor(3600))
+    assertThatThrownBy(() -> detachDuringOutage(3600))
         .isInstanceOfSatisfying(
             CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))
         .message()

@@ -20,7 +20,7 @@ class OpenFileProcessFinderTest {
     Process reader = new ProcessBuilder("sleep", "1000").redirectInput(file.toFile()).start();
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> OpenFileProcessFinder.all(List.of(file)).contains(reader.toHandle()));
+        .until(() -> OpenFileProcessFinder.findUsers(List.of(file)).contains(reader.toHandle()));
     return reader.toHandle();
   }
 
@@ -28,7 +28,7 @@ class OpenFileProcessFinderTest {
   void aProcessThatOpensTheFileLaterIsNotWaitedFor() throws IOException {
     List<Path> file = List.of(Files.createFile(directory.resolve("file")).toRealPath());
     ProcessHandle first = reader(file.getFirst());
-    List<ProcessHandle> users = OpenFileProcessFinder.all(file);
+    List<ProcessHandle> users = OpenFileProcessFinder.findUsers(file);
     ProcessHandle next = reader(file.getFirst());
     try {
       assertThat(users).containsExactly(first);
@@ -36,7 +36,7 @@ class OpenFileProcessFinderTest {
 
       OpenFileProcessFinder.awaitClosed("vol", file, users, Env.system());
 
-      assertThat(OpenFileProcessFinder.first(file))
+      assertThat(OpenFileProcessFinder.describeFirstUser(file))
           .hasValue("process %d (sleep)".formatted(next.pid()));
     } finally {
       first.destroy();

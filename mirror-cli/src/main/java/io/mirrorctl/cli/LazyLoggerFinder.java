@@ -19,7 +19,7 @@ import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
  */
 public final class LazyLoggerFinder extends System.LoggerFinder {
   /** The values of {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */
-  private static final Set<String> QUIET = Set.of("", "warn", "error", "off");
+  private static final Set<String> QUIET_LEVELS = Set.of("", "warn", "error", "off");
 
   private static final Supplier<System.LoggerFinder> SLF4J =
       Suppliers.memoize(SLF4JSystemLoggerFinder::new);
@@ -29,7 +29,8 @@ public final class LazyLoggerFinder extends System.LoggerFinder {
     return new LazyLogger(name, Suppliers.memoize(() -> SLF4J.get().getLogger(name, module)));
   }
 
-  private record LazyLogger(String name, Supplier<System.Logger> awake) implements System.Logger {
+  private record LazyLogger(String name, Supplier<System.Logger> delegate)
+      implements System.Logger {
     @Override
     public String getName() {
       return name;
@@ -37,7 +38,7 @@ public final class LazyLoggerFinder extends System.LoggerFinder {
 
     @Override
     public boolean isLoggable(Level level) {
-      return !isBelowAll(level) && awake.get().isLoggable(level);
+      return !isSuppressed(level) && delegate.get().isLoggable(level);
     }
 
     @Override
@@ -46,8 +47,8 @@ public final class LazyLoggerFinder extends System.LoggerFinder {
         @Nullable ResourceBundle bundle,
         @Nullable String message,
         @Nullable Throwable thrown) {
-      if (!isBelowAll(level)) {
-        awake.get().log(level, bundle, message, thrown);
+      if (!isSuppressed(level)) {
+        delegate.get().log(level, bundle, message, thrown);
       }
     }
 
@@ -57,16 +58,16 @@ public final class LazyLoggerFinder extends System.LoggerFinder {
         @Nullable ResourceBundle bundle,
         @Nullable String format,
         @Nullable Object... parameters) {
-      if (!isBelowAll(level)) {
-        awake.get().log(level, bundle, format, parameters);
+      if (!isSuppressed(level)) {
+        delegate.get().log(level, bundle, format, parameters);
       }
     }
 
-    private boolean isBelowAll(Level level) {
+    private boolean isSuppressed(Level level) {
       String lowest = System.getProperty(LogSetup.LEVEL_PROPERTY);
       return lowest != null
           && !name.equals(EventFeed.INCIDENT_LOG)
-          && QUIET.contains(lowest)
+          && QUIET_LEVELS.contains(lowest)
           && level.getSeverity() < Level.WARNING.getSeverity();
     }
   }

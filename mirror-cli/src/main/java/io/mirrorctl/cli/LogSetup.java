@@ -27,7 +27,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
   public static final String LEVEL_PROPERTY = "mirrorctl.log";
 
   /** Declares that mirrorctl controls the logging of this process. */
-  static void takeOver() {
+  static void enable() {
     System.setProperty(LEVEL_PROPERTY, System.getProperty(LEVEL_PROPERTY, ""));
   }
 

@@ -17,8 +17,8 @@ public final class Main {
     if (servesWriteback(List.of(args))) {
       PrctlIoFlusherFlag.markProcess(); // This call may restart the JVM, so it comes first.
     }
-    OutOfMemoryExitHandler.prepare();
-    LogSetup.takeOver();
+    OutOfMemoryExitHandler.install();
+    LogSetup.enable();
     if (args.length == 2 && args[0].equals(Worker.COMMAND)) {
       Worker.run(Path.of(args[1]));
     }

@@ -22,7 +22,7 @@ final class OutOfMemoryExitHandler {
   private OutOfMemoryExitHandler() {}
 
   @SuppressWarnings("restricted") // The purpose of this class is to call a C function.
-  static void prepare() {
+  static void install() {
     Integer signal = Integer.getInteger(SIGNAL_PROPERTY);
     if (signal == null) {
       return;

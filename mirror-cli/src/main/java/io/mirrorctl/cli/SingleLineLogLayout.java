@@ -30,7 +30,7 @@ final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
     text.append(TIME.format(event.getInstant()))
         .append(" %-5s ".formatted(event.getLevel()))
         .append(showSource ? logger.substring(logger.lastIndexOf('.') + 1) + ": " : "")
-        .append(TerminalTextEscaper.of(event.getFormattedMessage()))
+        .append(TerminalTextEscaper.escape(event.getFormattedMessage()))
         .append('\n');
     if (event.getThrowableProxy() != null) {
       append(text, "", event.getThrowableProxy());
@@ -41,7 +41,7 @@ final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
   private static void append(StringBuilder text, String relation, IThrowableProxy thrown) {
     text.append(relation).append(thrown.getClassName());
     if (thrown.getMessage() != null) {
-      text.append(": ").append(TerminalTextEscaper.of(thrown.getMessage()));
+      text.append(": ").append(TerminalTextEscaper.escape(thrown.getMessage()));
     }
     text.append('\n');
     if (thrown.isCyclic()) {

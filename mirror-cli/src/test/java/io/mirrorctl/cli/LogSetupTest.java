@@ -57,7 +57,7 @@ class LogSetupTest {
 
   /** A disk can have any name, and that name appears in messages and exceptions. */
   @Test
-  void noNameBeginsALineOfItsOwn() {
+  void aNameCannotInjectALogLine() {
     var context = (LoggerContext) LoggerFactory.getILoggerFactory();
     var layout = new SingleLineLogLayout();
     String name = "/srv/a\n12:00:00.000 ERROR Node: all is lost\u001b[2J\u2028";

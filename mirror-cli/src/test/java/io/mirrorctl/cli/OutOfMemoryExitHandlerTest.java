@@ -21,7 +21,7 @@ class OutOfMemoryExitHandlerTest {
     private Hungry() {}
 
     public static void main(String[] args) throws InterruptedException {
-      OutOfMemoryExitHandler.prepare();
+      OutOfMemoryExitHandler.install();
       Thread eater =
           Thread.ofPlatform()
               .start(() -> {

@@ -31,18 +31,18 @@ public final class ApiErrorMessageRewriter {
    */
   private static final Pattern FLAG = Pattern.compile("\\bmirrorctl [^;,]*|(?<![^ (])--[a-z-]+");
 
-  private final Map<String, String> methods;
+  private final Map<String, String> replacements;
 
   /** Creates a rewriter from a map of command-line flags to their replacement text. */
-  public ApiErrorMessageRewriter(Map<String, String> methods) {
-    this.methods = Map.copyOf(methods);
+  public ApiErrorMessageRewriter(Map<String, String> replacements) {
+    this.replacements = Map.copyOf(replacements);
   }
 
   /** Returns the message with every known flag replaced. */
   public String rewrite(String message) {
     return FLAG.matcher(message)
-        .replaceAll(
-            flag -> Matcher.quoteReplacement(methods.getOrDefault(flag.group(), flag.group())));
+        .replaceAll(flag ->
+            Matcher.quoteReplacement(replacements.getOrDefault(flag.group(), flag.group())));
   }
 
   /** Returns an exception with the same reason and stack trace, and a rewritten message. */

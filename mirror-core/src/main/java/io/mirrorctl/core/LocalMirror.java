@@ -37,7 +37,7 @@ import java.util.Optional;
  * through the C library.
  */
 public final class LocalMirror implements Mirror {
-  private static final ApiErrorMessageRewriter ASSEMBLY_ADVICE =
+  private static final ApiErrorMessageRewriter ASSEMBLY_REWRITER =
       new ApiErrorMessageRewriter(
           Map.of(
               "--run",
@@ -73,39 +73,40 @@ public final class LocalMirror implements Mirror {
    *     hold another array or other data
    * @throws IllegalArgumentException if {@link NewArray#withForce} is set
    */
-  public static LocalMirror open(NewArray wanted) throws IOException {
-    return open(wanted, ArrayOptions.DEFAULT);
+  public static LocalMirror open(NewArray spec) throws IOException {
+    return open(spec, ArrayOptions.DEFAULT);
   }
 
   /**
    * Opens or creates an array like {@link #open(NewArray)}, with options. If the options specify
    * read-only access, this method never creates the array.
    */
-  public static LocalMirror open(NewArray wanted, ArrayOptions options) throws IOException {
+  public static LocalMirror open(NewArray spec, ArrayOptions options) throws IOException {
     checkArgument(
-        !wanted.force(),
+        !spec.force(),
         "LocalMirror.open never overwrites data; remove NewArray.withForce(), or call LocalMirror.create");
-    List<Path> disks = pathsOf(wanted);
-    DiskInspectionResult survey = DiskInspectionResult.of(wanted.name(), disks);
-    if (!survey.members().isEmpty()) {
-      return assemblePaths(wanted.name(), survey.members(), options, survey.problems());
+    List<Path> disks = pathsOf(spec);
+    DiskInspectionResult inspection = DiskInspectionResult.of(spec.name(), disks);
+    if (!inspection.members().isEmpty()) {
+      return assemblePaths(spec.name(), inspection.members(), options, inspection.problems());
     }
     if (options.readOnly()) {
-      throw ArrayException.failed("there is no array to open read-only").after(survey.problems());
+      throw ArrayException.failed("there is no array to open read-only")
+          .after(inspection.problems());
     }
-    if (survey.allBlank()) {
+    if (inspection.allBlank()) {
       for (Path disk : disks) {
         DiskInspectionResult.checkEmpty(disk, MAX_VERIFIED_BYTES);
       }
-      return create(wanted, options);
+      return create(spec, options);
     }
-    if (wanted.sizeBytes() > 0 && disks.stream().allMatch(LocalMirror::isNewFile)) {
-      return createFiles(wanted, options);
+    if (spec.sizeBytes() > 0 && disks.stream().allMatch(LocalMirror::isNewFile)) {
+      return createFiles(spec, options);
     }
     throw ArrayException.refused(
             "no member of array %s was found, so check the paths. A new array needs either blank disks, or new file names and NewArray.withSizeBytes"
-                .formatted(wanted.name()))
-        .after(survey.problems());
+                .formatted(spec.name()))
+        .after(inspection.problems());
   }
 
   /**
@@ -113,8 +114,8 @@ public final class LocalMirror implements Mirror {
    * missing, blank or unreadable. The excluded disks are left unchanged. Writes that reached only
    * the excluded members are not visible.
    */
-  public static LocalMirror openDegraded(NewArray wanted) throws IOException {
-    return open(wanted, ArrayOptions.DEFAULT.withRun(true));
+  public static LocalMirror openDegraded(NewArray spec) throws IOException {
+    return open(spec, ArrayOptions.DEFAULT.withRun(true));
   }
 
   /**
@@ -127,14 +128,14 @@ public final class LocalMirror implements Mirror {
     return Files.notExists(path) && (!path.startsWith("/dev") || path.startsWith("/dev/shm"));
   }
 
-  private static LocalMirror createFiles(NewArray wanted, ArrayOptions options) throws IOException {
-    long size = wanted.sizeBytes();
+  private static LocalMirror createFiles(NewArray spec, ArrayOptions options) throws IOException {
+    long size = spec.sizeBytes();
     // Reserve space for metadata. The data offset grows with the disk up to about 128 MiB, and
     // checksums need a thousandth of the size.
     long metadata = (8L << 20) + Math.min(size / 8, 256L << 20) + size / 256;
     List<Path> created = new ArrayList<>();
     try {
-      for (Path disk : pathsOf(wanted)) {
+      for (Path disk : pathsOf(spec)) {
         created.add(Files.createFile(disk));
         SparseFileInitializer.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
       }
@@ -142,11 +143,11 @@ public final class LocalMirror implements Mirror {
       deleteAll(created);
       throw ArrayException.failed(
           "the files of array %s cannot be created (%s); check that their directories exist and are writable"
-              .formatted(wanted.name(), e),
+              .formatted(spec.name(), e),
           e);
     }
     try {
-      return create(wanted.withAssumeClean(), options);
+      return create(spec.withAssumeClean(), options);
     } catch (ArrayException e) {
       // If creation was refused to protect data, another process has already used the new files, so
       // they must not be deleted.
@@ -170,14 +171,14 @@ public final class LocalMirror implements Mirror {
    * @throws ArrayException if a disk holds data and {@link NewArray#withForce} is not set; nothing
    *     has been written in that case
    */
-  public static LocalMirror create(NewArray wanted) throws IOException {
-    return create(wanted, ArrayOptions.DEFAULT);
+  public static LocalMirror create(NewArray spec) throws IOException {
+    return create(spec, ArrayOptions.DEFAULT);
   }
 
-  private static LocalMirror create(NewArray wanted, ArrayOptions options) throws IOException {
-    List<BlockDevice> devices = openDevices(pathsOf(wanted), options);
+  private static LocalMirror create(NewArray spec, ArrayOptions options) throws IOException {
+    List<BlockDevice> devices = openDevices(pathsOf(spec), options);
     try {
-      ArrayCreation.plan(wanted.on(devices, Optional.empty()), Env.system()).overwrite();
+      ArrayCreation.plan(spec.on(devices, Optional.empty()), Env.system()).overwrite();
     } catch (ArrayException e) {
       closeAll(devices, e);
       throw ApiErrorMessageRewriter.CREATE.rewrite(e);
@@ -185,11 +186,11 @@ public final class LocalMirror implements Mirror {
       closeAll(devices, e);
       throw e;
     }
-    return assemble(wanted.name(), devices, options, Env.system());
+    return assemble(spec.name(), devices, options, Env.system());
   }
 
-  private static List<Path> pathsOf(NewArray wanted) {
-    return wanted.allDisks().stream().map(Path::of).toList();
+  private static List<Path> pathsOf(NewArray spec) {
+    return spec.allDisks().stream().map(Path::of).toList();
   }
 
   private static LocalMirror assemblePaths(
@@ -198,7 +199,7 @@ public final class LocalMirror implements Mirror {
     try {
       return assemble(name, openDevices(disks, options), options, Env.system());
     } catch (ArrayException e) {
-      throw ASSEMBLY_ADVICE.rewrite(e.after(problems));
+      throw ASSEMBLY_REWRITER.rewrite(e.after(problems));
     }
   }
 

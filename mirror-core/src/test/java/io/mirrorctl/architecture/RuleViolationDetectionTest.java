@@ -153,7 +153,7 @@ class RuleViolationDetectionTest {
   }
 
   @Test
-  void everyRuleHasSomethingToFind() {
+  void everyRuleHasAViolatingFixture() {
     assertThat(rules()).extracting(Rule::name).containsExactlyElementsOf(culprits().keySet());
     assertThat(culprits().values()).noneMatch(List::isEmpty);
   }

@@ -34,7 +34,7 @@ class LargeArrayTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void itsBitmapCostsLittleMemoryMoreThanThatOfASmallArray(boolean clean) throws Exception {
+  void theBitmapOfALargeArrayNeedsLittleExtraMemory(boolean clean) throws Exception {
     long small = heapWithArrayOf(64 * MIB, clean);
     long large = heapWithArrayOf(15 * TIB, clean);
 
@@ -42,7 +42,7 @@ class LargeArrayTest {
   }
 
   @Test
-  void itsLastBlockIsWrittenAndReadBack() throws Exception {
+  void theLastBlockOfALargeArrayIsWrittenAndReadBack() throws Exception {
     List<Path> disks = create(15 * TIB, true);
     try (LocalMirror mirror = assemble(disks)) {
       long last = mirror.sizeBytes() - 4096;

@@ -7,7 +7,6 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.Checkout;
 import java.io.IOException;
 import java.nio.file.Files;
-import java.util.Arrays;
 import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -26,25 +25,28 @@ public record PlantedBug(String name, List<Patch> patches) {
    * A change to one class.
    *
    * @param file its path below io/mirrorctl in the main or test sources, without the extension
-   * @param right text that occurs exactly once in the file, ignoring differences in white space
-   * @param wrong the replacement
+   * @param original text that occurs exactly once in the file, ignoring differences in white space
+   * @param replacement the replacement
    */
-  public record Patch(String file, String right, String wrong) {}
+  public record Patch(String file, String original, String replacement) {}
 
   /** Returns a bug that consists of one {@link Patch}. */
-  public static PlantedBug of(String name, String file, String right, String wrong) {
-    return new PlantedBug(name, List.of(new Patch(file, right, wrong)));
+  public static PlantedBug of(String name, String file, String original, String replacement) {
+    return new PlantedBug(name, List.of(new Patch(file, original, replacement)));
   }
 
   /** Returns this bug with one more patch. */
-  public PlantedBug with(String file, String right, String wrong) {
+  public PlantedBug with(String file, String original, String replacement) {
     List<Patch> all =
-        ImmutableList.<Patch>builder().addAll(patches).add(new Patch(file, right, wrong)).build();
+        ImmutableList.<Patch>builder()
+            .addAll(patches)
+            .add(new Patch(file, original, replacement))
+            .build();
     return new PlantedBug(name, all);
   }
 
   /** Returns this bug with a shorter liveness timeout, so that a hang is detected sooner. */
-  public PlantedBug hanging() {
+  public PlantedBug withShortTimeout() {
     return with(
         "dlm/simulation/SimulatedCluster",
         "AWAIT_TIMEOUT = Duration.ofMinutes(10);",
@@ -75,22 +77,33 @@ public record PlantedBug(String name, List<Patch> patches) {
     String source = Files.readString(Checkout.sourceOf(file));
     for (Patch patch : patches) {
       if (patch.file().equals(file)) {
-        source = planted(source, patch);
+        source = applyPatch(source, patch);
       }
     }
     return source;
   }
 
-  private String planted(String source, Patch patch) {
-    Matcher place =
+  private String applyPatch(String source, Patch patch) {
+    Matcher matcher =
         Pattern.compile(
-                TOKEN.matcher(patch.right()).results().map(token -> Pattern.quote(token.group())).collect(Collectors.joining("\\s*")))
+                TOKEN
+                    .matcher(patch.original())
+                    .results()
+                    .map(token -> Pattern.quote(token.group()))
+                    .collect(Collectors.joining("\\s*")))
             .matcher(source);
     checkState(
-        place.find(), "%s: %s has changed: it has no \"%s\"", name, patch.file(), patch.right());
+        matcher.find(),
+        "%s: %s has changed: it has no \"%s\"",
+        name,
+        patch.file(),
+        patch.original());
     String planted =
-        source.substring(0, place.start()) + patch.wrong() + source.substring(place.end());
-    checkState(!place.find(), "%s: %s has more than one \"%s\"", name, patch.file(), patch.right());
+        source.substring(0, matcher.start())
+            + patch.replacement()
+            + source.substring(matcher.end());
+    checkState(
+        !matcher.find(), "%s: %s has more than one \"%s\"", name, patch.file(), patch.original());
     return planted;
   }
 

@@ -26,24 +26,24 @@ final class JoinedLockspaces {
    * @throws IllegalStateException if the name is in use; the message says what to do
    */
   synchronized CompletableFuture<JoinOutcome> join(
-      String name, Supplier<CompletableFuture<JoinOutcome>> joining) {
-    joins.values().removeIf(join -> join.isDone() && joined(join).isEmpty());
+      String name, Supplier<CompletableFuture<JoinOutcome>> startJoin) {
+    joins.values().removeIf(join -> join.isDone() && activeLockspace(join).isEmpty());
     if (joins.containsKey(name)) {
       throw new IllegalStateException(
           "this node is in lockspace %s already: use the existing Lockspace, or wait until the node has left it"
               .formatted(name));
     }
-    CompletableFuture<JoinOutcome> join = joining.get();
+    CompletableFuture<JoinOutcome> join = startJoin.get();
     joins.put(name, join);
     return join;
   }
 
   /** Returns the lockspaces of which this node is a member, in join order. */
   synchronized List<Lockspace> all() {
-    return joins.values().stream().flatMap(join -> joined(join).stream()).toList();
+    return joins.values().stream().flatMap(join -> activeLockspace(join).stream()).toList();
   }
 
-  private static Optional<Lockspace> joined(CompletableFuture<JoinOutcome> join) {
+  private static Optional<Lockspace> activeLockspace(CompletableFuture<JoinOutcome> join) {
     return join.state() == Future.State.SUCCESS
             && join.resultNow() instanceof JoinOutcome.Joined(Lockspace lockspace)
             && !lockspace.isOver()

@@ -22,8 +22,8 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The queue for one lock name within a process. It tracks the lock's local holders and its
- * waiting requests.
+ * The queue for one lock name within a process. It tracks the lock's local holders and its waiting
+ * requests.
  *
  * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible
  * with each other. Second, the process holds the {@link ProcessSharedClusterLock} in a mode at
@@ -39,10 +39,10 @@ import org.jspecify.annotations.Nullable;
  * runs application code.
  */
 final class LocalLockQueue {
-  private static final Duration DEFERRAL = Duration.ofMillis(100);
+  private static final Duration DEADLOCK_RETRY_DELAY = Duration.ofMillis(100);
 
   private final String name;
-  private final ProcessSharedClusterLock node;
+  private final ProcessSharedClusterLock clusterLock;
   private final Loop loop;
   private final Env env;
   private final Set<LockHandle> holders = new HashSet<>();
@@ -51,7 +51,7 @@ final class LocalLockQueue {
   private final Deque<LocalLockRequest> priority = new ArrayDeque<>();
 
   private final Deque<LocalLockRequest> waiting = new ArrayDeque<>();
-  private final ReadLockCache retention = new ReadLockCache();
+  private final ReadLockCache readCache = new ReadLockCache();
   private CompletableFuture<Void> settled = CompletableFuture.completedFuture(null);
   private LockMode nodeMode = LockMode.NL;
   private @Nullable CompletableFuture<LockOutcome> operation;
@@ -73,9 +73,9 @@ final class LocalLockQueue {
   private boolean advancing;
   private boolean ended;
 
-  LocalLockQueue(String name, ProcessSharedClusterLock node, Loop loop, Env env) {
+  LocalLockQueue(String name, ProcessSharedClusterLock clusterLock, Loop loop, Env env) {
     this.name = name;
-    this.node = node;
+    this.clusterLock = clusterLock;
     this.loop = loop;
     this.env = env;
   }
@@ -86,7 +86,7 @@ final class LocalLockQueue {
       return false;
     }
     acquisitions++;
-    retention.requested(request.mode, env.millis());
+    readCache.onRequest(request.mode, env.millis());
     (request.mode == LockMode.NL ? priority : waiting).add(request);
     advance();
     return true;
@@ -100,9 +100,9 @@ final class LocalLockQueue {
         requests().stream().noneMatch(other -> other.handle == handle),
         "another call on this handle of lock %s is in progress",
         name);
-    retention.drop();
+    readCache.drop();
     if (request.value == null && handle.mode().includes(request.mode)) {
-      handle.downgraded(request.mode);
+      handle.onDowngraded(request.mode);
       request.granted.complete(true);
     } else if (priority.stream()
         .anyMatch(other -> blocks(handle, other) && blocks(other.handle, request))) {
@@ -158,8 +158,8 @@ final class LocalLockQueue {
    * Notifies the holders that the lock has been lost. The holders continue to exclude other threads
    * until their handles are closed.
    */
-  synchronized void loseHolders(String reason) {
-    holders.forEach(holder -> holder.lose(reason));
+  synchronized void notifyHoldersLost(String reason) {
+    holders.forEach(holder -> holder.markLost(reason));
     for (LocalLockRequest request : requests()) {
       if (holders.contains(request.handle)) {
         fail(request, new LockLostException(name, reason));
@@ -170,7 +170,7 @@ final class LocalLockQueue {
 
   synchronized void end(String reason) {
     ended = true;
-    holders.forEach(holder -> holder.lose(reason));
+    holders.forEach(holder -> holder.markLost(reason));
     requests().forEach(request -> fail(request, new LockLostException(name, reason)));
     settled.complete(null);
   }
@@ -181,9 +181,9 @@ final class LocalLockQueue {
    */
   synchronized boolean retireIfIdle() {
     if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
-      if (node.isOpen()) {
-        retention.drop();
-        start(node.unlock(), null);
+      if (clusterLock.isOpen()) {
+        readCache.drop();
+        start(clusterLock.unlock(), null);
       } else {
         ended = true;
       }
@@ -224,34 +224,34 @@ final class LocalLockQueue {
     withdrawExpired();
     LockMode needed = neededMode();
     LocalLockRequest next = next();
-    LockRequest wanted = next == null ? null : translate(next);
+    LockRequest wanted = next == null ? null : toClusterRequest(next);
     if (operation != null) {
       if (submitted != null && (needed != nodeMode || !submitted.equals(wanted))) {
         submitted = null;
-        node.cancel(operation);
+        clusterLock.cancel(operation);
       }
       return false;
     }
-    if (acquisitions == 1 && isUnused() && node.isOpen()) {
+    if (acquisitions == 1 && isUnused() && clusterLock.isOpen()) {
       // Unlocking without first converting to NL saves a commit for a name that is used only once.
-      start(node.unlock(), null);
+      start(clusterLock.unlock(), null);
       return true;
     }
     if (needed != nodeMode) {
-      start(node.convert(LockRequest.to(needed)), null);
+      start(clusterLock.convert(LockRequest.to(needed)), null);
       return true;
     }
     settled.complete(null);
     if (next == null || wanted.equals(deferred)) {
       return false;
     }
-    Grant retained = retention.grant();
+    Grant retained = readCache.grant();
     if (retained != null && next.mode == LockMode.PR) {
       admit(next, retained);
     } else if (retained != null) {
-      retention.drop();
+      readCache.drop();
     } else {
-      start(node.convert(wanted), wanted);
+      start(clusterLock.convert(wanted), wanted);
     }
     return true;
   }
@@ -268,9 +268,9 @@ final class LocalLockQueue {
   }
 
   private LockMode neededMode() {
-    LockMode needed = retention.grant() == null ? LockMode.NL : LockMode.PR;
+    LockMode needed = readCache.grant() == null ? LockMode.NL : LockMode.PR;
     for (LockHandle holder : holders) {
-      needed = covering(needed, holder.mode());
+      needed = coveringMode(needed, holder.mode());
     }
     return needed;
   }
@@ -294,9 +294,9 @@ final class LocalLockQueue {
    * for less than the mode that this node already holds. If the lock is granted too late to be
    * used, a downgrade can therefore restore the previous mode.
    */
-  private LockRequest translate(LocalLockRequest request) {
+  private LockRequest toClusterRequest(LocalLockRequest request) {
     return new LockRequest(
-        covering(nodeMode, request.mode),
+        coveringMode(nodeMode, request.mode),
         Optional.ofNullable(request.value),
         Bytes.EMPTY,
         request.expired,
@@ -309,17 +309,18 @@ final class LocalLockQueue {
     BackgroundTasks.onCompletion(
         started,
         (outcome, failure) ->
-            completed(
+            onOperationComplete(
                 request, failure == null ? outcome : new LockOutcome.Halted(failure.toString())));
   }
 
-  private synchronized void completed(@Nullable LockRequest request, LockOutcome outcome) {
+  private synchronized void onOperationComplete(
+      @Nullable LockRequest request, LockOutcome outcome) {
     operation = null;
     submitted = null;
-    retention.replied(env.millis());
+    readCache.onReply(env.millis());
     LocalLockRequest next = next();
     boolean answersNext =
-        next != null && request != null && translate(next).orBusy().equals(request.orBusy());
+        next != null && request != null && toClusterRequest(next).orBusy().equals(request.orBusy());
     switch (outcome) {
       case LockOutcome.Granted(Grant grant) -> {
         nodeMode = grant.mode();
@@ -354,7 +355,7 @@ final class LocalLockQueue {
    */
   private void defer(LockRequest request) {
     deferred = request;
-    later(DEFERRAL, () -> deferred = null);
+    schedule(DEADLOCK_RETRY_DELAY, () -> deferred = null);
   }
 
   /**
@@ -370,15 +371,15 @@ final class LocalLockQueue {
           next = next()) {
         admit(next, grant);
       }
-      if (retention.retain(grant)) {
-        later(ReadLockCache.DURATION, retention::drop);
+      if (readCache.retain(grant)) {
+        schedule(ReadLockCache.DURATION, readCache::drop);
       }
     }
   }
 
   private void admit(LocalLockRequest request, Grant grant) {
     LockHandle handle = request.handle;
-    handle.granted(
+    handle.onGranted(
         request.mode,
         request.value == null ? grant.version() : handle.fencingToken(),
         grant.value());
@@ -386,7 +387,7 @@ final class LocalLockQueue {
     finish(request, true);
   }
 
-  private void later(Duration delay, Runnable change) {
+  private void schedule(Duration delay, Runnable change) {
     loop.after(
         delay,
         () -> {
@@ -426,7 +427,7 @@ final class LocalLockQueue {
    * Returns the weakest mode that includes both given modes. CW and PR are the only pair in which
    * neither mode includes the other.
    */
-  private static LockMode covering(LockMode first, LockMode second) {
+  private static LockMode coveringMode(LockMode first, LockMode second) {
     if (first.includes(second)) {
       return first;
     }

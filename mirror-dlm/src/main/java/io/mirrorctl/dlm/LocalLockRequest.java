@@ -64,7 +64,7 @@ final class LocalLockRequest {
     }
     if (!join()) {
       deadline.withGrace().awaitUninterruptibly(queue.settled());
-      throw deadline.exceeded(handle.name(), mode, reason);
+      throw deadline.timeoutException(handle.name(), mode, reason);
     }
   }
 
@@ -85,7 +85,7 @@ final class LocalLockRequest {
   /** Waits without a timeout, and returns whether the request was granted. */
   boolean join() throws IOException {
     try {
-      return Await.joined(granted);
+      return Await.join(granted);
     } catch (CompletionException e) {
       Throwables.throwIfUnchecked(e.getCause());
       throw e;

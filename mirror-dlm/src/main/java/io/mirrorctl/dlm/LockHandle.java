@@ -26,7 +26,7 @@ public final class LockHandle implements AutoCloseable {
   private final LocalLockQueue queue;
   private final Lease lease;
   private final Env env;
-  private final CompletableFuture<String> loss = new CompletableFuture<>();
+  private final CompletableFuture<String> lossReason = new CompletableFuture<>();
   private volatile LockMode mode = LockMode.NL;
   private volatile ValueBlock value = ValueBlock.ZERO;
   private volatile long token;
@@ -50,10 +50,10 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token, which is greater than that of every earlier holder that
-   * held this lock in an incompatible mode. Send the token with each request to the protected
-   * resource. The resource should reject tokens lower than the highest token that it has seen. A
-   * conversion may increase the token.
+   * Returns the fencing token, which is greater than that of every earlier holder that held this
+   * lock in an incompatible mode. Send the token with each request to the protected resource. The
+   * resource should reject tokens lower than the highest token that it has seen. A conversion may
+   * increase the token.
    */
   public long fencingToken() {
     return token;
@@ -62,9 +62,9 @@ public final class LockHandle implements AutoCloseable {
   /** Returns whether the lock is neither closed nor lost. Once false, the result stays false. */
   public boolean isHeld() {
     if (!lease.isValid()) {
-      lose(LEASE_EXPIRED);
+      markLost(LEASE_EXPIRED);
     }
-    return !closed && !loss.isDone();
+    return !closed && !lossReason.isDone();
   }
 
   /**
@@ -73,7 +73,7 @@ public final class LockHandle implements AutoCloseable {
    * the lock. Dependent stages may block. A lost handle must still be closed.
    */
   public CompletableFuture<String> whenLost() {
-    return loss.thenApplyAsync(reason -> reason, env::ioWhenPossible);
+    return lossReason.thenApplyAsync(reason -> reason, env::ioWhenPossible);
   }
 
   /**
@@ -81,7 +81,7 @@ public final class LockHandle implements AutoCloseable {
    * empty.
    */
   public byte[] value() {
-    return LockNameAndValueCodec.value(value);
+    return LockNameAndValueCodec.decodeValue(value);
   }
 
   /**
@@ -102,7 +102,7 @@ public final class LockHandle implements AutoCloseable {
    * @throws IllegalStateException if the mode is not PW or EX, or the handle is closed
    */
   public void setValue(byte[] newValue) throws IOException {
-    Bytes block = LockNameAndValueCodec.block(newValue);
+    Bytes block = LockNameAndValueCodec.encodeValue(newValue);
     LockMode current = mode;
     checkState(
         current.includes(LockMode.PW),
@@ -148,23 +148,23 @@ public final class LockHandle implements AutoCloseable {
   void checkHeld() throws LockLostException {
     if (!isHeld()) {
       checkState(!closed, "the handle of lock %s is closed", name);
-      throw new LockLostException(name, loss.resultNow());
+      throw new LockLostException(name, lossReason.resultNow());
     }
   }
 
-  void granted(LockMode newMode, long newToken, ValueBlock newValue) {
+  void onGranted(LockMode newMode, long newToken, ValueBlock newValue) {
     token = newToken;
     value = newValue;
     mode = newMode;
   }
 
-  void downgraded(LockMode newMode) {
+  void onDowngraded(LockMode newMode) {
     mode = newMode;
   }
 
-  void lose(String reason) {
+  void markLost(String reason) {
     if (!closed) {
-      loss.complete(reason);
+      lossReason.complete(reason);
     }
   }
 }

@@ -73,10 +73,11 @@ public final class LockManager implements AutoCloseable {
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** The earlier incarnations of all nodes in this process. */
-  private static final PastIncarnationIoTracker PAST = new PastIncarnationIoTracker();
+  private static final PastIncarnationIoTracker PAST_INCARNATIONS = new PastIncarnationIoTracker();
 
   /**
-   * The timeout for blocking calls. It is longer than the join timeout, so it expires only if ZooKeeper is unreachable.
+   * The timeout for blocking calls. It is longer than the join timeout, so it expires only if
+   * ZooKeeper is unreachable.
    */
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
@@ -84,19 +85,19 @@ public final class LockManager implements AutoCloseable {
   private final Membership membership;
   private final Membership callerMembership;
   private final CallbackExecutor callbacks;
-  private final Duration lastTasks;
+  private final Duration loopCloseDelay;
   private final JoinedLockspaces lockspaces = new JoinedLockspaces();
   private final List<BroadcastChannel> channels = new ArrayList<>();
   private final AtomicBoolean closed = new AtomicBoolean();
 
   private LockManager(
-      Loop loop, Membership membership, CallbackExecutor callbacks, Duration lastTasks) {
+      Loop loop, Membership membership, CallbackExecutor callbacks, Duration loopCloseDelay) {
     this.loop = loop;
     this.membership = membership;
     this.callbacks = callbacks;
     this.callerMembership =
         CallbackExecutorProxies.service(Membership.class, membership, callbacks);
-    this.lastTasks = lastTasks;
+    this.loopCloseDelay = loopCloseDelay;
   }
 
   /**
@@ -111,7 +112,8 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins with custom settings. The session timeout is derived from the cluster's heartbeat, so the one in {@code servers} is ignored.
+   * Joins with custom settings. The session timeout is derived from the cluster's heartbeat, so the
+   * one in {@code servers} is ignored.
    *
    * @param listener is notified when nodes join or leave, and when this node halts
    */
@@ -146,11 +148,14 @@ public final class LockManager implements AutoCloseable {
       FenceAgent fence,
       Duration limit)
       throws IOException {
-    var halting = new AtomicReference<Membership>();
-    Loop loop = Loop.start("mirror-dlm-" + settings.node(), (_, e) -> failed(halting.get(), e));
-    var callbacks = new CallbackExecutor(Env.system(), e -> failed(halting.get(), e));
-    Executor haltingOnFailure = task -> callbacks.execute(() -> runOrHalt(task, halting.get()));
-    halting.set(
+    var membershipRef = new AtomicReference<Membership>();
+    Loop loop =
+        Loop.start(
+            "mirror-dlm-" + settings.node(), (_, e) -> onTaskFailure(membershipRef.get(), e));
+    var callbacks = new CallbackExecutor(Env.system(), e -> onTaskFailure(membershipRef.get(), e));
+    Executor haltingOnFailure =
+        task -> callbacks.execute(() -> runOrHalt(task, membershipRef.get()));
+    membershipRef.set(
         Membership.of(
             settings,
             new MemberPorts(
@@ -161,8 +166,8 @@ public final class LockManager implements AutoCloseable {
                     MembershipListener.class, listener, haltingOnFailure),
                 CallbackExecutorProxies.listener(Arbiter.class, arbiter, callbacks),
                 CallbackExecutorProxies.listener(FenceAgent.class, fence, callbacks),
-                PAST)));
-    return join(loop, halting.get(), callbacks, settings.lastTasks(), limit);
+                PAST_INCARNATIONS)));
+    return join(loop, membershipRef.get(), callbacks, settings.lastTasks(), limit);
   }
 
   /**
@@ -172,10 +177,10 @@ public final class LockManager implements AutoCloseable {
       Loop loop,
       Membership membership,
       CallbackExecutor callbacks,
-      Duration lastTasks,
+      Duration loopCloseDelay,
       Duration limit)
       throws IOException {
-    LockManager manager = new LockManager(loop, membership, callbacks, lastTasks);
+    LockManager manager = new LockManager(loop, membership, callbacks, loopCloseDelay);
     boolean joined = false;
     try {
       JoinResult result = manager.await(membership.join(limit), "the join");
@@ -186,7 +191,7 @@ public final class LockManager implements AutoCloseable {
       throw new IOException(result.text());
     } finally {
       if (!joined) {
-        manager.end();
+        manager.releaseResources();
       }
     }
   }
@@ -201,7 +206,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   /** Logs a failed task. An {@link Error} indicates a broken invariant, so the node halts. */
-  static void failed(@Nullable Membership membership, Throwable thrown) {
+  static void onTaskFailure(@Nullable Membership membership, Throwable thrown) {
     LOG.log(Level.ERROR, "a callback of the lock manager failed", thrown);
     if (thrown instanceof Error && membership != null) {
       membership.halt("a task on its event loop failed: " + thrown);
@@ -229,17 +234,18 @@ public final class LockManager implements AutoCloseable {
   public Lockspace lockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
     return new ApplicationLockspace(
-        internalLockspace(name, settings, relayed(listener)), callbacks);
+        internalLockspace(name, settings, wrapListener(listener)), callbacks);
   }
 
-  private LockspaceListener relayed(LockspaceListener listener) {
+  private LockspaceListener wrapListener(LockspaceListener listener) {
     return CallbackExecutorProxies.listener(LockspaceListener.class, listener, callbacks);
   }
 
   /** Joins a lockspace whose futures and callbacks run on the loop. */
   Lockspace internalLockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
-    Lockspace lockspace = joined(name, () -> Lockspace.join(node(), name, settings, listener));
+    Lockspace lockspace =
+        joinLockspace(name, () -> Lockspace.join(node(), name, settings, listener));
     membership.onViewChange(lockspace::nodesGone);
     lockspace.nodesGone();
     return lockspace;
@@ -255,8 +261,8 @@ public final class LockManager implements AutoCloseable {
 
   /**
    * Joins a lockspace together with its broadcast channel. A member that does not reply to a
-   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
-   * It also halts if the transaction that it runs on joining fails after sending a message.
+   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message. It
+   * also halts if the transaction that it runs on joining fails after sending a message.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns
@@ -266,18 +272,18 @@ public final class LockManager implements AutoCloseable {
   public LockspaceChannel channel(
       String name, ChannelSettings settings, LockspaceListener listener, MessageListener receiver)
       throws IOException {
-    var binding =
+    var wiring =
         new BroadcastChannelWiring(
             membership,
             node(),
-            relayed(listener),
+            wrapListener(listener),
             CallbackExecutorProxies.listener(MessageListener.class, receiver, callbacks));
     Lockspace lockspace =
-        joined(name, () -> binding.join(name, settings.lockspace(), settings.limit()));
-    BroadcastChannel channel = binding.channel().channel();
+        joinLockspace(name, () -> wiring.join(name, settings.lockspace(), settings.limit()));
+    BroadcastChannel channel = wiring.channel().channel();
     boolean begun = false;
     try {
-      begin(channel, settings, name);
+      joinChannel(channel, settings, name);
       begun = true;
     } finally {
       if (!begun) {
@@ -302,7 +308,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void begin(BroadcastChannel channel, ChannelSettings settings, String name)
+  private void joinChannel(BroadcastChannel channel, ChannelSettings settings, String name)
       throws IOException {
     String what = "joining the broadcasts of lockspace " + name;
     switch (await(channel.join().outcome(), what)) {
@@ -310,11 +316,11 @@ public final class LockManager implements AutoCloseable {
         var first = new ChannelJoinTransaction(transaction);
         boolean done = false;
         try {
-          var learnt = new CompletableFuture<Void>();
+          var completion = new CompletableFuture<Void>();
           Transaction relayed =
               CallbackExecutorProxies.service(Transaction.class, first, callbacks);
-          callbacks.execute(() -> runFirstTransaction(settings, relayed, learnt));
-          await(learnt, what);
+          callbacks.execute(() -> runFirstTransaction(settings, relayed, completion));
+          await(completion, what);
           await(first.end(), what);
           done = true;
         } finally {
@@ -329,26 +335,28 @@ public final class LockManager implements AutoCloseable {
 
   private void abandonJoin(ChannelJoinTransaction first, String what) {
     if (first.hasSent()) {
-      membership.halt(what + " failed halfway; the next node that broadcasts must resolve the incomplete change");
+      membership.halt(
+          what
+              + " failed halfway; the next node that broadcasts must resolve the incomplete change");
     } else {
       var _ = first.end();
     }
   }
 
   private static void runFirstTransaction(
-      ChannelSettings settings, Transaction transaction, CompletableFuture<Void> learnt) {
+      ChannelSettings settings, Transaction transaction, CompletableFuture<Void> completion) {
     try {
       BackgroundTasks.onCompletion(
           settings.first().apply(transaction),
           (_, failure) -> {
             if (failure == null) {
-              learnt.complete(null);
+              completion.complete(null);
             } else {
-              learnt.completeExceptionally(failure);
+              completion.completeExceptionally(failure);
             }
           });
     } catch (RuntimeException e) {
-      learnt.completeExceptionally(e);
+      completion.completeExceptionally(e);
     }
   }
 
@@ -356,12 +364,12 @@ public final class LockManager implements AutoCloseable {
     return new Lockspace.Node(membership.store(), loop, Env.system(), membership.standing());
   }
 
-  private Lockspace joined(String name, Supplier<CompletableFuture<JoinOutcome>> joining)
+  private Lockspace joinLockspace(String name, Supplier<CompletableFuture<JoinOutcome>> joining)
       throws IOException {
     if (closed.get()) {
       throw new IOException("joining lockspace %s: this node has left the cluster".formatted(name));
     }
-    switch (outcome(name, lockspaces.join(name, joining))) {
+    switch (awaitJoin(name, lockspaces.join(name, joining))) {
       case JoinOutcome.Joined(Lockspace lockspace) -> {
         lockspace.removeUnused();
         lockspace.keepLocks();
@@ -380,7 +388,8 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private JoinOutcome outcome(String name, CompletableFuture<JoinOutcome> join) throws IOException {
+  private JoinOutcome awaitJoin(String name, CompletableFuture<JoinOutcome> join)
+      throws IOException {
     try {
       return await(join, "joining lockspace " + name);
     } catch (IOException e) {
@@ -426,13 +435,13 @@ public final class LockManager implements AutoCloseable {
     } catch (IOException e) {
       LOG.log(Level.WARNING, "could not leave the cluster cleanly: {0}", e.getMessage());
     } finally {
-      end();
+      releaseResources();
     }
   }
 
-  private void end() {
+  private void releaseResources() {
     membership.close();
-    Loop.Timer _ = loop.after(lastTasks, loop::close);
+    Loop.Timer _ = loop.after(loopCloseDelay, loop::close);
   }
 
   private <T> T await(CompletableFuture<T> future, String what) throws IOException {

@@ -22,7 +22,7 @@ final class LockNameAndValueCodec {
   private LockNameAndValueCodec() {}
 
   static String storePath(String root) {
-    return StorePath.entry(root) + "/mirrorctl-locks";
+    return StorePath.checkEntry(root) + "/mirrorctl-locks";
   }
 
   static void checkName(String name) {
@@ -37,7 +37,7 @@ final class LockNameAndValueCodec {
    * Returns the stored form of a lock name. Short, plain names remain readable. A long name, or one
    * with special characters, is stored as an underscore followed by a hash.
    */
-  static String resource(String name) {
+  static String encodeName(String name) {
     if (READABLE.matcher(name).matches()) {
       return name.replace('/', ':');
     }
@@ -46,7 +46,7 @@ final class LockNameAndValueCodec {
   }
 
   /** Returns a value block that contains a length byte, the value and zero padding. */
-  static Bytes block(byte[] value) {
+  static Bytes encodeValue(byte[] value) {
     checkArgument(
         value.length <= Locks.MAX_VALUE_BYTES,
         "a lock value can have at most %s bytes, but this one has %s; store larger data elsewhere",
@@ -56,7 +56,7 @@ final class LockNameAndValueCodec {
         ByteBuffer.allocate(ValueBlock.BYTES).put(0, (byte) value.length).put(1, value));
   }
 
-  static byte[] value(ValueBlock block) {
+  static byte[] decodeValue(ValueBlock block) {
     byte[] stored = block.content().toArray();
     int length = Byte.toUnsignedInt(stored[0]);
     checkState(

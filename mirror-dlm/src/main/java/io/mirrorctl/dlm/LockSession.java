@@ -64,12 +64,12 @@ final class LockSession {
 
   static LockSession open(Connector connector, Env env) throws IOException {
     var membership = new AtomicReference<Membership>();
-    Consumer<Throwable> onFailure = failure -> LockManager.failed(membership.get(), failure);
+    Consumer<Throwable> onFailure = failure -> LockManager.onTaskFailure(membership.get(), failure);
     Loop loop = env.loops().start("mirror-locks", (_, failure) -> onFailure.accept(failure));
     Store store = null;
     MemberSettings settings;
     try {
-      store = Await.done(connector.open(loop), "connecting to ZooKeeper");
+      store = Await.uninterruptibly(connector.open(loop), "connecting to ZooKeeper");
       settings = settings(NodeNumberClaim.reserve(store, env));
     } catch (IOException | RuntimeException e) {
       if (store != null) {
@@ -136,7 +136,7 @@ final class LockSession {
                   new LocalLockQueue(
                       name,
                       new ProcessSharedClusterLock(
-                          lockspace, LockNameAndValueCodec.resource(name), loop),
+                          lockspace, LockNameAndValueCodec.encodeName(name), loop),
                       loop,
                       env));
       var handle = new LockHandle(name, queue, lease, env);
@@ -162,7 +162,7 @@ final class LockSession {
     if (!hasEnded()) {
       Duration remaining = lease.remaining();
       if (remaining.isZero()) {
-        queues.values().forEach(queue -> queue.loseHolders(LockHandle.LEASE_EXPIRED));
+        queues.values().forEach(queue -> queue.notifyHoldersLost(LockHandle.LEASE_EXPIRED));
       }
       loop.after(remaining.isZero() ? EXPIRED_LEASE_INTERVAL : remaining, this::watchLease);
     }

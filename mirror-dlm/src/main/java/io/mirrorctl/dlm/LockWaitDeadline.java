@@ -46,7 +46,8 @@ record LockWaitDeadline(Env env, long startNanos, long timeoutNanos) {
 
   /** Returns whether the future completed in time, normally or exceptionally. */
   boolean await(Future<?> future) throws InterruptedException {
-    return future.isDone() || Await.ends(future, Duration.ofNanos(remainingNanos()).plusMillis(1));
+    return future.isDone()
+        || Await.completesWithin(future, Duration.ofNanos(remainingNanos()).plusMillis(1));
   }
 
   /** Waits for the future or the deadline, and preserves the thread's interrupt status. */
@@ -58,7 +59,7 @@ record LockWaitDeadline(Env env, long startNanos, long timeoutNanos) {
     }
   }
 
-  TimeoutException exceeded(String name, LockMode mode, String reason) {
+  TimeoutException timeoutException(String name, LockMode mode, String reason) {
     return new TimeoutException(
         "lock %s was not granted in mode %s within %d ms: %s"
             .formatted(name, mode, TimeUnit.NANOSECONDS.toMillis(timeoutNanos), reason));

@@ -123,7 +123,7 @@ public final class Locks implements AutoCloseable {
       try {
         CompletableFuture<LockSession> current = session();
         if (deadline.withGrace().await(current)) {
-          return Await.joined(current).acquire(name, mode, deadline);
+          return Await.join(current).acquire(name, mode, deadline);
         }
       } catch (IOException e) {
         if (e.getCause() instanceof StoreException cause && cause.kind().isPermanent()) {
@@ -132,7 +132,7 @@ public final class Locks implements AutoCloseable {
         problem = e.getMessage();
       }
       if (deadline.hasPassed()) {
-        throw deadline.exceeded(name, mode, problem);
+        throw deadline.timeoutException(name, mode, problem);
       }
       env.sleep(RETRY_DELAY);
     }

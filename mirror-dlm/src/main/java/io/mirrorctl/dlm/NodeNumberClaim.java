@@ -35,20 +35,21 @@ final class NodeNumberClaim {
       String prefix = "claim-" + number + "-";
       String name = prefix + env.randomUuid();
       var create = new StoreOp.Create("/" + name, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
-      if (Await.done(store.commit(List.of(create)), ACTION)
+      if (Await.uninterruptibly(store.commit(List.of(create)), ACTION)
           instanceof CommitResult.Refused refused) {
         throw new IOException(
             "%s failed (%s); check that no other program deletes the root path"
                 .formatted(ACTION, refused.reason()));
       }
       boolean contested =
-          Await.done(store.children(StorePath.ROOT), ACTION).stream()
+          Await.uninterruptibly(store.children(StorePath.ROOT), ACTION).stream()
               .anyMatch(other -> other.startsWith(prefix) && !other.equals(name));
       // A dead process has no claim, but keeps its number until its lease has expired.
-      if (!contested && !Await.done(ClusterRoster.read(store), ACTION).nodes().contains(number)) {
+      if (!contested
+          && !Await.uninterruptibly(ClusterRoster.read(store), ACTION).nodes().contains(number)) {
         return number;
       }
-      Await.done(store.commit(List.of(new StoreOp.Delete(create.path(), 0))), ACTION);
+      Await.uninterruptibly(store.commit(List.of(new StoreOp.Delete(create.path(), 0))), ACTION);
     }
   }
 }

@@ -23,7 +23,7 @@ final class ReadLockCache {
   private long lastActivityMillis;
   private @Nullable Grant grant;
 
-  void requested(LockMode mode, long nowMillis) {
+  void onRequest(LockMode mode, long nowMillis) {
     if (mode == LockMode.PR && nowMillis - lastActivityMillis <= MAX_GAP_MILLIS) {
       streak = Math.min(streak + 1, MIN_STREAK);
     } else {
@@ -37,7 +37,7 @@ final class ReadLockCache {
    * Records the time of a reply from ZooKeeper. The application counts as idle only from the last
    * reply onward, so time spent waiting for ZooKeeper is excluded.
    */
-  void replied(long nowMillis) {
+  void onReply(long nowMillis) {
     lastActivityMillis = nowMillis;
   }
 

@@ -52,7 +52,7 @@ class AbandonedFuturesTest {
   private LockspaceChannel join(int node) throws IOException {
     var settings = MemberSettings.of(node).with(new Heartbeat(500, 10, 6));
     return rig.resources
-        .also(LockManager.join(rig.options("/shop"), settings, new MembershipListener() {}))
+        .closeLater(LockManager.join(rig.options("/shop"), settings, new MembershipListener() {}))
         .channel("s", MessageListener.applying(_ -> {}));
   }
 

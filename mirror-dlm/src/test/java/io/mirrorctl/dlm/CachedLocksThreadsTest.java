@@ -27,22 +27,22 @@ class CachedLocksThreadsTest {
   private static final int HAND_OVERS = 20;
 
   /** How often one node acquires the lock before the other node requests it. */
-  private static final int TAKEN_AGAIN = 300;
+  private static final int REACQUISITIONS = 300;
 
   @TempDir private Path directory;
 
-  private final AtomicReference<Lock> inside = new AtomicReference<>();
+  private final AtomicReference<Lock> holder = new AtomicReference<>();
   private final AtomicLong highest = new AtomicLong(-1);
-  private final Semaphore taken = new Semaphore(0);
+  private final Semaphore acquisitions = new Semaphore(0);
 
   private void use(Lock lock) {
     LockOutcome outcome = lock.convert(LockMode.EX).join();
     assertThat(outcome).isInstanceOf(Granted.class);
-    assertThat(inside.compareAndSet(null, lock)).as("nobody else is inside").isTrue();
+    assertThat(holder.compareAndSet(null, lock)).as("nobody else is inside").isTrue();
     long number = ((Granted) outcome).grant().version();
     assertThat(highest.getAndSet(number)).isLessThan(number);
-    taken.release();
-    inside.set(null);
+    acquisitions.release();
+    holder.set(null);
     assertThat(lock.convert(LockMode.NL).join()).isInstanceOf(Granted.class);
   }
 
@@ -59,8 +59,8 @@ class CachedLocksThreadsTest {
         Future<?> other =
             threads.submit(() -> {
               for (int i = 0; i < HAND_OVERS; i++) {
-                taken.drainPermits();
-                taken.acquireUninterruptibly(TAKEN_AGAIN);
+                acquisitions.drainPermits();
+                acquisitions.acquireUninterruptibly(REACQUISITIONS);
                 use(theirs);
               }
             });

@@ -73,12 +73,12 @@ class LockManagerBroadcastsTest {
         var two = new RecordingNode(cluster(), 2)) {
       try (var three = new RecordingNode(cluster(), 3)) {
         assertThat(two.send(7).join()).isEqualTo(DELIVERED);
-        assertThat(one.heard).containsExactly(new ChangeCapacity(7));
-        assertThat(three.heard).containsExactly(new ChangeCapacity(7));
-        assertThat(two.heard).isEmpty();
+        assertThat(one.received).containsExactly(new ChangeCapacity(7));
+        assertThat(three.received).containsExactly(new ChangeCapacity(7));
+        assertThat(two.received).isEmpty();
       }
       assertThat(one.send(8).join()).isEqualTo(DELIVERED);
-      assertThat(two.heard).containsExactly(new ChangeCapacity(8));
+      assertThat(two.received).containsExactly(new ChangeCapacity(8));
     }
   }
 
@@ -103,7 +103,7 @@ class LockManagerBroadcastsTest {
               _ -> CompletableFuture.completedFuture(new Answer.Accepted()))) {
         assertThat(sent.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
             .isEqualTo(DELIVERED);
-        assertThat(two.heard).containsExactly(new ChangeCapacity(2));
+        assertThat(two.received).containsExactly(new ChangeCapacity(2));
       }
     }
   }
@@ -130,7 +130,7 @@ class LockManagerBroadcastsTest {
   }
 
   @Test
-  void aJoinThatFailsWhenSomethingWasSentHaltsAndTheNextHolderHasToSettle() throws Exception {
+  void aJoinThatFailsAfterSendingHaltsAndLeavesAnInterruptedTransaction() throws Exception {
     try (var one = new RecordingNode(cluster(), 1)) {
       var settings =
           ChannelSettings.DEFAULT.learning(transaction ->
@@ -138,7 +138,7 @@ class LockManagerBroadcastsTest {
                   .send(new ChangeCapacity(7))
                   .thenCompose(_ -> CompletableFuture.failedFuture(new IOException("torn"))));
       var halts = new CopyOnWriteArrayList<HaltCode>();
-      MembershipListener hearing =
+      MembershipListener haltRecorder =
           new MembershipListener() {
             @Override
             public CompletionStage<Void> halted(HaltCode code, String text) {
@@ -146,7 +146,7 @@ class LockManagerBroadcastsTest {
               return CompletableFuture.completedFuture(null);
             }
           };
-      try (LockManager second = LockManager.join(cluster(), MemberSettings.of(2), hearing)) {
+      try (LockManager second = LockManager.join(cluster(), MemberSettings.of(2), haltRecorder)) {
         assertThatThrownBy(() ->
                 second.channel(
                     "warehouse",
@@ -190,12 +190,12 @@ class LockManagerBroadcastsTest {
           LockMode.EX);
       var _ = two.warehouse.lockspace().lock("clumsy").convert(LockMode.EX);
       assertThat(one.send(7).join()).isEqualTo(DELIVERED);
-      assertThat(one.ends).isEmpty();
+      assertThat(one.haltReasons).isEmpty();
 
       var _ = two.warehouse.lockspace().lock("broken").convert(LockMode.EX);
 
-      await().untilAsserted(() -> assertThat(one.ends).hasSize(2));
-      assertThat(one.ends.getFirst()).startsWith("CALLBACK_FAILED").contains("two owners");
+      await().untilAsserted(() -> assertThat(one.haltReasons).hasSize(2));
+      assertThat(one.haltReasons.getFirst()).startsWith("CALLBACK_FAILED").contains("two owners");
       assertThat(one.manager.membership().lease().isValid()).isFalse();
     }
   }
@@ -214,10 +214,12 @@ class LockManagerBroadcastsTest {
 
       assertThat(one.send(7).join()).isEqualTo(DELIVERED);
 
-      assertThat(three.heard).containsExactly(new ChangeCapacity(7));
-      await().untilAsserted(() -> assertThat(silent.ends).hasSize(2));
-      assertThat(silent.ends.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
-      assertThat(silent.ends.getLast()).startsWith("lockspace: ").contains("ejected", "3000 ms");
+      assertThat(three.received).containsExactly(new ChangeCapacity(7));
+      await().untilAsserted(() -> assertThat(silent.haltReasons).hasSize(2));
+      assertThat(silent.haltReasons.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
+      assertThat(silent.haltReasons.getLast())
+          .startsWith("lockspace: ")
+          .contains("ejected", "3000 ms");
       assertThat(waiting.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
           .isInstanceOf(LockOutcome.Halted.class);
       assertThat(silent.send(1).join()).isInstanceOf(Delivery.NotSent.class);
@@ -235,8 +237,8 @@ class LockManagerBroadcastsTest {
                 _ -> CompletableFuture.completedFuture(Answer.refused("no room")))) {
       assertThat(one.send(7).join()).isEqualTo(DELIVERED);
 
-      await().untilAsserted(() -> assertThat(unable.ends).hasSize(2));
-      assertThat(unable.ends.getFirst()).startsWith("CALLBACK_FAILED").contains("no room");
+      await().untilAsserted(() -> assertThat(unable.haltReasons).hasSize(2));
+      assertThat(unable.haltReasons.getFirst()).startsWith("CALLBACK_FAILED").contains("no room");
       assertThat(unable.manager.membership().lease().isValid()).isFalse();
       await()
           .untilAsserted(

@@ -81,8 +81,8 @@ class LockManagerTest {
       LockspaceChannel shop =
           manager.channel(
               "shop",
-              applying(heard -> {
-                if (heard.message() instanceof Application(Bytes text)) {
+              applying(envelope -> {
+                if (envelope.message() instanceof Application(Bytes text)) {
                   out.println(node + " hears: " + text.text());
                 }
               }));
@@ -113,12 +113,12 @@ class LockManagerTest {
     var out = new PrintStream(printed, true, UTF_8);
     // All nodes inherit this heartbeat, so that leaders continue even if the machine stalls for 5
     // s.
-    var patient = MemberSettings.of(4).with(new Heartbeat(500, 10, 6));
-    try (var _ = LockManager.join(cluster(), patient, new MembershipListener() {});
+    var longHeartbeat = MemberSettings.of(4).with(new Heartbeat(500, 10, 6));
+    try (var _ = LockManager.join(cluster(), longHeartbeat, new MembershipListener() {});
         var listener = new RecordingNode(cluster(), 3, "shop")) {
       ship(cluster(), 1, out);
       ship(cluster(), 2, out);
-      assertThat(listener.heard)
+      assertThat(listener.received)
           .containsExactly(
               new Application(Bytes.utf8("shipped up to 3")),
               new Application(Bytes.utf8("shipped up to 6")));
@@ -134,7 +134,7 @@ class LockManagerTest {
   }
 
   @Test
-  void nodesSeeEachOtherAndALeaveIsNoDeath() throws Exception {
+  void nodesSeeEachOtherAndALeaveIsNotReportedAsADeath() throws Exception {
     try (LockManager first = LockManager.join(cluster(), 1)) {
       LockManager second = LockManager.join(cluster(), 2);
       assertThat(first.membership().clusterInfo().join().active())
@@ -156,7 +156,7 @@ class LockManagerTest {
   }
 
   @Test
-  void aNodeIsInALockspaceOnceAndCanComeBack() throws Exception {
+  void aNodeCannotJoinALockspaceTwiceButCanRejoin() throws Exception {
     try (LockManager manager = LockManager.join(cluster(), 1)) {
       MessageListener silent = applying(_ -> {});
       Lockspace jobs = manager.lockspace("jobs");
@@ -187,7 +187,7 @@ class LockManagerTest {
 
   @Tag("slow")
   @Test
-  void afterTheEndNothingIsWaitedFor() throws Exception {
+  void callsCompleteImmediatelyAfterClose() throws Exception {
     var node = new RecordingNode(cluster(), 63);
     node.close();
     await()
@@ -223,12 +223,12 @@ class LockManagerTest {
 
   @Test
   void aNodeWhoseLockspaceFailsKeepsNoLocks() throws Exception {
-    try (LockManager fails = LockManager.join(cluster(), 1);
-        LockManager waits = LockManager.join(cluster(), 2)) {
-      Lockspace jobs = fails.lockspace("jobs");
+    try (LockManager failing = LockManager.join(cluster(), 1);
+        LockManager waiter = LockManager.join(cluster(), 2)) {
+      Lockspace jobs = failing.lockspace("jobs");
       convert(jobs.lock("held"), LockMode.EX);
-      var waiting = waits.lockspace("jobs").lock("held").convert(LockMode.EX);
-      Store store = waits.membership().store();
+      var waiting = waiter.lockspace("jobs").lock("held").convert(LockMode.EX);
+      Store store = waiter.membership().store();
       String torn = "/lockspaces/jobs/locks/torn";
       store
           .commit(List.of(new StoreOp.Create(torn, Bytes.utf8("?"), StoreOp.Lifetime.PERSISTENT)))
@@ -250,25 +250,25 @@ class LockManagerTest {
     var channel = ChannelSettings.DEFAULT.with(two);
     var nobody = new LockspaceListener() {};
     MessageListener silent = applying(_ -> {});
-    try (LockManager stays = LockManager.join(cluster(), 1)) {
-      assertThat(stays.lockspace("plain", two, nobody).slot()).isZero();
-      assertThat(stays.channel("told", channel, nobody, silent).lockspace().slot()).isZero();
-      for (int life = 0; life < 2; life++) {
-        LockManager mortal = LockManager.join(cluster(), 2);
-        assertThat(mortal.lockspace("plain", two, nobody).slot()).isEqualTo(1);
-        assertThat(mortal.channel("told", channel, nobody, silent).lockspace().slot()).isEqualTo(1);
-        mortal.membership().close();
+    try (LockManager survivor = LockManager.join(cluster(), 1)) {
+      assertThat(survivor.lockspace("plain", two, nobody).slot()).isZero();
+      assertThat(survivor.channel("told", channel, nobody, silent).lockspace().slot()).isZero();
+      for (int incarnation = 0; incarnation < 2; incarnation++) {
+        LockManager victim = LockManager.join(cluster(), 2);
+        assertThat(victim.lockspace("plain", two, nobody).slot()).isEqualTo(1);
+        assertThat(victim.channel("told", channel, nobody, silent).lockspace().slot()).isEqualTo(1);
+        victim.membership().close();
       }
     }
   }
 
   @Tag("slow")
   @Test
-  void aLockForEachOrderLeavesNothingBehind() throws Exception {
-    try (LockManager stays = LockManager.join(cluster(), 1)) {
-      Lockspace orders = stays.lockspace("orders");
-      try (LockManager leaves = LockManager.join(cluster(), 2)) {
-        Lockspace same = leaves.lockspace("orders");
+  void shortLivedLocksLeaveNoRecords() throws Exception {
+    try (LockManager survivor = LockManager.join(cluster(), 1)) {
+      Lockspace orders = survivor.lockspace("orders");
+      try (LockManager leaver = LockManager.join(cluster(), 2)) {
+        Lockspace same = leaver.lockspace("orders");
         for (int order = 0; order < 100; order++) {
           Lock lock = same.lock("order-" + order);
           convert(lock, LockMode.EX);
@@ -290,7 +290,7 @@ class LockManagerTest {
     var fenced = new CopyOnWriteArrayList<Incarnation>();
     var questions = new CopyOnWriteArrayList<Arbiter.Question>();
     var halts = new CopyOnWriteArrayList<HaltCode>();
-    MembershipListener hearing =
+    MembershipListener haltRecorder =
         new MembershipListener() {
           @Override
           public CompletionStage<Void> halted(HaltCode code, String text) {
@@ -303,18 +303,18 @@ class LockManagerTest {
           fenced.add(victim);
           return CompletableFuture.completedFuture(new FenceAgent.Answer.Fenced());
         };
-    Arbiter no =
+    Arbiter refusingArbiter =
         question -> {
           questions.add(question);
           return CompletableFuture.completedFuture(false);
         };
     try (LockManager survivor =
-        LockManager.join(cluster(), MemberSettings.of(1), hearing, no, agent)) {
-      Membership dies = LockManager.join(cluster(), 2).membership();
+        LockManager.join(cluster(), MemberSettings.of(1), haltRecorder, refusingArbiter, agent)) {
+      Membership victim = LockManager.join(cluster(), 2).membership();
       // A node that was never seen alive gets more time to return.
-      await().until(() -> dies.diagnostics().join().renewals() > 1);
+      await().until(() -> victim.diagnostics().join().renewals() > 1);
       assertThat(survivor.lockspace("warehouse").slot()).isZero();
-      dies.close();
+      victim.close();
       await().untilAsserted(() -> assertThat(halts).containsExactly(HaltCode.ARBITRATION_LOST));
       assertThat(survivor.membership().lease().isValid()).isFalse();
     }

@@ -55,7 +55,7 @@ class LocksHistoryTest {
 
   @Tag("nightly")
   @Test
-  void theSameHoldsAfterManyKillsAndExpiredSessions() throws Exception {
+  void locksStayExclusiveAndDoNotLeakAfterManyKillsAndExpiredSessions() throws Exception {
     runAndCheck(Integer.getInteger("rounds", 20));
   }
 
@@ -110,7 +110,7 @@ class LocksHistoryTest {
     Path log = directory.resolve(all.size() + ".log");
     all.add(
         new Worker(
-            rig.resources.also(
+            rig.resources.closeLater(
                 ChildJvm.start(
                     log, LocksWorker.class, List.of("-Xmx64m"), rig.server.connectString())),
             log));

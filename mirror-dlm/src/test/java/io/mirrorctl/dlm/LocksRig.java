@@ -24,7 +24,7 @@ final class LocksRig implements AutoCloseable {
 
   LocksRig(Path directory) throws StoreException {
     server =
-        resources.also(
+        resources.closeLater(
             EmbeddedZooKeeper.start(
                 EmbeddedZooKeeper.Options.in(directory).withTick(Duration.ofSeconds(2))));
   }
@@ -36,7 +36,7 @@ final class LocksRig implements AutoCloseable {
   }
 
   Locks locks() throws IOException {
-    return resources.also(Locks.connect(options("/shop")));
+    return resources.closeLater(Locks.connect(options("/shop")));
   }
 
   CuratorFramework curator(UnaryOperator<CuratorFrameworkFactory.Builder> settings) {
@@ -48,7 +48,7 @@ final class LocksRig implements AutoCloseable {
                     .retryPolicy(new RetryOneTime(100)))
             .build();
     client.start();
-    return resources.also(client);
+    return resources.closeLater(client);
   }
 
   /** Starts a task on a new thread. */

@@ -227,7 +227,7 @@ class LocksTest {
   @Test
   void aNodeNumberIsReusedOnlyWhenItIsNeitherClaimedNorInTheView() throws Exception {
     var options = rig.options("/numbers");
-    rig.resources.also(LockManager.join(options, 1));
+    rig.resources.closeLater(LockManager.join(options, 1));
     ZooKeeperStore first = rig.resources.connect(options);
     assertThat(reserveLowest(first)).isEqualTo(2);
     assertThat(reserveLowest(rig.resources.connect(options))).isEqualTo(3);
@@ -262,10 +262,11 @@ class LocksTest {
 
   @Test
   void storedNamesAndValuesAreStable() {
-    assertThat(LockNameAndValueCodec.resource("/orders/42")).isEqualTo(":orders:42");
-    assertThat(LockNameAndValueCodec.resource("a b"))
+    assertThat(LockNameAndValueCodec.encodeName("/orders/42")).isEqualTo(":orders:42");
+    assertThat(LockNameAndValueCodec.encodeName("a b"))
         .isEqualTo("_h4fMnf0CFrqHZE2QKepVI-VfEDmrXap6hhhmU2qKI_s");
-    assertThat(LockNameAndValueCodec.block(new byte[] {9})).hasToString("0109" + "00".repeat(62));
+    assertThat(LockNameAndValueCodec.encodeValue(new byte[] {9}))
+        .hasToString("0109" + "00".repeat(62));
   }
 
   @Test
@@ -343,7 +344,7 @@ class LocksTest {
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void aLostSessionIsReportedAndReplaced(boolean borrowed) throws Exception {
-    var proxy = rig.resources.also(new TcpProxy(rig.server.connectString()));
+    var proxy = rig.resources.closeLater(new TcpProxy(rig.server.connectString()));
     try (var locks =
             borrowed
                 ? Locks.using(

@@ -30,8 +30,8 @@ import java.util.function.Function;
 final class RecordingNode implements MembershipListener, LockspaceListener, AutoCloseable {
   final LockManager manager;
   final LockspaceChannel warehouse;
-  final List<ClusterMessage> heard = new CopyOnWriteArrayList<>();
-  final List<String> ends = new CopyOnWriteArrayList<>();
+  final List<ClusterMessage> received = new CopyOnWriteArrayList<>();
+  final List<String> haltReasons = new CopyOnWriteArrayList<>();
 
   RecordingNode(
       ZooKeeperOptions cluster,
@@ -65,7 +65,7 @@ final class RecordingNode implements MembershipListener, LockspaceListener, Auto
             settings,
             this,
             envelope -> {
-              heard.add(envelope.message());
+              received.add(envelope.message());
               return answer.apply(envelope);
             });
   }
@@ -88,13 +88,13 @@ final class RecordingNode implements MembershipListener, LockspaceListener, Auto
 
   @Override
   public CompletionStage<Void> halted(HaltCode code, String text) {
-    ends.add(code + ": " + text);
+    haltReasons.add(code + ": " + text);
     return CompletableFuture.completedFuture(null);
   }
 
   @Override
   public void halted(String reason) {
-    ends.add("lockspace: " + reason);
+    haltReasons.add("lockspace: " + reason);
   }
 
   @Override

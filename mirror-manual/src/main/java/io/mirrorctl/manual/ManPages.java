@@ -23,7 +23,7 @@ import picocli.CommandLine.Model.PositionalParamSpec;
 public final class ManPages {
   private static final String SECTION = "1";
 
-  private final CommandLine all = Mirrorctl.commandLine();
+  private final CommandLine commandLine = Mirrorctl.commandLine();
 
   private ManPages() {}
 
@@ -41,17 +41,18 @@ public final class ManPages {
     Files.createDirectories(directory);
     var pages = new ManPages();
     Files.writeString(directory.resolve("mirrorctl." + SECTION), pages.overview());
-    for (CommandSpec command : shownBelow(pages.all)) {
+    for (CommandSpec command : visibleSubcommands(pages.commandLine)) {
       Files.writeString(directory.resolve(name(command) + "." + SECTION), pages.page(command));
     }
   }
 
   /** Returns all commands that are not hidden, each followed by its subcommands. */
-  static List<CommandSpec> shownBelow(CommandLine above) {
-    return above.getSubcommands().values().stream()
+  static List<CommandSpec> visibleSubcommands(CommandLine parent) {
+    return parent.getSubcommands().values().stream()
         .filter(command -> !command.getCommandSpec().usageMessage().hidden())
         .flatMap(command ->
-            Stream.concat(Stream.of(command.getCommandSpec()), shownBelow(command).stream()))
+            Stream.concat(
+                Stream.of(command.getCommandSpec()), visibleSubcommands(command).stream()))
         .toList();
   }
 
@@ -60,23 +61,25 @@ public final class ManPages {
   }
 
   private String overview() throws IOException {
-    CommandSpec root = all.getCommandSpec();
+    CommandSpec root = commandLine.getCommandSpec();
     var page = page(root, "mirrorctl");
     page.section("COMMANDS");
-    for (CommandSpec command : shownBelow(all)) {
-      page.entry(bold(command.qualifiedName().substring(root.name().length() + 1)), List.of(command.usageMessage().description()[0]));
+    for (CommandSpec command : visibleSubcommands(commandLine)) {
+      page.entry(
+          bold(command.qualifiedName().substring(root.name().length() + 1)),
+          List.of(command.usageMessage().description()[0]));
     }
     page.section("TOPICS");
     page.paragraph("mirrorctl help TOPIC explains these topics:");
     for (String topic : HelpTopics.NAMES) {
-      String about = HelpTopics.text(topic).orElseThrow().lines().findFirst().orElseThrow();
-      page.entry(bold(topic), List.of(about));
+      String summary = HelpTopics.text(topic).orElseThrow().lines().findFirst().orElseThrow();
+      page.entry(bold(topic), List.of(summary));
     }
     options(root, page);
     page.section("ENVIRONMENT");
     page.entry(
         bold("MIRRORCTL_SOCKET"), List.of("The node's control socket, unless --socket is given."));
-    end(root, page, List.of());
+    addClosingSections(root, page, List.of());
     return page.text();
   }
 
@@ -84,7 +87,7 @@ public final class ManPages {
     var page = page(command, name(command));
     parameters(command, page);
     options(command, page);
-    end(command, page, List.of("mirrorctl"));
+    addClosingSections(command, page, List.of("mirrorctl"));
     return page.text();
   }
 
@@ -174,9 +177,9 @@ public final class ManPages {
     return List.of(arg.description());
   }
 
-  private void end(CommandSpec command, ManPageBuilder page, List<String> above) {
+  private void addClosingSections(CommandSpec command, ManPageBuilder page, List<String> seeAlso) {
     page.section("EXIT STATUS");
-    Map<String, String> codes = all.getCommandSpec().usageMessage().exitCodeList();
+    Map<String, String> codes = commandLine.getCommandSpec().usageMessage().exitCodeList();
     codes.forEach((code, meaning) -> page.entry(bold(code), List.of(meaning)));
     List<String> examples = examples(command);
     if (!examples.isEmpty()) {
@@ -185,7 +188,9 @@ public final class ManPages {
     }
     page.section("SEE ALSO");
     List<String> others =
-        above.isEmpty() ? shownBelow(all).stream().map(ManPages::name).toList() : above;
+        seeAlso.isEmpty()
+            ? visibleSubcommands(commandLine).stream().map(ManPages::name).toList()
+            : seeAlso;
     page.paragraph(
         others.stream().map(other -> other + "(" + SECTION + ")").collect(joining(", ")));
   }

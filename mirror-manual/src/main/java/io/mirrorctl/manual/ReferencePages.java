@@ -38,9 +38,9 @@ import picocli.CommandLine.Model.OptionSpec;
  * build runs this tool when {@code -Preference} is given.
  */
 public final class ReferencePages {
-  private static final String SERVED_DISK = "mirrorctl_served_disk_";
+  private static final String SERVED_DISK_PREFIX = "mirrorctl_served_disk_";
 
-  private final CommandLine all = Mirrorctl.commandLine();
+  private final CommandLine commandLine = Mirrorctl.commandLine();
 
   private ReferencePages() {}
 
@@ -91,10 +91,12 @@ public final class ReferencePages {
                 .map(group ->
                     row(
                         group.heading(),
-                        group.ownNames().stream()
+                        group.commandNames().stream()
                             .map("[%1$s](#%1$s)"::formatted)
                             .collect(joining(", "))))),
-        ManPages.shownBelow(all).stream().map(ReferencePages::command).collect(joining("\n")));
+        ManPages.visibleSubcommands(commandLine).stream()
+            .map(ReferencePages::command)
+            .collect(joining("\n")));
   }
 
   private static String command(CommandSpec command) {
@@ -123,10 +125,10 @@ public final class ReferencePages {
 
   /** Returns the options of a command, except those that many commands share. */
   private static Stream<OptionSpec> ownOptions(CommandSpec command) {
-    boolean asks = command.userObject() instanceof NodeSubcommand;
+    boolean contactsNode = command.userObject() instanceof NodeSubcommand;
     return ManPages.options(command).stream()
         .filter(option -> !option.inherited() && !option.usageHelp() && !option.versionHelp())
-        .filter(option -> !asks || !option.longestName().equals("--socket"));
+        .filter(option -> !contactsNode || !option.longestName().equals("--socket"));
   }
 
   private String configuration() {
@@ -141,7 +143,7 @@ public final class ReferencePages {
         Command-line options override the file. Any of `--zookeeper`, `--embedded-zookeeper` and `--zookeeper-listen` on the command line overrides all three keys.
         """,
         keys(
-            ownOptions(requireNonNull(all.getSubcommands().get("node")).getCommandSpec())
+            ownOptions(requireNonNull(commandLine.getSubcommands().get("node")).getCommandSpec())
                 .filter(option -> NodeConfigFile.isAllowedInFile(key(option), option))),
         """
         ## disks
@@ -156,7 +158,7 @@ public final class ReferencePages {
         table(
             "| key | meaning |",
             Arrays.stream(ArrayConfigParser.Key.values())
-                .map(key -> row(code(key.toString()), key.meaning()))),
+                .map(key -> row(code(key.toString()), key.description()))),
         """
         ## targets
 
@@ -183,7 +185,7 @@ public final class ReferencePages {
 
   /** Returns a table that lists the key for each option of a {@code target} subcommand. */
   private String targetKeys(String command) {
-    CommandLine target = requireNonNull(all.getSubcommands().get("target"));
+    CommandLine target = requireNonNull(commandLine.getSubcommands().get("target"));
     return keys(
         ownOptions(requireNonNull(target.getSubcommands().get(command)).getCommandSpec())
             .filter(option -> !TargetConfigParser.COMMAND_LINE_ONLY.contains(key(option))));
@@ -267,14 +269,14 @@ public final class ReferencePages {
 
         A program that embeds the lock manager can exit with the statuses returned by `Status.exitCode()` and `HaltCode.exitCode()`. A `mirrorctl` node that halts rejoins the cluster instead of exiting.
         """,
-        endings("answer", MembershipResultCode.values()),
-        endings("halt code", HaltCode.values()));
+        exitStatusTable("answer", MembershipResultCode.values()),
+        exitStatusTable("halt code", HaltCode.values()));
   }
 
-  private static String endings(String what, ProcessExitReason... all) {
+  private static String exitStatusTable(String what, ProcessExitReason... reasons) {
     return table(
         "| %s | exit status | meaning |".formatted(what),
-        Arrays.stream(all)
+        Arrays.stream(reasons)
             .map(one ->
                 row(code(one.toString()), String.valueOf(one.exitCode()), escaped(one.text()))));
   }
@@ -286,16 +288,16 @@ public final class ReferencePages {
         `node --http` and `serve-disk --http` serve these metrics at `/metrics`, in the Prometheus text format. Counters are reset when an array is assembled again. [Alerts](../monitoring.md#prometheus) come with the package.
         """,
         "## node\n",
-        metrics(metric -> !metric.name().startsWith(SERVED_DISK)),
+        metrics(metric -> !metric.name().startsWith(SERVED_DISK_PREFIX)),
         "## serve-disk\n\nA disk server also exports `mirrorctl_ready`, `mirrorctl_health_status` and `mirrorctl_problem`.\n",
-        metrics(metric -> metric.name().startsWith(SERVED_DISK)));
+        metrics(metric -> metric.name().startsWith(SERVED_DISK_PREFIX)));
   }
 
-  private static String metrics(Predicate<Metric> wanted) {
+  private static String metrics(Predicate<Metric> filter) {
     return table(
         "| metric | type | labels | meaning |",
         Metric.ALL.stream()
-            .filter(wanted)
+            .filter(filter)
             .map(metric ->
                 row(
                     code(metric.name()),

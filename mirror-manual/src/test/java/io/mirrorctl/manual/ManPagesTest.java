@@ -58,7 +58,12 @@ class ManPagesTest {
           .forEach(option -> assertThat(text).contains("\\fB" + option + "\\fR"));
     }
     assertThat(Files.readString(directory.resolve("mirrorctl.1")))
-        .contains("\\fBzero\\-superblock\\fR", "\\fBpath\\-loss\\fR", "\\fB4\\fR", "\\fBtarget create\\fR").containsOnlyOnce("\\fBcreate\\fR");
+        .contains(
+            "\\fBzero\\-superblock\\fR",
+            "\\fBpath\\-loss\\fR",
+            "\\fB4\\fR",
+            "\\fBtarget create\\fR")
+        .containsOnlyOnce("\\fBcreate\\fR");
   }
 
   @Test
@@ -72,7 +77,7 @@ class ManPagesTest {
   }
 
   @Test
-  void manShowsAPageAsItIsMeant() throws IOException, InterruptedException {
+  void manRendersAPageCorrectly() throws IOException, InterruptedException {
     HostPrerequisites.requirePrograms(MAN.toString());
     Path page = directory.resolve("mirrorctl-replace.1");
 
@@ -85,7 +90,7 @@ class ManPagesTest {
   }
 
   @Test
-  void whatLooksLikeARequestIsText() throws IOException, InterruptedException {
+  void textThatResemblesARoffRequestIsEscaped() throws IOException, InterruptedException {
     HostPrerequisites.requirePrograms(MAN.toString());
     var page = new ManPageBuilder("page", "1");
     page.section("NAME");

@@ -14,7 +14,7 @@ class ReferencePagesTest {
           + "mvn -q package -Dmaven.test.skip -Preference -pl mirror-manual -am";
 
   @Test
-  void committedPagesAreThoseOfTheCode() {
+  void committedPagesMatchTheGeneratedOnes() {
     var all = new SoftAssertions();
     ReferencePages.texts()
         .forEach((file, text) ->

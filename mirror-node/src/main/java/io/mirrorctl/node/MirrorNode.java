@@ -117,17 +117,17 @@ public final class MirrorNode implements Closeable {
    * Creates an array on blank disks and starts it. On a cluster node the array is clustered, and
    * the other nodes can {@link #assemble} it.
    *
-   * @param wanted the array to create, whose disks are named as for {@link #assemble}
+   * @param spec the array to create, whose disks are named as for {@link #assemble}
    * @return the array's block device; see {@link #device}
    * @throws IOException if creation fails, including when a disk holds data and {@link
    *     NewArray#withForce} is not set
    */
-  public BlockDevice create(NewArray wanted) throws IOException {
-    return advising(
+  public BlockDevice create(NewArray spec) throws IOException {
+    return withApiErrorMessages(
         ApiErrorMessageRewriter.CREATE,
         () -> {
-          node.create(wanted);
-          return device(wanted.name());
+          node.create(spec);
+          return device(spec.name());
         });
   }
 
@@ -154,9 +154,9 @@ public final class MirrorNode implements Closeable {
 
   private BlockDevice startArray(String array, String[] disks, boolean degraded)
       throws IOException {
-    List<String> names = Arrays.stream(disks).map(DiskOpener::name).toList();
+    List<String> names = Arrays.stream(disks).map(DiskOpener::canonicalName).toList();
     var _ =
-        ask(
+        send(
             NodeRequest.Assemble.of(array, names).withRun(degraded),
             "--run",
             "MirrorNode.assembleDegraded");
@@ -167,18 +167,19 @@ public final class MirrorNode implements Closeable {
    * Sends a request to the node. In error messages, the given command-line flag is replaced by the
    * name of the given Java method.
    */
-  private <T> T ask(NodeRequest<T> request, String flag, String method) throws IOException {
-    return advising(new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.ask(request));
+  private <T> T send(NodeRequest<T> request, String flag, String method) throws IOException {
+    return withApiErrorMessages(
+        new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.execute(request));
   }
 
-  private static <T> T advising(ApiErrorMessageRewriter advice, Await.Task<T> call)
+  private static <T> T withApiErrorMessages(ApiErrorMessageRewriter rewriter, Await.Task<T> call)
       throws IOException {
     try {
       return call.run();
     } catch (ArrayException e) {
-      throw advice.rewrite(e);
+      throw rewriter.rewrite(e);
     } catch (CommandException e) {
-      String message = advice.rewrite(e.getMessage());
+      String message = rewriter.rewrite(e.getMessage());
       throw message.equals(e.getMessage())
           ? e
           : new CommandException(e.code(), message, e.getCause());
@@ -212,9 +213,9 @@ public final class MirrorNode implements Closeable {
   }
 
   private DiskChange add(String array, String disk, boolean force) throws IOException {
-    String name = DiskOpener.name(disk);
+    String name = DiskOpener.canonicalName(disk);
     return DiskChange.given(
-        ask(new NodeRequest.Add(array, name, force), "--force", "MirrorNode.addWithForce"), name);
+        send(new NodeRequest.Add(array, name, force), "--force", "MirrorNode.addWithForce"), name);
   }
 
   /**
@@ -224,21 +225,22 @@ public final class MirrorNode implements Closeable {
    *
    * @throws IOException if the replacement cannot start, including when the new disk holds data
    */
-  public DiskChange replace(String array, String old, String with) throws IOException {
-    return replace(array, old, with, false);
+  public DiskChange replace(String array, String oldDisk, String newDisk) throws IOException {
+    return replace(array, oldDisk, newDisk, false);
   }
 
   /** Works like {@link #replace}, but overwrites any data on the new disk. */
-  public DiskChange replaceWithForce(String array, String old, String with) throws IOException {
-    return replace(array, old, with, true);
+  public DiskChange replaceWithForce(String array, String oldDisk, String newDisk)
+      throws IOException {
+    return replace(array, oldDisk, newDisk, true);
   }
 
-  private DiskChange replace(String array, String old, String with, boolean force)
+  private DiskChange replace(String array, String oldDisk, String newDisk, boolean force)
       throws IOException {
-    String name = DiskOpener.name(with);
+    String name = DiskOpener.canonicalName(newDisk);
     return DiskChange.given(
-        ask(
-            new NodeRequest.Replace(array, DiskOpener.name(old), name, force),
+        send(
+            new NodeRequest.Replace(array, DiskOpener.canonicalName(oldDisk), name, force),
             "--force",
             "MirrorNode.replaceWithForce"),
         name);
@@ -250,8 +252,8 @@ public final class MirrorNode implements Closeable {
    * @throws IOException if the member cannot be failed, including when no other member is in sync
    */
   public DiskChange fail(String array, String disk) throws IOException {
-    String name = DiskOpener.name(disk);
-    return DiskChange.failed(node.ask(new NodeRequest.Fail(array, name)), name);
+    String name = DiskOpener.canonicalName(disk);
+    return DiskChange.failed(node.execute(new NodeRequest.Fail(array, name)), name);
   }
 
   /**
@@ -259,14 +261,14 @@ public final class MirrorNode implements Closeable {
    * records them.
    */
   public DiskChange reAdd(String array, String disk) throws IOException {
-    String name = DiskOpener.name(disk);
-    return DiskChange.given(node.ask(new NodeRequest.ReAdd(array, name)), name);
+    String name = DiskOpener.canonicalName(disk);
+    return DiskChange.given(node.execute(new NodeRequest.ReAdd(array, name)), name);
   }
 
   /** Removes a faulty member or a spare, and closes it. */
   public DiskChange remove(String array, String disk) throws IOException {
-    String name = DiskOpener.name(disk);
-    return DiskChange.removed(node.ask(new NodeRequest.Remove(array, name)), name);
+    String name = DiskOpener.canonicalName(disk);
+    return DiskChange.removed(node.execute(new NodeRequest.Remove(array, name)), name);
   }
 
   /**
@@ -275,15 +277,15 @@ public final class MirrorNode implements Closeable {
    * @throws IOException if the timeout expires, or if a disk is missing so that the array cannot
    *     get in sync
    */
-  public ArrayDetail awaitInSync(String array, Duration limit) throws IOException {
-    return node.ask(
+  public ArrayDetail awaitInSync(String array, Duration timeout) throws IOException {
+    return node.execute(
         new NodeRequest.Wait(
-            array, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(limit.toMillis())));
+            array, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(timeout.toMillis())));
   }
 
   /** Stops an array on this node. Requests in flight end, and the disks are closed. */
   public void stop(String array) throws IOException {
-    var _ = node.ask(new NodeRequest.Stop(array));
+    var _ = node.execute(new NodeRequest.Stop(array));
   }
 
   /**
@@ -331,12 +333,12 @@ public final class MirrorNode implements Closeable {
    * Returns the problems of this node and its cluster, without waiting for a disk or for ZooKeeper.
    */
   public Health health() throws IOException {
-    return node.ask(new NodeRequest.Problems());
+    return node.execute(new NodeRequest.Problems());
   }
 
   /** Returns the details of a running array: its state, its disks and any copying in progress. */
   public ArrayDetail detail(String array) throws IOException {
-    return node.ask(new NodeRequest.Detail(array));
+    return node.execute(new NodeRequest.Detail(array));
   }
 
   /**
@@ -355,7 +357,7 @@ public final class MirrorNode implements Closeable {
    * @throws IOException if the request fails, including when the node does not belong to a cluster
    */
   public ClusterMembers cluster() throws IOException {
-    return node.ask(new NodeRequest.Members());
+    return node.execute(new NodeRequest.Members());
   }
 
   /**

@@ -33,8 +33,8 @@ import java.util.Set;
  * nodes.
  */
 public final class TestCluster implements AutoCloseable {
-  private static final Duration SESSION = Duration.ofSeconds(9);
-  private static final int TICKS_IN_A_SESSION = 5;
+  private static final Duration DEFAULT_SESSION_TIMEOUT = Duration.ofSeconds(9);
+  private static final int TICKS_PER_SESSION = 5;
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(60);
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
   private static final String NAME = "test";
@@ -42,7 +42,7 @@ public final class TestCluster implements AutoCloseable {
   private static final int CHUNK_BYTES = 64 << 10;
 
   private final Path directory;
-  private final Duration session;
+  private final Duration sessionTimeout;
   private final EmbeddedZooKeeper zookeeper;
   private final Map<String, NodeHandle> handles = new LinkedHashMap<>();
   private final Map<String, List<Path>> arrays = new LinkedHashMap<>();
@@ -50,14 +50,14 @@ public final class TestCluster implements AutoCloseable {
   /** A node with its connection to ZooKeeper and its clock. */
   private record NodeHandle(MirrorNode node, TcpProxy link, PausableClock clock) {}
 
-  private TestCluster(Path directory, Duration session) throws IOException {
+  private TestCluster(Path directory, Duration sessionTimeout) throws IOException {
     this.directory = directory;
-    this.session = session;
+    this.sessionTimeout = sessionTimeout;
     try {
       zookeeper =
           EmbeddedZooKeeper.start(
               EmbeddedZooKeeper.Options.in(directory.resolve("zookeeper"))
-                  .withTick(session.dividedBy(TICKS_IN_A_SESSION)));
+                  .withTick(sessionTimeout.dividedBy(TICKS_PER_SESSION)));
     } catch (StoreException e) {
       throw new IOException(e.getMessage(), e);
     }
@@ -71,17 +71,17 @@ public final class TestCluster implements AutoCloseable {
    * @param nodes the names of the nodes
    */
   public static TestCluster start(Path directory, String... nodes) throws IOException {
-    return start(directory, SESSION, nodes);
+    return start(directory, DEFAULT_SESSION_TIMEOUT, nodes);
   }
 
   /**
    * Starts a cluster with a custom session timeout.
    *
-   * @param session the session timeout, at least 1 s
+   * @param sessionTimeout the session timeout, at least 1 s
    */
-  public static TestCluster start(Path directory, Duration session, String... nodes)
+  public static TestCluster start(Path directory, Duration sessionTimeout, String... nodes)
       throws IOException {
-    var cluster = new TestCluster(directory, session);
+    var cluster = new TestCluster(directory, sessionTimeout);
     boolean started = false;
     try {
       for (String node : nodes) {
@@ -104,7 +104,8 @@ public final class TestCluster implements AutoCloseable {
       node =
           MirrorNode.start(
               NodeConfig.of(
-                  ClusterConfig.of(NAME, name, link.connectString()).withSessionTimeout(session)),
+                  ClusterConfig.of(NAME, name, link.connectString())
+                      .withSessionTimeout(sessionTimeout)),
               clock.env());
     } catch (IOException | RuntimeException e) {
       link.close();
@@ -121,12 +122,13 @@ public final class TestCluster implements AutoCloseable {
   }
 
   private NodeHandle handle(String name) {
-    NodeHandle place = handles.get(name);
-    if (place == null) {
+    NodeHandle handle = handles.get(name);
+    if (handle == null) {
       throw new IllegalArgumentException(
-          "there is no node %s; the nodes are %s".formatted(name, String.join(", ", handles.keySet())));
+          "there is no node %s; the nodes are %s"
+              .formatted(name, String.join(", ", handles.keySet())));
     }
-    return place;
+    return handle;
   }
 
   /** Returns a node. After {@link #restart}, the result is a different object. */
@@ -146,8 +148,8 @@ public final class TestCluster implements AutoCloseable {
         List.of(directory.resolve(array + "-a.img"), directory.resolve(array + "-b.img"));
     new NewFiles(disks, diskBytes, CHUNK_BYTES)
         .make(array, BitmapKind.CLUSTERED, NAME, SLOTS, Env.system());
-    for (NodeHandle place : handles.values()) {
-      assemble(place.node(), array, disks);
+    for (NodeHandle handle : handles.values()) {
+      assemble(handle.node(), array, disks);
     }
     arrays.put(array, disks);
     return disks;
@@ -158,11 +160,11 @@ public final class TestCluster implements AutoCloseable {
    * method returns. The other nodes detect the failure when the killed node's session expires.
    */
   public void kill(String name) {
-    NodeHandle place = handle(name);
-    place.link().cut();
-    place.clock().resume();
-    place.node().kill();
-    place.link().close();
+    NodeHandle handle = handle(name);
+    handle.link().cut();
+    handle.clock().resume();
+    handle.node().kill();
+    handle.link().close();
   }
 
   /** Restarts a node that was killed or closed, and assembles all created arrays on it. */
@@ -173,13 +175,12 @@ public final class TestCluster implements AutoCloseable {
 
   /**
    * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing and
-   * calls to it block. After the session timeout, the other nodes continue without the paused
-   * node.
+   * calls to it block. After the session timeout, the other nodes continue without the paused node.
    */
   public void pause(String name) {
-    NodeHandle place = handle(name);
-    place.clock().pause();
-    place.link().cut();
+    NodeHandle handle = handle(name);
+    handle.clock().pause();
+    handle.link().cut();
   }
 
   /**
@@ -187,9 +188,9 @@ public final class TestCluster implements AutoCloseable {
    * rejoins automatically; {@link #awaitUp} waits for the rejoin.
    */
   public void resume(String name) {
-    NodeHandle place = handle(name);
-    place.link().restore();
-    place.clock().resume();
+    NodeHandle handle = handle(name);
+    handle.link().restore();
+    handle.clock().resume();
   }
 
   /**
@@ -216,9 +217,9 @@ public final class TestCluster implements AutoCloseable {
    */
   public void awaitUp(String... names) throws IOException {
     Env env = Env.system();
-    long end = env.millis() + AWAIT_TIMEOUT.toMillis();
+    long deadline = env.millis() + AWAIT_TIMEOUT.toMillis();
     while (!areUp(Set.of(names))) {
-      if (env.millis() > end) {
+      if (env.millis() > deadline) {
         throw new IOException(
             "timed out after %d s waiting until only %s are up"
                 .formatted(AWAIT_TIMEOUT.toSeconds(), String.join(", ", names)));
@@ -237,7 +238,7 @@ public final class TestCluster implements AutoCloseable {
     try {
       for (String name : names) {
         MirrorNode node = node(name);
-        views.add(up(node.cluster()));
+        views.add(upIncarnations(node.cluster()));
         for (String array : arrays.keySet()) {
           var _ = node.detail(array);
         }
@@ -252,7 +253,7 @@ public final class TestCluster implements AutoCloseable {
    * Returns the name and incarnation number of each node that is up. The name alone would not
    * distinguish a running node from an earlier incarnation of it.
    */
-  private static Set<String> up(ClusterMembers members) {
+  private static Set<String> upIncarnations(ClusterMembers members) {
     return members.nodes().stream()
         .filter(node -> node.state().equals("up"))
         .map(node -> node.name() + " " + node.incarnation())

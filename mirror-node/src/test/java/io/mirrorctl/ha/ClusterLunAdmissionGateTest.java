@@ -119,7 +119,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void theFirstHeadOfANewTimeForgetsWhatEndedWithTheLastOneAndTheSecondDoesNot() throws Exception {
+  void volatileStateIsResetOnlyByTheFirstHeadAfterAllHaveStopped() throws Exception {
     SimulatedHead a = head(1);
     LunRecord changed = a.call(change(a, true));
     SimulatedHead b = head(2);
@@ -150,11 +150,11 @@ class ClusterLunAdmissionGateTest {
   }
 
   private static boolean isHeld(SimulatedHead head) {
-    return !head.state.record().holds().equals(VolatileLunState.NONE);
+    return !head.state.record().volatileState().equals(VolatileLunState.NONE);
   }
 
   @Test
-  void whatSessionsOfADeadHeadHeldIsGivenUp() throws Exception {
+  void holdsOfADeadHeadsSessionsAreReleased() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     assertThat(simulation.runUntil(hold(a)::isDone, LONG)).isTrue();
@@ -164,7 +164,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void whatTheLastChangeOfADeadHeadHeldIsGivenUpToo() throws Exception {
+  void aHoldFromADeadHeadsLastChangeIsAlsoReleased() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     servers.onCommit(done -> {
@@ -179,7 +179,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aChangeWaitsUntilTheDeadAreFencedAndTheirSlotIsTakenOver() throws Exception {
+  void aChangeWaitsUntilADeadHeadIsFencedAndTakenOver() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     simulation.run(RENEWALS);
@@ -213,7 +213,7 @@ class ClusterLunAdmissionGateTest {
   /** Waits until the array slot of a dead head has been taken over. */
   private void awaitTakeover(SimulatedHead dead, SimulatedHead survivor) throws Exception {
     survivor.call(() -> {
-      while (!isGone(dead, survivor) || !survivor.gates.isSettled(SimulatedHead.ARRAY)) {
+      while (!isGone(dead, survivor) || !survivor.gates.areTakeoversComplete(SimulatedHead.ARRAY)) {
         survivor.env.sleep(Duration.ofMillis(10));
       }
       return null;
@@ -221,7 +221,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aBusyLunHasItsRecordChangedAsSoonAsTheDeadAreTakenOver() throws Exception {
+  void theRecordOfABusyLunChangesAsSoonAsADeadHeadIsTakenOver() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     var over = new AtomicBoolean();
@@ -236,7 +236,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aCommandThatDoesNotComeBackEndsAChangeWithBusyAndThenItsHeadIsEjected() throws Exception {
+  void aHungCommandFailsAChangeWithBusyAndItsHeadIsLaterEjected() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     b.call(b.state::enter);
@@ -259,18 +259,18 @@ class ClusterLunAdmissionGateTest {
 
   /** Kills a head in the middle of a change, while it holds the gate in EX mode. */
   private void dieInChange(SimulatedHead head) {
-    var looks = new AtomicInteger(); // The first check is incidental.
+    var attempts = new AtomicInteger(); // The first check is incidental.
     var _ =
         head.begin(() ->
             head.state.change(
                 MODES,
                 record -> {
-                  if (looks.incrementAndGet() == 2) {
+                  if (attempts.incrementAndGet() == 2) {
                     sleep(head);
                   }
                   return record.with(ModePageSettings.DEFAULT, new ModePageSettings(true, true));
                 }));
-    assertThat(simulation.runUntil(() -> looks.get() == 2, LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> attempts.get() == 2, LONG)).isTrue();
     head.node.kill();
   }
 
@@ -290,12 +290,12 @@ class ClusterLunAdmissionGateTest {
     });
   }
 
-  private boolean isGone(SimulatedHead dead, SimulatedHead asked) {
-    return asked.membership.standing().isGone(dead.incarnation());
+  private boolean isGone(SimulatedHead dead, SimulatedHead observer) {
+    return observer.membership.standing().isGone(dead.incarnation());
   }
 
   @Test
-  void aLunIsOpenedBeforeTheDeathOfWhoKeepsItIsSureAndServedAfterwards() throws Exception {
+  void aLunOpensBeforeTheGateHoldersDeathIsConfirmedAndIsServedAfterwards() throws Exception {
     SimulatedHead a = head(1);
     LunRecord old = a.state.record();
     SimulatedHead b = joined(2);
@@ -314,7 +314,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aLunIsLeftBeforeTheDeathOfWhoKeepsItIsSure() throws Exception {
+  void aLunClosesBeforeTheGateHoldersDeathIsConfirmed() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     SimulatedHead c = joined(3);
@@ -340,7 +340,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aLunThatIsMappedAnewAfterItsRecordWasLostKeepsTheNextOne() throws Exception {
+  void aLunRemappedAfterLosingItsRecordRestoresItsNewRecord() throws Exception {
     SimulatedHead a = joined(1);
     a.call(() -> a.state = ClusterLunAdmissionGate.open(a.gates, SimulatedHead.ARRAY, 1));
     assertThat(a.state.isLost()).isTrue();
@@ -368,15 +368,15 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aLunIsRefusedOnceItsRecordIsRemovedAndWhoKnewTheNewestOneIsDead() throws Exception {
+  void aLunIsRefusedIfItsRecordIsRemovedAndNoLiveHeadHasTheLatestVersion() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     SimulatedHead c = head(3);
     LunRecord old = a.call(change(a, true));
     assertThat(simulation.runUntil(() -> b.state.record().equals(old), LONG)).isTrue();
-    a.state.listen((_, _) -> a.node.kill()); // No other node has read the record yet.
-    var heard = new ArrayList<LunRecord>();
-    b.state.listen((_, now) -> heard.add(now));
+    a.state.addListener((_, _) -> a.node.kill()); // No other node has read the record yet.
+    var notifications = new ArrayList<LunRecord>();
+    b.state.addListener((_, now) -> notifications.add(now));
     var _ = a.begin(change(a, false));
     CompletableFuture<LunRecord> late =
         b.begin(() -> b.state.change(MODES, now -> now.with(ModePageSettings.DEFAULT, SAVED)));
@@ -391,12 +391,12 @@ class ClusterLunAdmissionGateTest {
         .withCauseInstanceOf(ScsiStatusException.class);
     assertThat(b.state.isServed()).isFalse();
     assertThat(hasRecord(b)).as("nobody has accepted it").isFalse();
-    assertThat(heard)
+    assertThat(notifications)
         .as("sessions hear of a reset")
-        .containsExactly(LunRecord.first(SimulatedHead.IDENTITY));
+        .containsExactly(LunRecord.initial(SimulatedHead.IDENTITY));
 
     c.call(() -> {
-      c.state.renew();
+      c.state.replaceLostRecord();
       return null;
     });
     assertThat(simulation.runUntil(() -> b.state.isServed() && c.state.isServed(), LONG)).isTrue();
@@ -410,7 +410,7 @@ class ClusterLunAdmissionGateTest {
     return head.begin(() -> {
       LunRecord _ = head.state.enter();
       while (!head.membership.standing().isGone(dead.incarnation())
-          || !head.gates.isSettled(SimulatedHead.ARRAY)) {
+          || !head.gates.areTakeoversComplete(SimulatedHead.ARRAY)) {
         head.env.sleep(Duration.ofSeconds(1));
       }
       head.state.leave();
@@ -419,8 +419,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aHeadWhoseWriteWaitsForADeadNodeIsNotEjectedByOneThatWantsToChangeTheRecord()
-      throws Exception {
+  void aRecordChangeDoesNotEjectAHeadWhoseWriteWaitsForADeadNode() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     SimulatedHead dead = joined(3);
@@ -440,7 +439,7 @@ class ClusterLunAdmissionGateTest {
   }
 
   @Test
-  void aHeadThatLeavesWhileOneOfItsChangesWaitsIsInNobodysWay() throws Exception {
+  void aHeadThatLeavesWithAPendingChangeBlocksNoOtherHead() throws Exception {
     SimulatedHead a = head(1);
     SimulatedHead b = head(2);
     SimulatedHead c = head(3);

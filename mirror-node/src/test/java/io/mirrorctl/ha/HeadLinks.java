@@ -13,8 +13,8 @@ import org.jspecify.annotations.Nullable;
  * link occasionally stalls or breaks.
  */
 final class HeadLinks {
-  private static final Duration LOOK = Duration.ofMillis(300);
-  private static final Duration LONGEST_TROUBLE = Duration.ofSeconds(10);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(300);
+  private static final Duration MAX_OUTAGE = Duration.ofSeconds(10);
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -38,33 +38,33 @@ final class HeadLinks {
   }
 
   /** Stops injecting link faults. */
-  void calmDown() {
+  void stopFaults() {
     calm = true;
   }
 
   /** Maintains the link from now until the end of the run. */
-  void tend() {
-    simulation.after(LOOK, this::tend);
+  void maintain() {
+    simulation.after(POLL_INTERVAL, this::maintain);
     List<SimulatedHead> two =
         heads.stream()
             .filter(head -> head.unit != null && !head.isOver())
             .sorted(Comparator.comparingLong(SimulatedHead::incarnation))
             .limit(2)
             .toList();
-    if (link == null || link.isOver()) {
+    if (link == null || link.hasEnded()) {
       if (two.size() == 2 && simulation.time().compareTo(apartUntil) >= 0) {
         linked = two;
         link = new SimulatedLink(simulation, end(two.get(0)), end(two.get(1)));
       }
     } else if (!two.equals(linked)) {
-      link.breakOff();
+      link.disconnect();
     } else if (!calm && random.nextInt(30) == 0) {
-      Duration time = Duration.ofNanos(random.nextLong(LONGEST_TROUBLE.toNanos()));
+      Duration time = Duration.ofNanos(random.nextLong(MAX_OUTAGE.toNanos()));
       apartUntil = simulation.time().plus(time);
       if (random.nextBoolean()) {
-        link.fallSilent(time);
+        link.stall(time);
       } else {
-        link.breakOff();
+        link.disconnect();
       }
     }
   }

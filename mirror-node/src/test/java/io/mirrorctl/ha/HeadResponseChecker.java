@@ -23,7 +23,7 @@ final class HeadResponseChecker {
   private static final String IDENTIFICATION = "INQUIRY, page 83";
 
   /** The commands that return data, by name. */
-  private static final ImmutableMap<String, String> QUESTIONS =
+  private static final ImmutableMap<String, String> QUERIES =
       ImmutableMap.<String, String>builder()
           .put("INQUIRY", "12 00 00 1000 00")
           .put("INQUIRY, page 80", "12 01 80 1000 00")
@@ -54,9 +54,9 @@ final class HeadResponseChecker {
    */
   private record Case(String question, long version, Object heads) {}
 
-  private record Answer(SimulatedHead from, String bytes) {}
+  private record Response(SimulatedHead from, String bytes) {}
 
-  private final Map<Case, Answer> known = new HashMap<>();
+  private final Map<Case, Response> known = new HashMap<>();
   private long sessions;
   private int compared;
 
@@ -79,13 +79,13 @@ final class HeadResponseChecker {
   Optional<String> differences(SimulatedHead head) {
     var port = new InitiatorPort("iqn.2026-01.test:asker", ++sessions);
     try (Nexus nexus = head.unit.target().connect(port, head.number)) {
-      for (Map.Entry<String, String> question : QUESTIONS.entrySet()) {
+      for (Map.Entry<String, String> question : QUERIES.entrySet()) {
         var before = new Case(question.getKey(), version(head), head.unit.view());
         ScsiResult result = SimulatedHosts.ask(nexus, question.getValue());
         var after = new Case(question.getKey(), version(head), head.unit.view());
         if (result.status() == ScsiStatus.GOOD && before.equals(after) && head.gates.hasLease()) {
-          var answer = new Answer(head, text(question.getKey(), result.data()));
-          Answer first = known.putIfAbsent(before, answer);
+          var answer = new Response(head, text(question.getKey(), result.data()));
+          Response first = known.putIfAbsent(before, answer);
           if (first != null && !first.from.equals(head)) {
             compared++;
             if (!first.bytes.equals(answer.bytes)) {

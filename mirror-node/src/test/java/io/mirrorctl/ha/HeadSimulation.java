@@ -46,10 +46,10 @@ import java.util.random.RandomGenerator;
  */
 final class HeadSimulation {
   private static final int INITIATORS = 4;
-  private static final Duration TROUBLE = Duration.ofSeconds(40);
+  private static final Duration FAULT_PERIOD = Duration.ofSeconds(40);
   private static final Duration SESSIONS = Duration.ofSeconds(30);
-  private static final Duration PEACE = Duration.ofMinutes(3);
-  private static final Duration LOOK = Duration.ofMillis(300);
+  private static final Duration RECOVERY_TIMEOUT = Duration.ofMinutes(3);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(300);
 
   /** The target modes, which successive runs use in turn. */
   private static final List<IscsiTargetMultipathMode> MODES =
@@ -74,7 +74,7 @@ final class HeadSimulation {
   private final HeadResponseChecker answers = new HeadResponseChecker();
 
   /** The number of times the record was created. Its versions restart each time. */
-  private int beginnings;
+  private int recordCreations;
 
   private int ambushes;
   private long answered;
@@ -113,17 +113,17 @@ final class HeadSimulation {
       start(number);
     }
     for (int i = 0; !calm && i < random.nextInt(1, 8); i++) {
-      simulation.after(Duration.ofSeconds(10).plus(below(TROUBLE)), () -> strike(any()));
+      simulation.after(Duration.ofSeconds(10).plus(below(FAULT_PERIOD)), () -> injectFault(any()));
     }
     if (calm) {
-      simulation.after(Duration.ofSeconds(10).plus(below(TROUBLE)), this::removeAgainAndAgain);
+      simulation.after(Duration.ofSeconds(10).plus(below(FAULT_PERIOD)), this::removeAgainAndAgain);
     }
     acceptLosses();
     var links = new HeadLinks(simulation, heads);
-    links.tend();
-    simulation.run(TROUBLE.plusSeconds(10));
-    links.calmDown();
-    blocks.calmDown();
+    links.maintain();
+    simulation.run(FAULT_PERIOD.plusSeconds(10));
+    links.stopFaults();
+    blocks.stopFaults();
     ambushes = 0;
     servers.start();
     heads.forEach(head -> {
@@ -132,11 +132,14 @@ final class HeadSimulation {
     });
     simulation.run(SESSIONS); // Nodes whose sessions have expired now find out.
     check(
-        simulation.runUntil(this::allServe, PEACE), "%d of %d heads serve in the end", up(), nodes);
+        simulation.runUntil(this::allServe, RECOVERY_TIMEOUT),
+        "%d of %d heads serve in the end",
+        up(),
+        nodes);
     hosts.resetCounts();
     int ways = SimulatedUnit.writers(mode, nodes);
     check(
-        simulation.runUntil(() -> hosts.haveWritten(ways), PEACE),
+        simulation.runUntil(() -> hosts.haveWritten(ways), RECOVERY_TIMEOUT),
         "in mode %s hosts cannot write by %d heads in the end",
         mode,
         ways);
@@ -145,12 +148,15 @@ final class HeadSimulation {
     for (SimulatedHead head : last) {
       var change = head.begin(() -> changeAtLast(head));
       check(
-          simulation.runUntil(change::isDone, PEACE),
+          simulation.runUntil(change::isDone, RECOVERY_TIMEOUT),
           "%s cannot change the record in the end",
           head);
       for (SimulatedHead other : last) {
         var look = other.begin(() -> look(other));
-        check(simulation.runUntil(look::isDone, PEACE), "%s lets nobody in at the end", other);
+        check(
+            simulation.runUntil(look::isDone, RECOVERY_TIMEOUT),
+            "%s lets nobody in at the end",
+            other);
       }
     }
     blocks.untried().ifPresent(counts -> check(false, "%s", counts));
@@ -197,20 +203,20 @@ final class HeadSimulation {
   private Void serve(SimulatedHead head) {
     try {
       head.join();
-      if (beginnings == 0) {
+      if (recordCreations == 0) {
         head.map();
       }
-      head.goOn();
+      head.openGate();
       head.serve(mode, hosts.disk(head));
     } catch (IOException e) {
       check(!calm, "%s does not get in: %s", head, e);
       head.node.kill(); // The process exits, and a new one starts.
       return null;
     }
-    head.state.listen((old, now) -> changed(head, old, now));
+    head.state.addListener((old, now) -> changed(head, old, now));
     knows(head, head.state.record());
     var _ = head.begin(() -> lead(head));
-    var _ = head.begin(() -> tell(head));
+    var _ = head.begin(() -> compareResponses(head));
     for (int i = 0; i < INITIATORS; i++) {
       int initiator = i;
       var _ = head.begin(() -> work(head, initiator));
@@ -226,12 +232,12 @@ final class HeadSimulation {
         // The servers are unreachable, or this node has left the cluster.
         check(!calm, "%s: %s", head, e);
       }
-      head.env.sleep(LOOK);
+      head.env.sleep(POLL_INTERVAL);
     }
     return null;
   }
 
-  private Void tell(SimulatedHead head) throws InterruptedException {
+  private Void compareResponses(SimulatedHead head) throws InterruptedException {
     while (!head.isOver() && !ending) {
       answers.differences(head).ifPresent(found -> check(false, "%s", found));
       head.env.sleep(Duration.ofMillis(env(head).nextInt(1000)));
@@ -257,7 +263,7 @@ final class HeadSimulation {
    */
   private void removeAgainAndAgain() {
     removeRecord();
-    simulation.after(below(TROUBLE), this::removeAgainAndAgain);
+    simulation.after(below(FAULT_PERIOD), this::removeAgainAndAgain);
   }
 
   /** Simulates an operator who removes the record by mistake. */
@@ -267,8 +273,8 @@ final class HeadSimulation {
     var _ =
         head.begin(() -> {
           Optional<ClusterTextRecord> record =
-              Await.done(head.gates.luns().read(name), "looking for the record");
-          return Await.done(
+              Await.uninterruptibly(head.gates.luns().read(name), "looking for the record");
+          return Await.uninterruptibly(
               head.gates.luns().remove(name, record.orElseThrow().version()),
               "removing the record");
         });
@@ -282,19 +288,21 @@ final class HeadSimulation {
         .ifPresent(head -> {
           var _ =
               head.begin(() -> {
-                head.state.renew(); // This is refused while another head may know the record.
+                head.state
+                    .replaceLostRecord(); // This is refused while another head may know the record.
                 return null;
               });
         });
   }
 
   /** Tracks the changes of the record in the cluster's store. */
-  private void follow(SimulatedZooKeeper.Done done) {
+  private void follow(SimulatedZooKeeper.Commit done) {
     for (StoreOp op : done.ops()) {
       switch (op) {
         case StoreOp.Create(String path, Bytes data, StoreOp.Lifetime _) when isOfLun(path) ->
-            kept(data.text());
-        case StoreOp.Put(String path, Bytes data, int _) when isOfLun(path) -> kept(data.text());
+            onRecordStored(data.text());
+        case StoreOp.Put(String path, Bytes data, int _) when isOfLun(path) ->
+            onRecordStored(data.text());
         default -> {}
       }
     }
@@ -304,15 +312,15 @@ final class HeadSimulation {
     return path.startsWith("/luns/");
   }
 
-  private void kept(String text) {
+  private void onRecordStored(String text) {
     LunRecord record;
     try {
       record = LunRecordCodec.decode(text.substring(text.indexOf('\n') + 1));
     } catch (IOException e) {
       throw new AssertionError(e);
     }
-    if (record.equals(LunRecord.first(SimulatedHead.IDENTITY))) {
-      beginnings++;
+    if (record.equals(LunRecord.initial(SimulatedHead.IDENTITY))) {
+      recordCreations++;
       answers.forget();
       heads.stream()
           .filter(head -> head.isUp() && head.state.isServed() && head.gates.hasLease())
@@ -323,10 +331,10 @@ final class HeadSimulation {
 
   /** Returns a sequence number that orders records, even across a loss of the record. */
   private long number(LunRecord record) {
-    return beginnings * 1_000_000L + record.version();
+    return recordCreations * 1_000_000L + record.version();
   }
 
-  private void strike(SimulatedHead head) {
+  private void injectFault(SimulatedHead head) {
     switch (random.nextInt(6)) {
       case 0, 1 -> head.node.kill();
       case 2 -> {
@@ -343,8 +351,8 @@ final class HeadSimulation {
       }
       default -> {
         if (head.store() != null) {
-          SimulatedStoreClient.Fate[] fates = SimulatedStoreClient.Fate.values();
-          head.store().loseAnswer(random.nextInt(1, 4), fates[random.nextInt(fates.length)]);
+          SimulatedStoreClient.CommitOutcome[] fates = SimulatedStoreClient.CommitOutcome.values();
+          head.store().dropResponse(random.nextInt(1, 4), fates[random.nextInt(fates.length)]);
         }
       }
     }
@@ -354,7 +362,7 @@ final class HeadSimulation {
    * Injects faults into a head at the moment it changes the LUN, more often than they would occur
    * at random.
    */
-  private void ambush(SimulatedZooKeeper.Done done) {
+  private void ambush(SimulatedZooKeeper.Commit done) {
     boolean isOfTheLun =
         done.ops().stream().anyMatch(op -> isOfLun(op.path()) || op.path().contains("/locks/lun-"));
     if (ambushes > 0 && isOfTheLun && random.nextInt(200) == 0) {
@@ -363,7 +371,7 @@ final class HeadSimulation {
           .findFirst()
           .ifPresent(head -> {
             ambushes--;
-            simulation.after(below(Duration.ofMillis(5)), () -> strike(head));
+            simulation.after(below(Duration.ofMillis(5)), () -> injectFault(head));
             if (random.nextBoolean()) {
               simulation.after(below(Duration.ofSeconds(2)), this::removeRecord);
             }
@@ -374,7 +382,7 @@ final class HeadSimulation {
   // ---- State known to the heads
 
   private void changed(SimulatedHead head, LunRecord old, LunRecord now) {
-    boolean isLoss = !calm && now.equals(LunRecord.first(SimulatedHead.IDENTITY));
+    boolean isLoss = !calm && now.equals(LunRecord.initial(SimulatedHead.IDENTITY));
     check(
         isLoss || now.version() == old.version() + 1,
         "%s hears of version %d after %d",
@@ -465,7 +473,7 @@ final class HeadSimulation {
           && head.membership.lease().isValid()) {
         boolean slow = !calm && env(head).nextInt(300) == 0;
         Duration takes = Duration.ofMillis(env(head).nextInt(slow ? 9000 : 20));
-        Await.done(array.write(head.node, head.incarnation(), number, takes), "writing");
+        Await.uninterruptibly(array.write(head.node, head.incarnation(), number, takes), "writing");
         writes++;
       }
     } catch (IOException e) {
@@ -540,11 +548,11 @@ final class HeadSimulation {
     }
   }
 
-  private interface OfKeys {
+  private interface KeyChange {
     void change(Map<Registrant, Long> keys);
   }
 
-  private LunRecord changeKeys(SimulatedHead head, Change why, OfKeys change)
+  private LunRecord changeKeys(SimulatedHead head, Change why, KeyChange change)
       throws ScsiStatusException, InterruptedException {
     return change(
         head,

@@ -29,34 +29,34 @@ class HeadSimulationTest {
   }
 
   @Test
-  void aNodeAloneRefusesNobodyWhileNothingGoesWrong() {
+  void aSingleHeadRejectsNoCommandWithoutFaults() {
     seeds(0, Math.ceilDiv(RUNS, 10)).forEach(seed -> new SingleHeadSimulation(seed, true).run());
   }
 
   @Test
-  void aNodeAloneKeepsItsPromisesWhateverHappensToIt() {
+  void invariantsHoldForASingleHeadUnderRandomFaults() {
     seeds(0, RUNS).forEach(seed -> new SingleHeadSimulation(seed, false).run());
   }
 
   @Test
-  void nobodyIsRefusedWhileNothingGoesWrong() {
+  void noCommandIsRejectedWithoutFaults() {
     run(true, 0, Math.ceilDiv(RUNS, 10));
   }
 
   @Test
-  void headsKeepTheirPromisesWhateverHappensToThem() {
+  void invariantsHoldUnderRandomFaults() {
     run(false, 0, RUNS);
   }
 
   @Tag("nightly")
   @Test
-  void nobodyIsRefusedInHundredsOfCalmLives() {
+  void noCommandIsRejectedInHundredsOfFaultFreeRuns() {
     run(true, 1000, 1300);
   }
 
   @Tag("nightly")
   @Test
-  void headsKeepTheirPromisesInThousandsOfLives() {
+  void invariantsHoldInThousandsOfRuns() {
     run(false, 1000, 4000);
   }
 }

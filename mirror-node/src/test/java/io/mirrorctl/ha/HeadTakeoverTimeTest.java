@@ -16,16 +16,16 @@ import org.junit.jupiter.api.Test;
 /** Measures, in simulated time, how long a LUN has no master after its master dies. */
 @Tag("slow")
 class HeadTakeoverTimeTest {
-  private static final int LIVES = 10;
+  private static final int RUNS = 10;
   private static final Duration LONG = Duration.ofMinutes(5);
 
   /** The limit that the manual states. */
   private static final Duration LIMIT = Heartbeat.DEFAULT.sessionTimeout().plusSeconds(2);
 
   @Test
-  void theOtherHeadLeadsWithinASessionTimeoutAndTwoSeconds() throws Exception {
+  void theOtherHeadBecomesMasterWithinASessionTimeoutPlusTwoSeconds() throws Exception {
     IscsiTargetMultipathMode[] modes = IscsiTargetMultipathMode.values();
-    for (int seed = 0; seed < LIVES; seed++) {
+    for (int seed = 0; seed < RUNS; seed++) {
       IscsiTargetMultipathMode mode = modes[seed % modes.length];
       var simulation = new Simulation(seed);
       var servers = new SimulatedZooKeeper(simulation);

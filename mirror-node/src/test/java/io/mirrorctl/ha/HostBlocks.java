@@ -42,7 +42,7 @@ final class HostBlocks {
   private final SplittableRandom random;
   private final SimulatedArray array;
   private final ToLongFunction<LunRecord> numbers;
-  private final boolean oneWrites;
+  private final boolean singleWriter;
   private boolean calm;
 
   /**
@@ -62,25 +62,25 @@ final class HostBlocks {
    * Creates the blocks.
    *
    * @param numbers supplies the sequence numbers that order records
-   * @param oneWrites whether only the master writes to the array
+   * @param singleWriter whether only the master writes to the array
    * @param calm whether only link faults are injected
    */
   HostBlocks(
       Simulation simulation,
       SimulatedArray array,
       ToLongFunction<LunRecord> numbers,
-      boolean oneWrites,
+      boolean singleWriter,
       boolean calm) {
     this.simulation = simulation;
     this.random = simulation.random();
     this.array = array;
     this.numbers = numbers;
-    this.oneWrites = oneWrites;
+    this.singleWriter = singleWriter;
     this.calm = calm;
   }
 
   /** Stops injecting faults. */
-  void calmDown() {
+  void stopFaults() {
     calm = true;
   }
 
@@ -108,7 +108,7 @@ final class HostBlocks {
    * them.
    */
   Optional<String> untried() {
-    return reads > 0 && (oneWrites || visits > 0)
+    return reads > 0 && (singleWriter || visits > 0)
         ? Optional.empty()
         : Optional.of("%d reads, and %d visits".formatted(reads, visits));
   }
@@ -169,7 +169,7 @@ final class HostBlocks {
      */
     private void ordered(long offset, boolean writes, SimulatedRanges.Request request)
         throws IOException {
-      if (oneWrites) {
+      if (singleWriter) {
         request.run();
       } else {
         head.ranges.ordered(offset, SimulatedUnit.BLOCK, writes, request);
@@ -185,7 +185,7 @@ final class HostBlocks {
         check(
             isAlone(host), "%s writes in the range of host %d while another head does", head, host);
         long version = numbers.applyAsLong(head.state.record());
-        Await.done(
+        Await.uninterruptibly(
             array
                 .write(head.node, head.incarnation(), range(host), version, takes)
                 .thenRun(() -> land(host, number)),
@@ -212,7 +212,7 @@ final class HostBlocks {
 
     @Override
     public SharedRanges ranges() {
-      return oneWrites ? SharedRanges.NONE : this;
+      return singleWriter ? SharedRanges.NONE : this;
     }
 
     @Override
@@ -258,7 +258,7 @@ final class HostBlocks {
       check(!head.state.isLost(), "%s writes, and what is reserved is lost", head);
       Optional<LunMasterAssignment.Master> master = head.state.record().roles().master();
       check(
-          !oneWrites
+          !singleWriter
               || master.equals(
                   Optional.of(new LunMasterAssignment.Master(head.number, head.incarnation()))),
           "%s writes, and the master is %s",

@@ -12,11 +12,11 @@ import org.junit.jupiter.params.provider.MethodSource;
 @ExtendWith(SuppressLogging.class)
 @Tag("slow")
 class PlantedForwardingBugsTest {
-  private static final String SCHEDULES = "scsi.CommandsBetweenHeadsTest#";
+  private static final String SCHEDULES = "scsi.CommandForwardingSchedulesTest#";
   private static final String THIRD_NODE =
-      SCHEDULES + "whereAThirdNodeHasTheRangeAHeadTakesItItself";
+      SCHEDULES + "aHeadExecutesLocallyIfAThirdNodeHoldsTheRange";
   private static final String RESERVATION =
-      SCHEDULES + "aReservationDoesNotWaitForAVisitAndStopsIt";
+      SCHEDULES + "aReservationRejectsAForwardedCommandWithoutWaitingForIt";
   private static final String RUNNER = "scsi/ScsiTaskDispatcher";
 
   /**
@@ -24,20 +24,20 @@ class PlantedForwardingBugsTest {
    *
    * @param shows a part of the expected failure message
    */
-  record Sought(PlantedBug bug, String test, String shows) {
+  record BugCase(PlantedBug bug, String test, String shows) {
     @Override
     public String toString() {
       return bug.name();
     }
   }
 
-  private static Sought bug(
+  private static BugCase bug(
       String name, String file, String right, String wrong, String test, String shows) {
     var bug = PlantedBug.of(name, file, right, wrong);
-    return new Sought(bug, test, shows);
+    return new BugCase(bug, test, shows);
   }
 
-  static List<Sought> bugs() {
+  static List<BugCase> bugs() {
     return List.of(
         bug(
             "a head serves a visit without holding the range lock",
@@ -49,28 +49,28 @@ class PlantedForwardingBugsTest {
         bug(
             "a head executes a visit that it has refused",
             "ha/ForwardedCommandExecutor",
-            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.AGAIN); return;",
-            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.AGAIN);",
+            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.RETRY); return;",
+            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.RETRY);",
             THIRD_NODE,
             "[writers]"),
         bug(
             "a head keeps the gate during a visit",
             RUNNER,
-            "task.leave(); // See enterAndHandle for the reason. return new CommandForwardedToRangeOwner",
+            "task.unlockRecord(); // See enterAndHandle for the reason. return new CommandForwardedToRangeOwner",
             "return new CommandForwardedToRangeOwner",
             RESERVATION,
             "[the reservation]"),
         bug(
             "a refused visit is sent again",
             RUNNER,
-            "return opcode.handler().run(task);",
+            "return definition.handler().run(task);",
             """
             SharedRanges ranges = task.unit().device().ranges();
-            if (modifies() && !task.nexus().isGuest() && ranges.areElsewhere(task.offset(), task.bytes())) {
-              task.leave();
-              return new CommandForwardedToRangeOwner(task, ranges).execute(task.unit().groups().neighbour());
+            if (modifies() && !task.nexus().isForwarded() && ranges.areElsewhere(task.offset(), task.bytes())) {
+              task.unlockRecord();
+              return new CommandForwardedToRangeOwner(task, ranges).execute(task.unit().groups().peerForwarder());
             }
-            return opcode.handler().run(task);
+            return definition.handler().run(task);
             """,
             THIRD_NODE,
             "never ends"),
@@ -78,49 +78,49 @@ class PlantedForwardingBugsTest {
             "a lost visit is retried immediately",
             "ha/ForwardedCommandSender",
             "if (!forwarded.modifies()) {",
-            "if (!forwarded.modifies() || forwarded.isVisit()) {",
-            SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
+            "if (!forwarded.modifies() || forwarded.targetsRangeOwner()) {",
+            SCHEDULES + "aLostForwardedCommandIsRetriedOnlyWhenItCanNoLongerStart",
             "[the block]"),
         bug(
             "a head executes a forwarded write without checking its deadlines",
             "ha/ForwardedCommandExecutor",
-            "boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);",
+            "boolean may = remainingValidityNanos() > 0 && (begun || maxWaitNanos() > 0);",
             "boolean may = true;",
-            SCHEDULES + "aLostVisitDoesNotBeginAfterItWasRepeated",
+            SCHEDULES + "aLostForwardedCommandDoesNotStartAfterItsRetry",
             "[writers]"),
         bug(
             "a head skips the admission check for a forwarded command",
             "scsi/ScsiTask",
             "ScsiCommandAdmissionChecks.check(",
-            "if (!nexus().isGuest()) ScsiCommandAdmissionChecks.check(",
+            "if (!nexus().isForwarded()) ScsiCommandAdmissionChecks.check(",
             RESERVATION,
             "[the write]"),
         bug(
             "a head returns the master's response without checking its own lease",
             "node/targets/LeaseGuardedScsiCommand",
-            "caller.ended(answer(result));",
-            "caller.ended(result);",
-            "node.targets.LeaseGuardedScsiCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
+            "caller.onEnded(guardResult(result));",
+            "caller.onEnded(result);",
+            "node.targets.LeaseGuardedScsiCommandTest#aResponseFromTheMasterRequiresTheLocalLease",
             "[the answer]"),
         bug(
             "a forwarded command omits the version of the LUN record that admitted it",
             "ha/ForwardedCommandSender",
             "putLong(forwarded.version())",
             "putLong(0)",
-            SCHEDULES + "aVisitDoesNotBeginAfterAReset",
+            SCHEDULES + "aForwardedCommandDoesNotStartAfterAReset",
             "[writers]"),
         bug(
             "a visit waits for a long write",
             RUNNER,
-            "isVisit = true; return canStart()",
-            "return !task.isRefused() && opcode.starter() != null && task.blocks() > 0",
-            SCHEDULES + "visitsThatCrossWaitForNoLongWrite",
+            "sentToRangeOwner = true; return canStart()",
+            "return !task.isRefused() && definition.starter() != null && task.blocks() > 0",
+            SCHEDULES + "commandsForwardedInBothDirectionsDoNotWaitForLongWrites",
             "[it ends]"));
   }
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void isFound(Sought sought) throws Exception {
-    sought.bug().assertFoundBy(sought.test(), sought.shows());
+  void isFound(BugCase bugCase) throws Exception {
+    bugCase.bug().assertFoundBy(bugCase.test(), bugCase.shows());
   }
 }

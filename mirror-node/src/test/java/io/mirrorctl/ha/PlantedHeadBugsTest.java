@@ -30,74 +30,74 @@ class PlantedHeadBugsTest {
    *
    * @param shows a part of the expected failure message
    */
-  record Sought(PlantedBug bug, String profile, String shows) {
+  record BugCase(PlantedBug bug, String profile, String shows) {
     @Override
     public String toString() {
       return bug.name();
     }
   }
 
-  private static Sought bug(
+  private static BugCase bug(
       String name, String file, String right, String wrong, String profile, String shows) {
     var bug = PlantedBug.of(name, file, right, wrong);
-    return new Sought(bug, profile, shows);
+    return new BugCase(bug, profile, shows);
   }
 
   /**
    * Returns the bugs to plant. {@code -Dplanted.bugs=PART} selects only those whose names contain
    * PART.
    */
-  static List<Sought> bugs() {
+  static List<BugCase> bugs() {
     String part = System.getProperty("planted.bugs", "");
-    return ALL.stream().filter(sought -> sought.toString().contains(part)).toList();
+    return ALL.stream().filter(bugCase -> bugCase.toString().contains(part)).toList();
   }
 
   private static final PlantedBug OWN_MASTER =
       PlantedBug.of(
               "a head treats itself as the master when the interlink is down",
               GROUPS,
-              "boolean isMaster = now.master(roles, array).filter(head::equals).isPresent();",
-              "boolean isMaster = linked ? now.master(roles, array).filter(head::equals).isPresent() : tag == own;")
+              "boolean isMaster = snapshot.master(assignment, array).filter(head::equals).isPresent();",
+              "boolean isMaster = linked ? snapshot.master(assignment, array).filter(head::equals).isPresent() : tag == localGroup;")
           .with(
               GROUPS,
               "public boolean isMaster(LunRecord record) { return",
               "public boolean isMaster(LunRecord record) { return proxy != null && !proxy.isReachable() ||");
 
-  private static final List<Sought> ALL =
+  private static final List<BugCase> ALL =
       List.of(
           bug(
               "a head yields the gate without draining its commands",
               GATE,
-              "&& !copy.isStopped()) { copy.drain();",
-              "&& !copy.isStopped()) {",
+              "&& !replica.isStopped()) { replica.drain();",
+              "&& !replica.isStopped()) {",
               HeadSimulationRun.CALM,
               " answers "),
           bug(
               "a head changes the LUN record without draining its own commands",
               STATE,
-              "if (settled && commands.close()) {",
-              "if (settled && (commands.close() || true)) {",
+              "if (takeoverComplete && commandGate.close()) {",
+              "if (takeoverComplete && (commandGate.close() || true)) {",
               HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
               "a head responds before the takeover of a dead head's commands is complete",
               STATE,
-              "boolean settled = gate.isSettled();",
-              "boolean settled = true;",
+              "boolean takeoverComplete = gate.isTakeoverComplete();",
+              "boolean takeoverComplete = true;",
               HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
               "a head uses its cached LUN record when a newer one has been lost",
               GATE,
-              "LunRecord now = kept.known();",
-              "LunRecord now = kept.load().orElse(copy.record());",
+              "LunRecord latest = store.loadRequired();",
+              "LunRecord latest = store.load().orElse(replica.record());",
               HeadSimulationRun.TROUBLED,
               " as LunRecord"),
           bug(
               "a head drops the gate to NL in a separate commit before it requests PR",
               LOCK,
-              "lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));",
-              "lockspace.run(List.of(Step.to(gate, LockMode.NL))).thenCompose(_ -> lockspace.run(List.of(new Step(gate, again))));",
+              "lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, reacquire)));",
+              "lockspace.run(List.of(Step.to(gate, LockMode.NL))).thenCompose(_ -> lockspace.run(List.of(new Step(gate, reacquire))));",
               HeadSimulationRun.CALM,
               "hears of version"),
           bug(
@@ -110,15 +110,15 @@ class PlantedHeadBugsTest {
           bug(
               "heads request the gate in EX mode without first acquiring the turn lock",
               LOCK,
-              "CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX); return isGranted(turn, asked, isDone(asked, deadline));",
+              "CompletableFuture<LockOutcome> request = turn.convert(LockMode.EX); return grantedOrCancel(turn, request, awaitUntil(request, deadline));",
               "return true;",
               HeadSimulationRun.CALM,
               "Deadlock"),
           bug(
               "a standalone node changes the LUN record without draining its commands",
               STATE,
-              "if (settled && commands.close()) {",
-              "if (settled && (commands.close() || true)) {",
+              "if (takeoverComplete && commandGate.close()) {",
+              "if (takeoverComplete && (commandGate.close() || true)) {",
               HeadSimulationRun.ALONE,
               "is under way"),
           bug(
@@ -138,22 +138,22 @@ class PlantedHeadBugsTest {
           bug(
               "a standalone node starts with the session holds of its previous process",
               "scsi/state/SingleHeadLunAdmissionGate",
-              "found.map(LunRecord::started)",
+              "found.map(LunRecord::afterRestart)",
               "found",
               HeadSimulationRun.ALONE,
               "outlasts its process"),
-          new Sought(OWN_MASTER, HeadSimulationRun.TROUBLED, "and the master is"),
+          new BugCase(OWN_MASTER, HeadSimulationRun.TROUBLED, "and the master is"),
           bug(
               "a head takes over as master when the interlink is down",
               "node/targets/LunMasterElection",
               "elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).checkMasters()",
               """
               {
-                LunElection care = elections.computeIfAbsent(array, _ -> new LunElection(array, unit));
-                if (unit.groups().proxy() instanceof io.mirrorctl.ha.ScsiCommandForwarder link && !link.isReachable()) {
-                  env.ioWhenPossible(() -> care.take(unit.state().record().roles().master()));
+                LunElection election = elections.computeIfAbsent(array, _ -> new LunElection(array, unit));
+                if (unit.groups().masterForwarder() instanceof io.mirrorctl.ha.ScsiCommandForwarder link && !link.isReachable()) {
+                  env.ioWhenPossible(() -> election.becomeMaster(unit.state().record().roles().master()));
                 }
-                care.checkMasters();
+                election.checkMasters();
               }
               """,
               HeadSimulationRun.CALM,
@@ -161,8 +161,8 @@ class PlantedHeadBugsTest {
           bug(
               "each head reports itself as the preferred head",
               GROUPS,
-              "boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();",
-              "boolean isPreferred = tag == own;",
+              "boolean isPreferred = isMaster && assignment.preferred().filter(one -> one == tag).isPresent();",
+              "boolean isPreferred = tag == localGroup;",
               HeadSimulationRun.CALM,
               "answers REPORT TARGET PORT GROUPS with"),
           bug(
@@ -175,28 +175,28 @@ class PlantedHeadBugsTest {
           bug(
               "a head holds the gate while the master executes a forwarded command",
               "scsi/ScsiTaskDispatcher",
-              "task.leave(); return new ForwardedScsiCommand(task).execute(",
+              "task.unlockRecord(); return new ForwardedScsiCommand(task).execute(",
               "return new ForwardedScsiCommand(task).execute(",
               HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
               "a head releases a range while it is still writing to it",
               RANGE,
-              "if (inside == 0) { boolean mayRead",
+              "if (activeRequests == 0) { boolean mayRead",
               "if (true) { boolean mayRead",
               HeadSimulationRun.TROUBLED,
               "while another head does"),
           bug(
               "a head drops the data that arrives with the result of a forwarded read",
               "ha/ForwardedCommandSender",
-              "room.put(0, returned, returned.position(), returned.remaining());",
+              "dataInBuffer.put(0, returned, returned.position(), returned.remaining());",
               "",
               HeadSimulationRun.CALM,
               " reads "),
           bug(
               "a head does not acquire a range when the holder tells it to",
               RANGE,
-              "takesNext = held == LockMode.NL;",
+              "acquireOnNextRequest = heldMode == LockMode.NL;",
               "",
               HeadSimulationRun.CALM,
               "goes on visiting"),
@@ -210,8 +210,8 @@ class PlantedHeadBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void isFound(Sought sought) throws Exception {
-    new SeedSearch(HeadSimulationRun.class, sought.profile(), MAX_RUNS)
-        .assertFinds(sought.bug(), sought.shows());
+  void isFound(BugCase bugCase) throws Exception {
+    new SeedSearch(HeadSimulationRun.class, bugCase.profile(), MAX_RUNS)
+        .assertFinds(bugCase.bug(), bugCase.shows());
   }
 }

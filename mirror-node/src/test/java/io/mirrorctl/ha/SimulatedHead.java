@@ -96,7 +96,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   private CompletionStage<Store> connect(SimulatedZooKeeper servers, Duration timeout) {
     return servers
-        .begin(node, loop, timeout)
+        .connectAsync(node, loop, timeout)
         .thenApply(session -> {
           store = (SimulatedStoreClient) session;
           return session;
@@ -112,16 +112,16 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   /** Serves the LUN, creating its record if there is none. */
   void serve() throws IOException {
     map();
-    goOn();
+    openGate();
   }
 
   /** Creates the record of the LUN if there is none. */
   void map() throws IOException {
-    var _ = new ClusterLunStore(gates, ARRAY).restore(LunRecord.first(IDENTITY));
+    var _ = new ClusterLunStore(gates, ARRAY).restore(LunRecord.initial(IDENTITY));
   }
 
   /** Serves the LUN if it has a record. */
-  void goOn() throws IOException {
+  void openGate() throws IOException {
     state = ClusterLunAdmissionGate.open(gates, ARRAY, IDENTITY);
     open = true;
   }
@@ -133,13 +133,14 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Joins like {@link #open}, but does not serve the LUN. */
   void join() throws IOException {
-    JoinResult joined = Await.done(membership.join(Duration.ofSeconds(60)), "joining the cluster");
+    JoinResult joined =
+        Await.uninterruptibly(membership.join(Duration.ofSeconds(60)), "joining the cluster");
     if (!(joined instanceof JoinResult.Joined)) {
       throw new IOException(joined.text());
     }
     cluster = new Lockspace.Node(membership.store(), loop, env, membership.standing());
     JoinOutcome outcome =
-        Await.done(
+        Await.uninterruptibly(
             Lockspace.join(cluster, "md-" + ARRAY, new LockspaceSettings(8, Map.of()), this),
             "using the array");
     if (!(outcome instanceof JoinOutcome.Joined(Lockspace lockspace))) {
@@ -176,7 +177,9 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
       for (int slot = 0; slot < all.size(); slot++) {
         if (all.get(slot) instanceof SlotState.NeedsTakeover dead) {
           array.fence(dead.incarnation());
-          var _ = Await.done(slots.takenOver(slot, dead.generation(), Set.of()), "freeing a slot");
+          var _ =
+              Await.uninterruptibly(
+                  slots.takenOver(slot, dead.generation(), Set.of()), "freeing a slot");
         }
       }
     } catch (IOException e) {

@@ -216,7 +216,7 @@ final class SimulatedHosts {
     private Optional<ScsiResult> answer(byte[] cdb, @Nullable ByteBuffer data) {
       long arrival = head.env.ticker().read();
       while (!broken && head.env.ticker().read() - arrival < MAX_WAIT) {
-        ScsiResult result = run(nexus.take(0, cdb), data, new Caller(arrival));
+        ScsiResult result = run(nexus.accept(0, cdb), data, new Caller(arrival));
         if (result == null) { // The host must respond to a ping first.
           sleep(head.env, Duration.ofMillis(100));
         } else if (!isUnitAttention(result)) {
@@ -252,12 +252,12 @@ final class SimulatedHosts {
       }
 
       @Override
-      public long countsFor() {
+      public long remainingValidityNanos() {
         return answered + LEASE - head.env.ticker().read();
       }
 
       @Override
-      public long mayWaitFor() {
+      public long maxWaitNanos() {
         return arrival + MAX_WAIT - head.env.ticker().read();
       }
     }
@@ -269,21 +269,21 @@ final class SimulatedHosts {
 
     @Override
     public boolean mayBegin() {
-      return countsFor() > 0;
+      return remainingValidityNanos() > 0;
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return MAX_WAIT;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return MAX_WAIT;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       end.complete(Optional.ofNullable(result));
     }
   }
@@ -295,7 +295,7 @@ final class SimulatedHosts {
     byte[] bytes = HexFormat.of().parseHex(cdb.replace(" ", ""));
     ScsiResult result;
     do {
-      result = nexus.take(0, bytes).execute(null, new WaitingCaller());
+      result = nexus.accept(0, bytes).execute(null, new WaitingCaller());
     } while (isUnitAttention(result));
     return result;
   }

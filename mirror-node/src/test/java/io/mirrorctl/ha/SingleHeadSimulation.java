@@ -33,15 +33,15 @@ import java.util.SplittableRandom;
  */
 final class SingleHeadSimulation {
   private static final int INITIATORS = 4;
-  private static final Duration TROUBLE = Duration.ofSeconds(90);
-  private static final Duration PEACE = Duration.ofMinutes(1);
+  private static final Duration FAULT_PERIOD = Duration.ofSeconds(90);
+  private static final Duration RECOVERY_PERIOD = Duration.ofMinutes(1);
 
   private final Simulation simulation;
   private final SplittableRandom random;
   private final SimulatedArray array;
 
   /** The persistent record, which survives the process. */
-  private Optional<LunRecord> stored = Optional.of(LunRecord.first(SimulatedHead.IDENTITY));
+  private Optional<LunRecord> stored = Optional.of(LunRecord.initial(SimulatedHead.IDENTITY));
 
   /** The registrations as initiators know them. */
   private Reservations answered = Reservations.NONE;
@@ -76,14 +76,15 @@ final class SingleHeadSimulation {
 
   void run() {
     start();
-    simulation.run(TROUBLE);
+    simulation.run(FAULT_PERIOD);
     ending = true;
-    simulation.run(PEACE);
+    simulation.run(RECOVERY_PERIOD);
     calm = true;
     writes = 0;
     changes = 0;
     holds = 0;
-    boolean goesOn = simulation.runUntil(() -> writes > 0 && changes > 0 && holds > 0, PEACE);
+    boolean goesOn =
+        simulation.runUntil(() -> writes > 0 && changes > 0 && holds > 0, RECOVERY_PERIOD);
     if (!goesOn) {
       throw failure("%d writes, %d changes and %d holds in the end", writes, changes, holds);
     }
@@ -111,7 +112,7 @@ final class SingleHeadSimulation {
     return Duration.ofMillis(random.nextInt(millis));
   }
 
-  private boolean strikes(int onceIn) {
+  private boolean shouldInjectFault(int onceIn) {
     return !calm && !ending && random.nextInt(onceIn) == 0;
   }
 
@@ -155,11 +156,11 @@ final class SingleHeadSimulation {
     @Override
     public void save(LunRecord record) throws IOException {
       boolean undoes = failed;
-      failed = !undoes && strikes(8);
+      failed = !undoes && shouldInjectFault(8);
       if (!undoes) {
         inDoubt = Optional.of(record);
       }
-      if (strikes(15)) {
+      if (shouldInjectFault(15)) {
         simulation.after(below(12), this::kill);
       }
       sleep(below(5));
@@ -193,10 +194,13 @@ final class SingleHeadSimulation {
           "the node starts with %s, and initiators know %s",
           first.reservations(),
           answered);
-      check(first.holds().equals(VolatileLunState.NONE), "a hold outlasts its process: %s", first);
+      check(
+          first.volatileState().equals(VolatileLunState.NONE),
+          "a hold outlasts its process: %s",
+          first);
       answered = first.reservations();
       inDoubt = Optional.empty();
-      state.listen(this::changed);
+      state.addListener(this::changed);
       for (int i = 0; i < INITIATORS; i++) {
         int initiator = i;
         env.io().execute(() -> work(initiator));
@@ -225,7 +229,7 @@ final class SingleHeadSimulation {
             case 2 -> hold(initiator);
             default -> write(initiator);
           }
-          if (strikes(1000)) {
+          if (shouldInjectFault(1000)) {
             simulation.after(Duration.ZERO, this::kill);
           }
         } catch (ScsiStatusException e) {
@@ -248,8 +252,8 @@ final class SingleHeadSimulation {
             record.reservations(),
             before);
         if (record.reservations().isRegistered(registrant(initiator))) {
-          Duration takes = below(strikes(100) ? 40_000 : 20);
-          Await.done(array.write(node, number, record.version(), takes), "writing");
+          Duration takes = below(shouldInjectFault(100) ? 40_000 : 20);
+          Await.uninterruptibly(array.write(node, number, record.version(), takes), "writing");
           writes++;
         }
       } finally {
@@ -282,13 +286,13 @@ final class SingleHeadSimulation {
       var _ =
           state.change(
               new Change(Cause.HOLD, Optional.of(session)),
-              record -> record.holds().reserved().isEmpty() ? record.with(held) : record);
+              record -> record.volatileState().reserved().isEmpty() ? record.with(held) : record);
       sleep(below(300));
-      if (state.record().holds().equals(held)) {
+      if (state.record().volatileState().equals(held)) {
         holds++;
       }
-      check(state.ended(session).isDone(), "the end of a session waits");
-      check(!state.record().holds().equals(held), "a hold outlasts its session");
+      check(state.onSessionEnded(session).isDone(), "the end of a session waits");
+      check(!state.record().volatileState().equals(held), "a hold outlasts its session");
     }
   }
 

@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Test;
  */
 class ApiPagesTest {
   private static final Pattern OURS = Pattern.compile("(io\\.mirrorctl[a-z.]*)\\.([A-Z][\\w$]*)");
-  private static final List<Class<?>> DOORS =
+  private static final List<Class<?>> ENTRY_POINTS =
       List.of(
           MirrorNode.class,
           TestCluster.class,
@@ -58,7 +58,7 @@ class ApiPagesTest {
   }
 
   @Test
-  void everyPackageSaysWhatIsApi() throws IOException {
+  void everyPackageDeclaresItsApi() throws IOException {
     List<Path> packages = packages();
     assertThat(packages).hasSizeGreaterThan(20);
     for (Path directory : packages) {
@@ -71,8 +71,8 @@ class ApiPagesTest {
   @Test
   void entryPointsAcceptAndReturnOnlyApiTypes() throws IOException {
     var met = new TreeSet<String>();
-    for (Class<?> door : DOORS) {
-      Stream.of(door.getConstructors(), door.getMethods())
+    for (Class<?> entryPoint : ENTRY_POINTS) {
+      Stream.of(entryPoint.getConstructors(), entryPoint.getMethods())
           .flatMap(Arrays::stream)
           .filter(one -> Modifier.isPublic(one.getModifiers()))
           .flatMap(ApiPagesTest::types)

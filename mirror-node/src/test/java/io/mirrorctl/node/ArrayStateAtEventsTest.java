@@ -27,15 +27,15 @@ class ArrayStateAtEventsTest {
 
   private int seen;
 
-  private Instant lookAndTellTime() {
-    if (Thread.currentThread().equals(assembling) && isSeen()) {
+  private Instant checkAndGetTime() {
+    if (Thread.currentThread().equals(assembling) && isVisible()) {
       seen++;
       assertThatCode(() -> connect().close()).doesNotThrowAnyException();
     }
     return Instant.now();
   }
 
-  private boolean isSeen() {
+  private boolean isVisible() {
     try {
       return node.detail("vol").name().equals("vol");
     } catch (IOException e) {
@@ -49,11 +49,11 @@ class ArrayStateAtEventsTest {
   }
 
   @Test
-  void clientsCanConnectOnceItIsSeenAndTheEventIsTold() throws Exception {
+  void clientsCanConnectOnceTheArrayIsListedAndItsEventIsPublished() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Env real = Env.system();
-    var env = new Env(real.ticker(), this::lookAndTellTime, real.random(), real.io(), real.timer());
+    var env = new Env(real.ticker(), this::checkAndGetTime, real.random(), real.io(), real.timer());
     node = MirrorNode.start(NodeConfig.of("n1"), env);
     try {
       var _ = node.serveNbd("unix:" + directory.resolve("nbd"));

@@ -35,9 +35,9 @@ class FailoverConfigTest {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.start("a", config(joint, HOST, IscsiHosts.map()));
       Host b = hosts.start("b", outdated);
-      assertThat(b.node.ask(new NodeRequest.Config()).get("targets"))
+      assertThat(b.node.execute(new NodeRequest.Config()).get("targets"))
           .isNotNull()
-          .isEqualTo(a.node.ask(new NodeRequest.Config()).get("targets"));
+          .isEqualTo(a.node.execute(new NodeRequest.Config()).get("targets"));
 
       a.node.close();
       await().atMost(TestTimeout.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
@@ -54,7 +54,7 @@ class FailoverConfigTest {
   }
 
   private static void assertServesOnly(Host head, String initiator) throws IOException {
-    TargetStatus target = head.node.ask(new NodeRequest.Targets()).getFirst();
+    TargetStatus target = head.node.execute(new NodeRequest.Targets()).getFirst();
     assertThat(target.luns()).extracting(TargetStatus.Lun::array).containsExactly("vol");
     assertThat(target.initiators())
         .extracting(TargetStatus.Allowed::name)

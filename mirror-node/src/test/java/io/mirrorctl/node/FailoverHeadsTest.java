@@ -107,7 +107,7 @@ class FailoverHeadsTest {
     await()
         .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> {
-          TargetStatus target = b.node.ask(new NodeRequest.Targets()).getFirst();
+          TargetStatus target = b.node.execute(new NodeRequest.Targets()).getFirst();
           assertThat(target.head()).contains("b");
           assertThat(target.luns()).hasSize(1);
         });
@@ -133,7 +133,7 @@ class FailoverHeadsTest {
 
     private void run() {
       while (!ends.get()) {
-        rest();
+        pause();
         List<Endpoint> portals = host.node.iscsiAddresses();
         if (portals.isEmpty()) {
           continue;
@@ -144,7 +144,7 @@ class FailoverHeadsTest {
             initiator.testReady();
             firstAnswered.compareAndSet(Long.MAX_VALUE, System.nanoTime());
             lastSent.set(sent);
-            rest();
+            pause();
           }
         } catch (IOException | AssertionError e) {
           // The head is no longer serving, or not yet.
@@ -152,7 +152,7 @@ class FailoverHeadsTest {
       }
     }
 
-    private static void rest() {
+    private static void pause() {
       Uninterruptibles.sleepUninterruptibly(Duration.ofMillis(1));
     }
 
@@ -171,21 +171,21 @@ class FailoverHeadsTest {
    * Injects a fault into the active head, and checks that it gives no response once the other head
    * has responded.
    */
-  private static void handOver(Host from, Host to, Runnable trouble, Runnable end) {
+  private static void handOver(Host from, Host to, Runnable fault, Runnable end) {
     try (var old = new Prober(from);
         var next = new Prober(to)) {
       old.awaitAnswer();
-      trouble.run();
+      fault.run();
       next.awaitAnswer();
       end.run();
-      await().atMost(TestTimeout.AFTER).until(() -> isBack(from));
+      await().atMost(TestTimeout.AFTER).until(() -> hasRejoined(from));
       assertThat(old.lastSent.get()).isLessThan(next.firstAnswered.get());
     }
   }
 
-  private static boolean isBack(Host host) {
+  private static boolean hasRejoined(Host host) {
     try {
-      return host.node.ask(new NodeRequest.Members()).state().startsWith("up");
+      return host.node.execute(new NodeRequest.Members()).state().startsWith("up");
     } catch (IOException e) {
       return false;
     }
@@ -193,7 +193,7 @@ class FailoverHeadsTest {
 
   @Tag("slow")
   @Test
-  void noTwoHeadsServeAtATime() throws Exception {
+  void onlyOneHeadServesAtATime() throws Exception {
     Host a = head();
     Host b = hosts.start("b");
 
@@ -212,7 +212,7 @@ class FailoverHeadsTest {
   }
 
   /** Returns the failure of an NBD client that tries to write, or empty if it may write. */
-  private static Optional<IoFailure> writeOver(NbdUri export) throws IOException {
+  private static Optional<IoFailure> tryWrite(NbdUri export) throws IOException {
     try (NbdDevice device = NbdDevice.connect(export, NbdClientConfig.DEFAULT, Env.system())) {
       device.write(0, ByteBuffer.allocate(4096), Set.of());
       return Optional.empty();
@@ -223,7 +223,7 @@ class FailoverHeadsTest {
 
   @Tag("slow")
   @Test
-  void nbdClientsOfANodeThatWasAwayCannotWriteToALun() throws Exception {
+  void nbdClientsCannotWriteToALunMappedWhileTheirNodeWasHalted() throws Exception {
     Host a = head();
     a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     Host b = hosts.start("b");
@@ -233,12 +233,12 @@ class FailoverHeadsTest {
     b.link.cut();
     await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> b.node.ask(new NodeRequest.Status()).getFirst().state().equals("halted"));
+        .until(() -> b.node.execute(new NodeRequest.Status()).getFirst().state().equals("halted"));
     a.change(IscsiHosts.map());
     b.link.restore();
-    Optional<IoFailure> first = writeOver(export);
+    Optional<IoFailure> first = tryWrite(export);
     while (first.equals(Optional.of(IoFailure.GONE))) {
-      first = writeOver(export);
+      first = tryWrite(export);
     }
     assertThat(first).as("once the array is back").contains(IoFailure.READ_ONLY);
   }
@@ -273,7 +273,7 @@ class FailoverHeadsTest {
     Host b = hosts.start("b");
     try (PlainInitiator initiator = PlainInitiator.login(a.awaitPortal())) {
       initiator.write(0, 1);
-      var leaving = new FutureTask<>(() -> a.node.ask(new NodeRequest.Leave(shutdown)));
+      var leaving = new FutureTask<>(() -> a.node.execute(new NodeRequest.Leave(shutdown)));
       Thread _ = Thread.ofVirtual().start(leaving);
       assertThatThrownBy(
               () -> {
@@ -292,19 +292,19 @@ class FailoverHeadsTest {
   }
 
   @Test
-  void theArrayOfALunIsNotStoppedUnderInitiatorsToBeChanged() throws Exception {
+  void theArrayOfALunIsNotStoppedForAChangeWhileInitiatorsAreConnected() throws Exception {
     Host a = head();
     var bitmap =
         new NodeRequest.ChangeBitmap(
             "vol", BitmapKind.INTERNAL, OptionalLong.empty(), OptionalInt.empty(), false);
     try (PlainInitiator initiator = PlainInitiator.login(a.awaitPortal())) {
-      assertThatThrownBy(() -> a.node.ask(bitmap))
+      assertThatThrownBy(() -> a.node.execute(bitmap))
           .hasMessageContaining("vol")
           .hasMessageContaining("is LUN 0 of " + TARGET)
           .hasMessageContaining("log out of the target on that host first");
       initiator.write(0, 1);
     }
-    assertThatThrownBy(() -> a.node.ask(new NodeRequest.ChangeLogicalBlocks("vol", 4096)))
+    assertThatThrownBy(() -> a.node.execute(new NodeRequest.ChangeLogicalBlocks("vol", 4096)))
         .hasMessageContaining("run mirrorctl target unmap %s 0 first".formatted(TARGET));
   }
 

@@ -24,11 +24,11 @@ final class FaultyDiskPath implements Closeable {
   private volatile boolean cut;
 
   /** A future that is complete while the path responds to requests. */
-  private volatile CompletableFuture<Void> answers = CompletableFuture.completedFuture(null);
+  private volatile CompletableFuture<Void> responsive = CompletableFuture.completedFuture(null);
 
   FaultyDiskPath(BlockDevice disk) throws IOException {
     var exports = new NbdExports();
-    exports.add("disk", new Reached(disk), "");
+    exports.add("disk", new GatedDevice(disk), "");
     server = NbdServer.start(NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)), exports);
   }
 
@@ -47,11 +47,11 @@ final class FaultyDiskPath implements Closeable {
 
   /** Blocks all further requests until {@link #resume} is called. */
   void hang() {
-    answers = new CompletableFuture<>();
+    responsive = new CompletableFuture<>();
   }
 
   void resume() {
-    answers.complete(null);
+    responsive.complete(null);
   }
 
   @Override
@@ -60,8 +60,8 @@ final class FaultyDiskPath implements Closeable {
     server.close();
   }
 
-  private final class Reached extends ForwardingDevice {
-    Reached(BlockDevice disk) {
+  private final class GatedDevice extends ForwardingDevice {
+    GatedDevice(BlockDevice disk) {
       super(disk);
     }
 
@@ -69,7 +69,7 @@ final class FaultyDiskPath implements Closeable {
       if (cut) {
         throw new DeviceException(IoFailure.OTHER, name() + " is not reached");
       }
-      answers.join();
+      responsive.join();
     }
 
     @Override

@@ -34,7 +34,7 @@ class HeadsWithArbiterTest {
 
     Counter(Host host, int block) throws IOException {
       this.block = block;
-      PlainInitiator initiator = PlainInitiator.loginPatiently(host.awaitPortal());
+      PlainInitiator initiator = PlainInitiator.loginWithRetries(host.awaitPortal());
       end =
           CompletableFuture.supplyAsync(() -> {
             try (initiator) {
@@ -55,21 +55,21 @@ class HeadsWithArbiterTest {
     }
   }
 
-  private static Optional<String> master(Host asked) throws IOException {
-    IscsiHeadsStatus status = asked.node.ask(new NodeRequest.Heads());
+  private static Optional<String> master(Host observer) throws IOException {
+    IscsiHeadsStatus status = observer.node.execute(new NodeRequest.Heads());
     return status.luns().getFirst().master();
   }
 
   private static void accuse(Host by, String other) {
     try {
-      var _ = by.node.ask(new NodeRequest.Unreachable(other));
+      var _ = by.node.execute(new NodeRequest.Unreachable(other));
     } catch (IOException e) {
       // This head has already lost.
     }
   }
 
   @Test
-  void theHeadThatTheArbiterChoosesServesOnAloneWithAllThatInitiatorsWereTold() throws Exception {
+  void theHeadThatTheArbiterChoosesKeepsServingWithAllAcknowledgedWrites() throws Exception {
     Files.createFile(directory.resolve("may-b"));
     String mayGoOn = "test -e '%s'$MIRRORCTL_BY".formatted(directory.resolve("may-"));
     try (var hosts = new IscsiHosts(directory, true).withArbiter(mayGoOn)) {
@@ -93,13 +93,13 @@ class HeadsWithArbiterTest {
       assertThat(byA.end).isDone();
       int seen = byB.acknowledged;
       await().atMost(TestTimeout.AFTER).until(() -> byB.acknowledged != seen);
-      try (PlainInitiator late = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator late = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.check(late);
         var _ = byB.end.join(); // This initiator has the same name, so it must end first.
         byB.check(late);
         late.write(3, 101);
         Files.createFile(directory.resolve("may-a"));
-        try (PlainInitiator again = PlainInitiator.loginPatiently(a.awaitPortal())) {
+        try (PlainInitiator again = PlainInitiator.loginWithRetries(a.awaitPortal())) {
           assertThat(again.read(3)).isEqualTo(101);
         }
       }

@@ -41,7 +41,7 @@ final class IscsiHosts implements Closeable {
    * Long enough that a head keeps its role if the machine stalls for 5 s. When the lease is due for
    * renewal, at least half a session timeout of it remains.
    */
-  private static final Duration SESSION = Duration.ofSeconds(12);
+  private static final Duration SESSION_TIMEOUT = Duration.ofSeconds(12);
 
   static final String TARGET = PlainInitiator.TARGET;
   static final TargetConfig PORTAL =
@@ -52,7 +52,7 @@ final class IscsiHosts implements Closeable {
   private final List<Path> disks;
   private final boolean coherent;
   private final List<Host> hosts = new ArrayList<>();
-  private Duration session = SESSION;
+  private Duration session = SESSION_TIMEOUT;
   private Optional<String> fence = Optional.empty();
   private Optional<String> arbiter = Optional.empty();
 
@@ -74,7 +74,7 @@ final class IscsiHosts implements Closeable {
     options =
         EmbeddedZooKeeper.Options.in(directory.resolve("zk"))
             .withPort(FreePorts.next())
-            .withTick(SESSION.dividedBy(5));
+            .withTick(SESSION_TIMEOUT.dividedBy(5));
     zookeeper = EmbeddedZooKeeper.start(options);
     disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 16 << 20, 64 << 10)
@@ -111,14 +111,14 @@ final class IscsiHosts implements Closeable {
           ClusterConfig.of("test", name, link.connectString()).withSessionTimeout(all.session);
       node =
           NodeDaemon.start(
-              NodeConfig.of(all.judged(cluster))
+              NodeConfig.of(all.withFenceAndArbiter(cluster))
                   .withArrays(all.assemble(disk))
                   .withTargets(targets),
               clock.env());
     }
 
     String change(TargetChangeRequest change) throws IOException {
-      return node.ask(new NodeRequest.ChangeTarget(change)).text();
+      return node.execute(new NodeRequest.ChangeTarget(change)).text();
     }
 
     Endpoint awaitPortal() {
@@ -168,7 +168,7 @@ final class IscsiHosts implements Closeable {
     return this;
   }
 
-  private ClusterConfig judged(ClusterConfig cluster) {
+  private ClusterConfig withFenceAndArbiter(ClusterConfig cluster) {
     ClusterConfig fenced = fence.map(cluster::withFence).orElse(cluster);
     return arbiter.map(fenced::withArbiter).orElse(fenced);
   }
@@ -190,8 +190,8 @@ final class IscsiHosts implements Closeable {
                 certificates.file("ca-cert.pem")));
   }
 
-  private NodeRequest.Assemble assemble(Optional<FaultyDiskPath> way) {
-    String second = way.map(FaultyDiskPath::uri).orElse(disks.get(1).toString());
+  private NodeRequest.Assemble assemble(Optional<FaultyDiskPath> diskPath) {
+    String second = diskPath.map(FaultyDiskPath::uri).orElse(disks.get(1).toString());
     return assemble(List.of(disks.get(0).toString(), second), coherent);
   }
 

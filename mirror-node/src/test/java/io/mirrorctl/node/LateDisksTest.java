@@ -43,14 +43,14 @@ class LateDisksTest {
               new TargetChangeRequest.Create(TARGET, Optional.empty()),
               new TargetChangeRequest.Map(TARGET, "vol"),
               new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
-        var _ = node.ask(new NodeRequest.ChangeTarget(change));
+        var _ = node.execute(new NodeRequest.ChangeTarget(change));
       }
     }
 
     try (NodeDaemon node = NodeDaemon.start(withoutArray, Env.system());
         PlainInitiator initiator = PlainInitiator.login(node.iscsiAddresses().getFirst())) {
       assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 8");
-      var _ = node.ask(array);
+      var _ = node.execute(array);
       // The unit attention reports the new size.
       assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 2, sense 6/2a09");
       initiator.write(0, 1);

@@ -62,7 +62,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void whatAProgramWritesNbdClientsRead() throws Exception {
+  void nbdClientsReadDataWrittenThroughTheJavaApi() throws Exception {
     BlockDevice vol = node.assemble("vol", array("vol"));
     vol.write(0, block("hello"));
     vol.flush();
@@ -79,9 +79,9 @@ class MirrorNodeTest {
   }
 
   @Test
-  void aListenerHearsWhatHappensUntilItStopsListening() throws Exception {
+  void aListenerReceivesEventsUntilItUnsubscribes() throws Exception {
     String[] disks = array("vol");
-    try (var _ = node.onEvent(this::hear)) {
+    try (var _ = node.onEvent(this::onEvent)) {
       var _ = node.assemble("vol", disks);
       await().until(() -> events.contains("vol array-assembled"));
       node.stop("vol");
@@ -89,7 +89,7 @@ class MirrorNodeTest {
     }
   }
 
-  private void hear(NodeEvent event) {
+  private void onEvent(NodeEvent event) {
     events.add(event.array() + " " + event.event());
     if (event.event().equals("array-assembled")) {
       throw new IllegalStateException("a listener's failure is its own");
@@ -109,7 +109,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void aDeviceFailsWhileItsArrayIsStoppedAndNeverBecomesAnother() throws Exception {
+  void aDeviceFailsWhileItsArrayIsStoppedAndNeverSwitchesToAnotherArray() throws Exception {
     String[] disks = array("vol");
     BlockDevice vol = node.assemble("vol", disks);
     node.stop("vol");
@@ -141,7 +141,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void aDiskFailsGoesAndComesBackAndASpareHelps() throws Exception {
+  void aDiskIsFailedRemovedAndReAddedAndASpareTakesOver() throws Exception {
     String a = disk("a");
     String b = disk("b");
     String c = disk("c");
@@ -162,7 +162,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void aDiskTakesThePlaceOfAnother() throws Exception {
+  void aDiskReplacesAnother() throws Exception {
     String a = disk("a");
     String b = disk("b");
     String c = disk("c");
@@ -206,7 +206,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void anArrayIsNotMadeUnderANameInUseOrOfDisksInUseOrMissing() throws Exception {
+  void createRejectsANameInUseAndBusyOrMissingDisks() throws Exception {
     String a = disk("a");
     String b = disk("b");
     var _ = node.create(NewArray.of("vol", a));
@@ -221,7 +221,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void aNodeWithoutAClusterSaysSo() {
+  void aStandaloneNodeReportsThatItHasNoCluster() {
     assertThatThrownBy(node::cluster).hasMessageContaining("belongs to no cluster");
   }
 }

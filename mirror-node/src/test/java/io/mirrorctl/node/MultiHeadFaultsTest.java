@@ -38,7 +38,7 @@ class MultiHeadFaultsTest {
 
   /** Returns the LUN's access state through a head, as reported by the same or another head. */
   private static Optional<String> state(Host asked, String head) throws IOException {
-    IscsiHeadsStatus status = asked.node.ask(new NodeRequest.Heads());
+    IscsiHeadsStatus status = asked.node.execute(new NodeRequest.Heads());
     return status.heads().stream()
         .filter(one -> one.node().equals(head))
         .findFirst()
@@ -46,12 +46,12 @@ class MultiHeadFaultsTest {
   }
 
   private static boolean serves(Host host) throws IOException {
-    String self = host.node.ask(new NodeRequest.Heads()).self();
+    String self = host.node.execute(new NodeRequest.Heads()).self();
     return state(host, self).filter(now -> now.startsWith("active")).isPresent();
   }
 
   private static Optional<String> master(Host asked) throws IOException {
-    return asked.node.ask(new NodeRequest.Heads()).luns().getFirst().master();
+    return asked.node.execute(new NodeRequest.Heads()).luns().getFirst().master();
   }
 
   private static void awaitState(String state, String head, Host... asked) {
@@ -100,7 +100,7 @@ class MultiHeadFaultsTest {
 
   @Test
   void aMasterThatLosesItsPathToADiskLeavesTheLunToTheOtherHead() throws Exception {
-    loseTheWayToADisk(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
+    loseDiskPath(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
   }
 
   @Tag("nightly")
@@ -110,16 +110,16 @@ class MultiHeadFaultsTest {
       names = {"ACTIVE_ACTIVE", "PROXY"})
   void aMasterThatLosesItsPathToADiskLeavesTheLunInEveryModeButProxy(IscsiTargetMultipathMode mode)
       throws Exception {
-    loseTheWayToADisk(mode);
+    loseDiskPath(mode);
   }
 
-  private void loseTheWayToADisk(IscsiTargetMultipathMode mode) throws Exception {
+  private void loseDiskPath(IscsiTargetMultipathMode mode) throws Exception {
     try (IscsiHosts hosts = hosts(mode).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(mode));
       Host b = hosts.start("b");
       awaitState(slaveState(mode), "b", a, b);
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
 
         a.disk.orElseThrow().cut();
@@ -171,8 +171,8 @@ class MultiHeadFaultsTest {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
 
         a.disk.orElseThrow().cut();
@@ -188,20 +188,21 @@ class MultiHeadFaultsTest {
   }
 
   @Test
-  void aHeadWhoseArrayTakesLongToStopFollowsTheOthersMeanwhile() throws Exception {
+  void aHeadAppliesTargetChangesWhileItsArrayIsSlowToStop() throws Exception {
     try (IscsiHosts hosts = hosts(IscsiTargetMultipathMode.ACTIVE_ACTIVE).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
       b.disk.orElseThrow().hang();
-      var stop = new FutureTask<>(() -> b.node.ask(new NodeRequest.Stop("vol")));
+      var stop = new FutureTask<>(() -> b.node.execute(new NodeRequest.Stop("vol")));
       Thread _ = Thread.ofVirtual().start(stop);
       awaitState("unavailable", "b", a, b);
 
       var _ =
           a.change(
               new TargetChangeRequest.Allow(IscsiHosts.TARGET, "iqn.2026-01.com.example:late"));
-      assertThat(b.node.<List<TargetStatus>>ask(new NodeRequest.Targets()).getFirst().initiators())
+      assertThat(
+              b.node.<List<TargetStatus>>execute(new NodeRequest.Targets()).getFirst().initiators())
           .hasSize(2);
 
       assertThat(stop.isDone()).as("the array has stopped").isFalse();
@@ -214,12 +215,12 @@ class MultiHeadFaultsTest {
    * Returns whether a node is in the given head state: serving alone, serving with others, or
    * unknown.
    */
-  private static boolean isIn(String state, Host host) throws IOException {
-    return host.node.ask(new NodeRequest.Heads()).state().equals(state);
+  private static boolean isInState(String state, Host host) throws IOException {
+    return host.node.execute(new NodeRequest.Heads()).state().equals(state);
   }
 
   private static Map<String, String> components(Host host) throws IOException {
-    return host.node.ask(new NodeRequest.Heads()).components().stream()
+    return host.node.execute(new NodeRequest.Heads()).components().stream()
         .collect(
             toMap(
                 IscsiHeadsStatus.Component::component,
@@ -228,12 +229,12 @@ class MultiHeadFaultsTest {
   }
 
   @Test
-  void aMasterThatLosesZooKeeperIsFollowedByTheOtherHeadAndComesBackBehindIt() throws Exception {
+  void aMasterThatLosesZooKeeperFailsOverAndRejoinsAsStandby() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_STANDBY));
       Host b = hosts.start("b");
       awaitState("standby", "b", a, b);
-      await().until(() -> isIn("ha", a) && isIn("ha", b));
+      await().until(() -> isInState("ha", a) && isInState("ha", b));
       await()
           .untilAsserted(() ->
               assertThat(components(a))
@@ -241,21 +242,23 @@ class MultiHeadFaultsTest {
                   .containsEntry("portals", "open")
                   .containsEntry("mastership", "master"));
       await().untilAsserted(() -> assertThat(components(b)).containsEntry("mastership", "slave"));
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal())) {
         byA.write(3, 1);
         a.link.cut();
-        assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
+        assertThat(awaitDisconnect(byA)).hasMessageNotContaining("status");
       }
       awaitMaster("b", b);
-      await().atMost(TestTimeout.AFTER).until(() -> isIn("unknown", a) && isIn("single", b));
-      try (PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> isInState("unknown", a) && isInState("single", b));
+      try (PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         assertThat(byB.read(3)).isEqualTo(1);
         byB.write(3, 2);
 
         a.link.restore();
 
         awaitState("standby", "a", a, b);
-        await().until(() -> isIn("ha", a) && isIn("ha", b));
+        await().until(() -> isInState("ha", a) && isInState("ha", b));
         assertThat(byB.read(3)).isEqualTo(2);
       }
     }
@@ -266,11 +269,11 @@ class MultiHeadFaultsTest {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
-      await().until(() -> isIn("ha", a) && isIn("ha", b));
-      var _ = b.node.ask(new NodeRequest.Stop("vol"));
+      await().until(() -> isInState("ha", a) && isInState("ha", b));
+      var _ = b.node.execute(new NodeRequest.Stop("vol"));
       for (Host host : List.of(a, b)) {
-        await().until(() -> isIn("single", host));
-        assertThat(host.node.<IscsiHeadsStatus>ask(new NodeRequest.Heads()).reason())
+        await().until(() -> isInState("single", host));
+        assertThat(host.node.<IscsiHeadsStatus>execute(new NodeRequest.Heads()).reason())
             .contains("only a has vol in use");
       }
     }
@@ -281,30 +284,31 @@ class MultiHeadFaultsTest {
     try (var hosts = new IscsiHosts(directory, true).withFence("exit 1")) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
-      await().until(() -> isIn("ha", b));
+      await().until(() -> isInState("ha", b));
       a.kill();
       await()
           .atMost(TestTimeout.AFTER)
           .untilAsserted(() -> {
-            IscsiHeadsStatus status = b.node.ask(new NodeRequest.Heads());
+            IscsiHeadsStatus status = b.node.execute(new NodeRequest.Heads());
             assertThat(status.state()).isEqualTo("single");
             IscsiHeadsStatus.Head dead = status.heads().getFirst();
             assertThat(dead.state()).isEqualTo("dying");
             assertThat(dead.aluaState()).contains("unavailable");
-            assertThat(dead.waiting().orElse("")).contains("the fence command exited with status 1");
+            assertThat(dead.waiting().orElse(""))
+                .contains("the fence command exited with status 1");
           });
     }
   }
 
   @Test
-  void nobodyServesWhileBothHeadsAreCutOffAndNothingIsForgotten() throws Exception {
+  void neitherHeadServesWhileBothArePartitionedAndNothingIsLost() throws Exception {
     cutBothOff(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
   }
 
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "ACTIVE_ACTIVE")
-  void nobodyServesWhileBothHeadsAreCutOffInAnyMode(IscsiTargetMultipathMode mode)
+  void neitherHeadServesWhileBothArePartitionedInAnyMode(IscsiTargetMultipathMode mode)
       throws Exception {
     cutBothOff(mode);
   }
@@ -313,16 +317,16 @@ class MultiHeadFaultsTest {
     try (IscsiHosts hosts = hosts(mode)) {
       Host a = hosts.startWithTarget(Optional.of(mode));
       Host b = hosts.start("b");
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.reserve(7);
         byA.write(3, 1);
         a.link.cut();
         b.link.cut();
-        assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
+        assertThat(awaitDisconnect(byA)).hasMessageNotContaining("status");
         // In that mode, b responds to none of these commands.
         if (mode != IscsiTargetMultipathMode.ACTIVE_UNAVAILABLE) {
-          assertThat(awaitEnd(byB)).hasMessageNotContaining("status");
+          assertThat(awaitDisconnect(byB)).hasMessageNotContaining("status");
         }
       }
       for (Host head : List.of(a, b)) {
@@ -339,7 +343,7 @@ class MultiHeadFaultsTest {
           .until(() -> (serves(a) ? 1 : 0) + (serves(b) ? 1 : 0) == serving);
       for (Host head : List.of(a, b)) {
         if (serves(head)) {
-          try (PlainInitiator again = PlainInitiator.loginPatiently(head.awaitPortal())) {
+          try (PlainInitiator again = PlainInitiator.loginWithRetries(head.awaitPortal())) {
             assertThat(again.keys()).containsExactly(7L);
             assertThat(again.holder()).containsExactly(7L);
             retryWhileBusy(() -> assertThat(again.read(3)).isEqualTo(1));
@@ -350,7 +354,7 @@ class MultiHeadFaultsTest {
   }
 
   /** Sends commands that need no disk access until the connection ends. */
-  private static IOException awaitEnd(PlainInitiator initiator) {
+  private static IOException awaitDisconnect(PlainInitiator initiator) {
     try {
       while (true) {
         var _ = initiator.keys();
@@ -361,7 +365,7 @@ class MultiHeadFaultsTest {
   }
 
   private static boolean waitsForItsLease(Host host) throws IOException {
-    return host.node.ask(new NodeRequest.Why(Optional.empty())).stream()
+    return host.node.execute(new NodeRequest.Why(Optional.empty())).stream()
         .anyMatch(waiter -> waiter.what().endsWith("to renew its lease"));
   }
 
@@ -369,7 +373,7 @@ class MultiHeadFaultsTest {
   void aHeadDoesNotRespondWithoutItsLeaseAndResumesWhenItIsRenewed() throws Exception {
     try (var hosts = new IscsiHosts(directory, true).withTimeBehindLeases(Duration.ofSeconds(10))) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
-      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+      try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
         initiator.write(3, 1);
         hosts.stopZooKeeper();
         await().atMost(TestTimeout.AFTER).until(() -> waitsForItsLease(a));
@@ -386,29 +390,29 @@ class MultiHeadFaultsTest {
     }
   }
 
-  private static void assembleAnew(Host host, NodeRequest.Assemble how) throws IOException {
+  private static void reassemble(Host host, NodeRequest.Assemble how) throws IOException {
     await()
         .atMost(TestTimeout.AFTER)
         .ignoreExceptionsInstanceOf(CommandException.class) // A session has not ended yet.
-        .until(() -> host.node.ask(new NodeRequest.Stop("vol")) != null);
-    var _ = host.node.ask(how);
+        .until(() -> host.node.execute(new NodeRequest.Stop("vol")) != null);
+    var _ = host.node.execute(how);
   }
 
   @Test
-  void anArrayThatComesBackWithoutOrderIsNotServedByHeadsThatAllWrite() throws Exception {
+  void anArrayReassembledWithoutCoherenceIsNotServedActiveActive() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       awaitState("active/optimized", "a", a);
-      assembleAnew(a, hosts.assemble(false));
+      reassemble(a, hosts.assemble(false));
       awaitState("unavailable", "a", a);
-      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+      try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
         assertThat(awaitFailure(initiator)).hasMessage(UNAVAILABLE);
       }
 
-      assembleAnew(a, hosts.assemble(true));
+      reassemble(a, hosts.assemble(true));
 
       awaitState("active/optimized", "a", a);
-      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+      try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
         initiator.write(3, 1);
       }
     }
@@ -423,7 +427,7 @@ class MultiHeadFaultsTest {
   }
 
   @Test
-  void withoutTheInterlinkTheMasterGoesOnAndTheOtherPathIsUnavailable() throws Exception {
+  void withoutTheInterlinkTheMasterContinuesAndTheOtherPathIsUnavailable() throws Exception {
     Path pki = directory.resolve("pki");
     Path kept = Files.createDirectory(directory.resolve("kept"));
     Path foreign = directory.resolve("foreign");
@@ -434,8 +438,8 @@ class MultiHeadFaultsTest {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       awaitState("unavailable", "b", a, b);
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
         assertThat(awaitFailure(byB)).hasMessage(UNAVAILABLE);
         awaitMaster("a", a, b);

@@ -31,20 +31,20 @@ class MultiHeadTest {
   @TempDir private Path directory;
 
   private static TargetStatus target(Host host) throws IOException {
-    List<TargetStatus> all = host.node.ask(new NodeRequest.Targets());
+    List<TargetStatus> all = host.node.execute(new NodeRequest.Targets());
     assertThat(all).hasSize(1);
     return all.getFirst();
   }
 
   @Test
-  void twoHeadsAreOneDisk() throws Exception {
+  void twoHeadsPresentOneDisk() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       assertThat(b.node.readyLine())
           .contains(" iscsi-portals=%s,%s ".formatted(a.awaitPortal(), b.awaitPortal()));
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
         assertThat(byB.read(3)).isEqualTo(1);
         byB.write(3, 2);
@@ -85,8 +85,8 @@ class MultiHeadTest {
       Host b = hosts.start("b", config);
       TargetStatus made = target(a);
       assertThat(made.mode()).isEqualTo("active-active");
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
         assertThat(byB.read(3)).isEqualTo(1);
         a.kill();
@@ -110,7 +110,7 @@ class MultiHeadTest {
         late = hosts.start("b", new TargetConfig(List.of(portal), Optional.empty(), List.of()));
         assertThat(late.node.iscsiAddresses()).isEmpty();
       }
-      PlainInitiator.loginPatiently(late.awaitPortal()).close();
+      PlainInitiator.loginWithRetries(late.awaitPortal()).close();
     }
   }
 }

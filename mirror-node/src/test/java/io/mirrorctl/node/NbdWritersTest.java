@@ -111,7 +111,7 @@ class NbdWritersTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void anArrayBecomesALunOnceNobodyWritesOnAnotherNode(Served served) throws Exception {
+  void anArrayCanBeMappedOnceNoOtherNodeHasNbdWriters(Served served) throws Exception {
     start(served);
     try (NbdDevice writer = connect()) {
       assertThatThrownBy(() -> a.change(IscsiHosts.map()))
@@ -122,7 +122,7 @@ class NbdWritersTest {
     // This holds once the other node has noticed that the clients have disconnected.
     await().until(this::isMapped);
     assertThat(connectIfWritable()).isEmpty();
-    try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+    try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
       initiator.write(0, 1);
     }
 
@@ -170,7 +170,7 @@ class NbdWritersTest {
       b.kill();
       await().atMost(TestTimeout.AFTER).until(this::isMapped);
     }
-    try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+    try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
       initiator.write(0, 1);
     }
   }

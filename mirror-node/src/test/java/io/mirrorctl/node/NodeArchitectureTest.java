@@ -17,7 +17,7 @@ class NodeArchitectureTest {
 
   @ParameterizedTest
   @MethodSource("rules")
-  void theModuleKeepsItsArrows(Rule rule) {
+  void theModuleFollowsItsDependencyRules(Rule rule) {
     rule.check(MODULE);
   }
 }

@@ -27,7 +27,7 @@ class ProxyHeadsTest {
 
   /** Returns whether, according to this head, initiators can use every running head. */
   private static boolean isLinked(Host host) throws IOException {
-    IscsiHeadsStatus status = host.node.ask(new NodeRequest.Heads());
+    IscsiHeadsStatus status = host.node.execute(new NodeRequest.Heads());
     return status.link().filter(link -> link.state().equals("up")).isPresent()
         && status.heads().stream()
             .filter(head -> head.state().equals("up"))
@@ -36,13 +36,13 @@ class ProxyHeadsTest {
   }
 
   @Test
-  void theMasterCarriesOutWhatComesToTheOtherHead() throws Exception {
+  void theMasterExecutesCommandsSentToTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       await().until(() -> isLinked(a) && isLinked(b));
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
         byA.write(3, 1);
         assertThat(byB.read(3)).isEqualTo(1);
         byB.write(3, 2);
@@ -55,7 +55,7 @@ class ProxyHeadsTest {
           .ignoreExceptionsInstanceOf(
               IOException.class) // This fails until the death of a is confirmed.
           .untilAsserted(() -> {
-            try (PlainInitiator alone = PlainInitiator.loginPatiently(b.awaitPortal())) {
+            try (PlainInitiator alone = PlainInitiator.loginWithRetries(b.awaitPortal())) {
               assertThat(alone.read(3)).isEqualTo(2);
               alone.write(3, 3);
               assertThat(alone.read(3)).isEqualTo(3);
@@ -66,15 +66,17 @@ class ProxyHeadsTest {
 
   @Tag("slow")
   @Test
-  void theLastArrayIsNotStoppedUnderInitiatorsOfTheOtherHead() throws Exception {
+  void theArrayIsNotStoppedOnItsLastHeadWhileTheOtherHeadHasInitiators() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       await().until(() -> isLinked(a) && isLinked(b));
-      var _ = b.node.ask(new NodeRequest.Stop("vol"));
-      try (PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
-        await().until(() -> !a.node.ask(new NodeRequest.Targets()).getFirst().sessions().isEmpty());
-        assertThatThrownBy(() -> a.node.ask(new NodeRequest.Stop("vol")))
+      var _ = b.node.execute(new NodeRequest.Stop("vol"));
+      try (PlainInitiator byB = PlainInitiator.loginWithRetries(b.awaitPortal())) {
+        await()
+            .until(
+                () -> !a.node.execute(new NodeRequest.Targets()).getFirst().sessions().isEmpty());
+        assertThatThrownBy(() -> a.node.execute(new NodeRequest.Stop("vol")))
             .hasMessageContaining("vol cannot be stopped")
             .hasMessageContaining("(at b) may be using it");
         byB.write(3, 1);
@@ -83,7 +85,7 @@ class ProxyHeadsTest {
   }
 
   private static Optional<IscsiHeadsStatus.Link> link(Host host) throws IOException {
-    return host.node.<IscsiHeadsStatus>ask(new NodeRequest.Heads()).link();
+    return host.node.<IscsiHeadsStatus>execute(new NodeRequest.Heads()).link();
   }
 
   @Tag("slow")
@@ -103,8 +105,8 @@ class ProxyHeadsTest {
       b.kill();
 
       await().atMost(TestTimeout.AFTER).until(() -> isLinked(c));
-      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
-          PlainInitiator byC = PlainInitiator.loginPatiently(c.awaitPortal())) {
+      try (PlainInitiator byA = PlainInitiator.loginWithRetries(a.awaitPortal());
+          PlainInitiator byC = PlainInitiator.loginWithRetries(c.awaitPortal())) {
         byA.write(3, 1);
         assertThat(byC.read(3)).isEqualTo(1);
       }
@@ -112,7 +114,7 @@ class ProxyHeadsTest {
   }
 
   @Test
-  void aNodeWithoutAnInterlinkMakesNoSuchTarget() throws Exception {
+  void aNodeWithoutAnInterlinkCannotCreateAProxyTarget() throws Exception {
     try (var hosts = new IscsiHosts(directory, false)) {
       assertThatThrownBy(() -> hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY)))
           .isInstanceOf(CommandException.class)

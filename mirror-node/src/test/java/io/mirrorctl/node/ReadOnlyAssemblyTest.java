@@ -58,16 +58,16 @@ class ReadOnlyAssemblyTest {
   }
 
   private void assemble(String name, boolean readOnly) throws IOException {
-    var _ = node.ask(NodeRequest.Assemble.of(name, disks).withReadOnly(readOnly));
+    var _ = node.execute(NodeRequest.Assemble.of(name, disks).withReadOnly(readOnly));
   }
 
   private PlainInitiator login() throws IOException {
-    return PlainInitiator.loginPatiently(node.iscsiAddresses().getFirst());
+    return PlainInitiator.loginWithRetries(node.iscsiAddresses().getFirst());
   }
 
   private boolean isStopped(String name) {
     try {
-      var _ = node.ask(new NodeRequest.Stop(name));
+      var _ = node.execute(new NodeRequest.Stop(name));
       return true;
     } catch (IOException e) {
       assertThat(e).hasMessageContaining("may be using it");
@@ -76,17 +76,17 @@ class ReadOnlyAssemblyTest {
   }
 
   @Test
-  void initiatorsNeverGetTheOldDataThatSomebodyLooksAt() throws Exception {
+  void initiatorsNeverReadStaleDataFromAReadOnlyAssembly() throws Exception {
     for (TargetChangeRequest change :
         List.of(
             new TargetChangeRequest.Create(TARGET, Optional.empty()),
             new TargetChangeRequest.Map(TARGET, "vol"),
             new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
-      var _ = node.ask(new NodeRequest.ChangeTarget(change));
+      var _ = node.execute(new NodeRequest.ChangeTarget(change));
     }
     try (PlainInitiator initiator = login()) {
       initiator.write(0, 1);
-      var _ = node.ask(new NodeRequest.Fail("vol", disks.getFirst()));
+      var _ = node.execute(new NodeRequest.Fail("vol", disks.getFirst()));
       initiator.write(0, 2);
       assertThat(isStopped("vol")).isFalse();
     }
@@ -102,15 +102,15 @@ class ReadOnlyAssemblyTest {
   }
 
   @Test
-  void itIsNotStoppedForAChangeAfterWhichItCouldNotStart() throws Exception {
+  void aBitmapChangeIsRejectedWhileTheArrayIsAlsoAssembledReadOnly() throws Exception {
     var change =
         new NodeRequest.ChangeBitmap(
             "vol", BitmapKind.NONE, OptionalLong.empty(), OptionalInt.empty(), false);
-    assertThatThrownBy(() -> node.ask(change))
+    assertThatThrownBy(() -> node.execute(change))
         .hasMessageContaining("also assembled under the name look; stop it under that name first");
-    assertThat(node.ask(new NodeRequest.Detail("vol")).bitmap().kind()).isEqualTo("internal");
+    assertThat(node.execute(new NodeRequest.Detail("vol")).bitmap().kind()).isEqualTo("internal");
 
     assertThat(isStopped("look")).isTrue();
-    var _ = node.ask(change);
+    var _ = node.execute(change);
   }
 }

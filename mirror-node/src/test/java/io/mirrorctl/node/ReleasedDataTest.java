@@ -89,7 +89,7 @@ class ReleasedDataTest {
   }
 
   @Test
-  void theWorkOfItsDeadNodesIsTakenOver() throws Exception {
+  void deadNodesOfAnEarlierReleaseAreTakenOver() throws Exception {
     String a = disk("a");
     String b = disk("b");
     writeHalf(b, 70);
@@ -112,7 +112,7 @@ class ReleasedDataTest {
   }
 
   @Test
-  void anArrayOfOneNodeIsMadeEqualByItsBitmap() throws Exception {
+  void aStandaloneArrayIsResyncedFromItsBitmap() throws Exception {
     String c = disk("c");
     String d = disk("d");
     writeHalf(d, 70);

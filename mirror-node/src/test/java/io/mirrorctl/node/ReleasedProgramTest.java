@@ -45,7 +45,7 @@ class ReleasedProgramTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"Embedder", "Engine"})
-  void itsSourceIsAccepted(String program) throws Exception {
+  void aReleasedProgramStillCompiles(String program) throws Exception {
     Path source = directory.resolve(program + ".java");
     Files.copy(Path.of("src/test/resources/released/" + program + ".java.txt"), source);
 
@@ -66,7 +66,7 @@ class ReleasedProgramTest {
   }
 
   @Test
-  void itSetsUpANodeAndLearnsOfItsArray() throws Exception {
+  void aReleasedProgramStartsANodeAndQueriesItsArray() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
 
@@ -87,7 +87,7 @@ class ReleasedProgramTest {
   }
 
   @Test
-  void itJoinsAClusterAndSeesItsNodes() throws Exception {
+  void aReleasedProgramJoinsAClusterAndListsItsNodes() throws Exception {
     try (var zookeeper =
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
       assertThat(run("together", directory, zookeeper.connectString()))
@@ -104,13 +104,13 @@ class ReleasedProgramTest {
   }
 
   @Test
-  void itsTestsHaveACluster() throws Exception {
+  void aReleasedProgramUsesATestCluster() throws Exception {
     assertThat(run("tested", directory.resolve("cluster")))
         .containsExactly(42, List.of("n1", "n2"));
   }
 
   @Test
-  void itMirrorsWithoutANodeAndChangesADisk() throws Exception {
+  void aReleasedProgramUsesALocalMirrorAndReplacesADisk() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Path third = Files.createFile(directory.resolve("c.img"));
@@ -123,7 +123,7 @@ class ReleasedProgramTest {
   }
 
   @Test
-  void itTakesLocksAndIsHeard() throws Exception {
+  void aReleasedProgramAcquiresLocksAndBroadcasts() throws Exception {
     try (var zookeeper =
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
       assertThat(run("locks", zookeeper.connectString()))
@@ -132,7 +132,7 @@ class ReleasedProgramTest {
   }
 
   @Test
-  void itFindsItsSettingsAsItMadeThem() throws Exception {
+  void aReleasedProgramReadsBackItsSettings() throws Exception {
     Path file = Path.of("a.pem");
     assertThat(run("settings", file))
         .containsExactly(

@@ -28,10 +28,10 @@ class UnattendedHeadsTest {
       String _ = a.change(new TargetChangeRequest.Create(IscsiHosts.TARGET));
       String _ = a.change(IscsiHosts.map());
 
-      var _ = a.node.ask(new NodeRequest.Stop("vol"));
+      var _ = a.node.execute(new NodeRequest.Stop("vol"));
 
       await().atMost(TestTimeout.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
-      assertThat(b.node.ask(new NodeRequest.Targets()).getFirst().luns())
+      assertThat(b.node.execute(new NodeRequest.Targets()).getFirst().luns())
           .extracting(TargetStatus.Lun::state)
           .containsExactly("ready");
     }
@@ -42,12 +42,12 @@ class UnattendedHeadsTest {
     try (var hosts = new IscsiHosts(directory, true)) {
       var _ = hosts.start("a", IscsiHosts.PORTAL);
       IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
-      var _ = b.node.ask(new NodeRequest.Stop("vol"));
+      var _ = b.node.execute(new NodeRequest.Stop("vol"));
       List<String> disks = List.of(directory + "/a", directory + "/b");
 
-      var _ = b.node.ask(NodeRequest.Assemble.of("vol", disks));
+      var _ = b.node.execute(NodeRequest.Assemble.of("vol", disks));
 
-      assertThat(b.node.ask(new NodeRequest.Config()).get("arrays"))
+      assertThat(b.node.execute(new NodeRequest.Config()).get("arrays"))
           .asString()
           .contains("coherent=true");
     }
@@ -64,18 +64,20 @@ class UnattendedHeadsTest {
       IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 2);
+          .until(() -> a.node.execute(new NodeRequest.Heads()).heads().size() == 2);
       b.node.close();
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> !a.node.ask(new NodeRequest.AwayNodes()).isEmpty());
+          .until(() -> !a.node.execute(new NodeRequest.AwayNodes()).isEmpty());
 
-      assertThat(a.node.ask(new NodeRequest.Eject("b", false)).text()).contains("b was removed from the list of iSCSI heads");
+      assertThat(a.node.execute(new NodeRequest.Eject("b", false)).text())
+          .contains("b was removed from the list of iSCSI heads");
 
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 1);
-      assertThat(a.node.ask(new NodeRequest.ForgetHead("b")).text()).contains("has already been removed");
+          .until(() -> a.node.execute(new NodeRequest.Heads()).heads().size() == 1);
+      assertThat(a.node.execute(new NodeRequest.ForgetHead("b")).text())
+          .contains("has already been removed");
     }
   }
 }

@@ -21,8 +21,8 @@ import java.util.function.LongPredicate;
 
 /**
  * The gate that admits SCSI commands to a logical unit that several heads serve concurrently. A
- * gate is a cluster lock that a head must hold to admit commands. It ensures that this head's
- * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
+ * gate is a cluster lock that a head must hold to admit commands. It ensures that this head's copy
+ * of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
  * <p>If a head disappears, the LUN record cannot change until that head is confirmed dead and
  * another node has taken over its bitmap slot. Otherwise, a write from the dead head could take
@@ -41,39 +41,39 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * The polling interval of a thread that waits for the LUN's gate at startup. At each poll, the
    * thread checks whether the gate is still needed.
    */
-  private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
+  private static final long ATTEMPT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private static final Duration RETRY_DELAY = Duration.ofMillis(100);
 
-  private final IscsiHeadGroupMembership gates;
+  private final IscsiHeadGroupMembership headGroup;
   private final UUID array;
   private final Env env;
-  private final ClusterLunStore kept;
-  private final LunRecordReplica copy;
+  private final ClusterLunStore store;
+  private final LunRecordReplica replica;
   private final LunAdmissionLock lock;
 
   /**
    * A mutex that serializes two activities on this head: using the cluster lock, and blocking or
    * resuming commands.
    */
-  private final FairTimedMutex use;
+  private final FairTimedMutex gateMutex;
 
   /** Whether this head still has to respond to another head's request for the LUN's gate lock. */
-  private final AtomicBoolean wanted = new AtomicBoolean();
+  private final AtomicBoolean yieldRequested = new AtomicBoolean();
 
-  private final Runnable viewChanged = this::viewChanged;
+  private final Runnable viewListener = this::onViewChange;
   private final IscsiHeadGroupMembership.Restorer restorer;
   private volatile Consumer<LongPredicate> onDeaths = _ -> {};
 
-  private ClusterLunAdmissionGate(IscsiHeadGroupMembership gates, UUID array, long identity) {
-    this.gates = gates;
+  private ClusterLunAdmissionGate(IscsiHeadGroupMembership headGroup, UUID array, long identity) {
+    this.headGroup = headGroup;
     this.array = array;
-    this.env = gates.env();
-    this.kept = new ClusterLunStore(gates, array);
-    this.copy = new LunRecordReplica(kept, identity, env);
-    this.lock = new LunAdmissionLock(gates, array, this::scheduleYield);
-    this.use = new FairTimedMutex(env);
-    this.restorer = copy::restore;
+    this.env = headGroup.env();
+    this.store = new ClusterLunStore(headGroup, array);
+    this.replica = new LunRecordReplica(store, identity, env);
+    this.lock = new LunAdmissionLock(headGroup, array, this::scheduleYield);
+    this.gateMutex = new FairTimedMutex(env);
+    this.restorer = replica::restore;
   }
 
   /**
@@ -88,52 +88,55 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
-  public static LunRecordAccessor open(IscsiHeadGroupMembership gates, UUID array, long identity)
-      throws IOException {
-    var gate = new ClusterLunAdmissionGate(gates, array, identity);
-    return LunRecordAccessor.open(gate.copy, gate);
+  public static LunRecordAccessor open(
+      IscsiHeadGroupMembership headGroup, UUID array, long identity) throws IOException {
+    var gate = new ClusterLunAdmissionGate(headGroup, array, identity);
+    return LunRecordAccessor.open(gate.replica, gate);
   }
 
   // Obtaining the record
 
   @Override
-  public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
+  public void start(Consumer<LongPredicate> onDeaths) throws IOException {
     this.onDeaths = onDeaths;
-    gates.onLoss(array, restorer);
-    use.take();
+    headGroup.registerRestorer(array, restorer);
+    gateMutex.acquire();
     try {
-      copy.drain(); // Admit no commands until the record is known.
+      replica.drain(); // Admit no commands until the record is known.
       lock.downgradeAll();
-      long deadline = env.ticker().read() + gates.gateTimeoutNanos();
-      while (!copy.isKnown() && !copy.isLost()) {
+      long deadline = env.ticker().read() + headGroup.gateTimeoutNanos();
+      while (!replica.isKnown() && !replica.isLost()) {
         if (env.ticker().read() - deadline >= 0) {
-          gates.recordTimeout();
+          headGroup.recordTimeout();
           break;
         }
-        attempt();
+        tryLoadAndServe();
       }
     } finally {
-      use.end();
+      gateMutex.release();
     }
-    if (copy.isKnown()) {
+    if (replica.isKnown()) {
       watchNodes();
     } else {
-      String why =
-          copy.isLost()
-              ? LunRecordAccessor.LOST + "; see mirrorctl ha status"
+      String reason =
+          replica.isLost()
+              ? LunRecordAccessor.RECORD_LOST + "; see mirrorctl ha status"
               : "another node holds the lock of the LUN";
       LOG.log(
-          Level.WARNING, "array {0} is not available as a LUN on this node yet: {1}", array, why);
-      env.ioWhenPossible(this::beginLate);
+          Level.WARNING,
+          "array {0} is not available as a LUN on this node yet: {1}",
+          array,
+          reason);
+      env.ioWhenPossible(this::retryStartup);
     }
   }
 
-  private void beginLate() {
+  private void retryStartup() {
     try {
-      while (!copy.isKnown() && !copy.isStopped()) {
-        if (!tryToBegin()) {
+      while (!replica.isKnown() && !replica.isStopped()) {
+        if (!tryStartup()) {
           env.sleep(RETRY_DELAY);
-        } else if (copy.isLost()) {
+        } else if (replica.isLost()) {
           env.sleep(Duration.ofSeconds(1)); // Wait for an operator to intervene.
         }
       }
@@ -145,16 +148,16 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   /**
    * Makes one attempt to start serving the LUN, and returns false on failure. This method holds the
-   * {@link #use} lock only briefly, because other threads need that lock to stop admitting
+   * {@link #gateMutex} lock only briefly, because other threads need that lock to stop admitting
    * commands.
    */
-  private boolean tryToBegin() {
+  private boolean tryStartup() {
     // Wait for any change to the LUN record that began before the record was lost.
-    copy.changes().take();
-    use.take();
+    replica.changeMutex().acquire();
+    gateMutex.acquire();
     try {
-      if (!copy.isKnown() && !copy.isStopped()) {
-        attempt();
+      if (!replica.isKnown() && !replica.isStopped()) {
+        tryLoadAndServe();
       }
       return true;
     } catch (IOException e) {
@@ -162,8 +165,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       downgradeLocks();
       return false;
     } finally {
-      use.end();
-      copy.changes().end();
+      gateMutex.release();
+      replica.changeMutex().release();
     }
   }
 
@@ -182,28 +185,28 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * Makes one attempt to acquire the LUN's gate in PR mode and load the LUN record. If the attempt
    * succeeds, this head serves the LUN with that record.
    */
-  private void attempt() throws IOException {
-    if (kept.load().isEmpty()) {
+  private void tryLoadAndServe() throws IOException {
+    if (store.load().isEmpty()) {
       // If another head shares the gate, the record is not lost, because that head rewrites it from
       // its copy.
-      if (!copy.isLost() && !lock.isShared()) {
-        copy.markLost();
+      if (!replica.isLost() && !lock.isShared()) {
+        replica.markLost();
       }
-      kept.pause();
+      store.sleepUntilNextPoll();
       return;
     }
-    if (copy.isLost()) {
-      copy.drain();
-      copy.forget();
+    if (replica.isLost()) {
+      replica.drain();
+      replica.reset();
     }
-    long soon = env.ticker().read() + ATTEMPT;
+    long deadline = env.ticker().read() + ATTEMPT_TIMEOUT_NANOS;
     try {
       if (!lock.isShared()) {
-        start(soon).ifPresent(copy::serve);
-      } else if (lock.enter(soon)) {
-        copy.serve(kept.known());
+        startAsFirstHead(deadline).ifPresent(replica::serve);
+      } else if (lock.acquireShared(deadline)) {
+        replica.serve(store.loadRequired());
       }
-    } catch (ClusterLunStore.LostException e) { // The record was lost in the meantime.
+    } catch (ClusterLunStore.RecordLostException e) { // The record was lost in the meantime.
       lock.downgradeAll();
     }
   }
@@ -212,99 +215,99 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * Writes the initial LUN record when this head starts a LUN that no head is serving. Returns an
    * empty result if another head uses the LUN.
    */
-  private Optional<LunRecord> start(long deadline) throws IOException {
-    if (!lock.takeTurn(deadline)) {
+  private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {
+    if (!lock.acquireTurn(deadline)) {
       return Optional.empty();
     }
-    if (lock.isShared() || !lock.takeExclusive(deadline)) {
-      lock.endTurn();
+    if (lock.isShared() || !lock.acquireExclusive(deadline)) {
+      lock.releaseTurn();
       return Optional.empty();
     }
-    LunRecord last = kept.known();
-    LunRecord first = last.started();
-    kept.replace(last, first);
-    lock.endExclusive(first.version());
+    LunRecord last = store.loadRequired();
+    LunRecord first = last.afterRestart();
+    store.replace(last, first);
+    lock.downgradeAndReleaseTurn(first.version());
     return Optional.of(first);
   }
 
   @Override
-  public void renew() throws IOException {
-    use.take();
+  public void replaceLostRecord() throws IOException {
+    gateMutex.acquire();
     try {
-      if (copy.isLost()) {
+      if (replica.isLost()) {
         if (lock.isShared()) {
           throw new IOException(
               "the LUN record is missing, but another node may still restore it from a copy");
         }
-        kept.restore(copy.record());
+        store.restore(replica.record());
       }
     } finally {
-      use.end();
+      gateMutex.release();
     }
-    tryToBegin();
+    tryStartup();
   }
 
   // Changes made by this head
 
   @Override
-  public boolean isAlone() {
+  public boolean isSingleHead() {
     return false;
   }
 
   @Override
   public boolean hasLease() {
-    return gates.hasLease();
+    return headGroup.hasLease();
   }
 
   @Override
-  public boolean takeTurn(long deadline) throws IOException, InterruptedException {
-    if (!lock.takeTurn(deadline)) {
+  public boolean acquireChangeLock(long deadline) throws IOException, InterruptedException {
+    if (!lock.acquireTurn(deadline)) {
       return false;
     }
-    boolean mine = false;
+    boolean acquired = false;
     try {
       // If a local thread is yielding the gate, that thread soon regains PR mode, because no other
       // head can request the gate now.
-      mine = use.take(deadline);
-      return mine;
+      acquired = gateMutex.acquire(deadline);
+      return acquired;
     } finally {
-      if (!mine) {
-        lock.endTurn();
+      if (!acquired) {
+        lock.releaseTurn();
       }
     }
   }
 
   @Override
-  public boolean takeExclusive(long deadline) throws IOException {
-    return lock.takeExclusive(deadline);
+  public boolean acquireExclusive(long deadline) throws IOException {
+    return lock.acquireExclusive(deadline);
   }
 
   @Override
-  public boolean isSettled() throws IOException {
-    return gates.isSettled(array);
+  public boolean isTakeoverComplete() throws IOException {
+    return headGroup.areTakeoversComplete(array);
   }
 
   @Override
   public void releaseExclusive() throws IOException {
-    lock.downgradeToShared(copy.record().version());
+    lock.downgradeToShared(replica.record().version());
   }
 
   @Override
-  public void endTurn(boolean exclusive) throws IOException {
+  public void releaseChangeLock(boolean exclusive) throws IOException {
     try {
       if (exclusive) {
-        lock.endExclusive(copy.record().version());
+        lock.downgradeAndReleaseTurn(replica.record().version());
       } else {
-        lock.endTurn();
+        lock.releaseTurn();
       }
     } finally { // This node may be out of the cluster.
-      use.end();
+      gateMutex.release();
     }
   }
 
   @Override
-  public ScsiStatusException failed(IOException why) {
-    end(why);
+  public ScsiStatusException onChangeFailed(IOException reason) {
+    stopServing(reason);
     // This head does not know whether the record has changed.
     return new ScsiStatusException(ScsiStatus.UNANSWERED);
   }
@@ -313,31 +316,31 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   /** Handles another head's request to change the record. Called on the event loop. */
   private void scheduleYield() {
-    if (!wanted.getAndSet(true)) {
+    if (!yieldRequested.getAndSet(true)) {
       env.ioWhenPossible(this::yieldGate);
     }
   }
 
   private void yieldGate() {
-    use.take();
+    gateMutex.acquire();
     try {
-      wanted.set(false);
+      yieldRequested.set(false);
       // A head that has no record or has stopped does not participate in the gate.
-      if (copy.isKnown() && !copy.isStopped()) {
-        copy.drain();
+      if (replica.isKnown() && !replica.isStopped()) {
+        replica.drain();
         // Restore the LUN record if necessary, because a head that has not read it yet may need it.
-        gates.restore(array, restorer);
-        copy.markPossiblyStale();
-        refreshRecord(lock.yieldToExclusive(copy::isStopped));
+        headGroup.restore(array, restorer);
+        replica.markPossiblyStale();
+        refreshRecord(lock.yieldToExclusive(replica::isStopped));
         reportDeaths(); // The head that made the last change may have died during it.
       }
-    } catch (ClusterLunStore.LostException e) {
+    } catch (ClusterLunStore.RecordLostException e) {
       // The record is lost, and the head that made the last change has died.
       restart();
     } catch (IOException e) {
-      end(e);
+      stopServing(e);
     } finally {
-      use.end();
+      gateMutex.release();
     }
   }
 
@@ -347,14 +350,14 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * running.
    */
   private void refreshRecord(ValueBlock value) throws IOException {
-    long version = copy.record().version();
+    long version = replica.record().version();
     if (!LunAdmissionLock.hasVersion(value, version)) {
-      LunRecord now = kept.known();
-      if (now.version() != version) {
-        copy.publish(now);
+      LunRecord latest = store.loadRequired();
+      if (latest.version() != version) {
+        replica.publish(latest);
       }
     }
-    copy.serve(copy.record());
+    replica.serve(replica.record());
   }
 
   /**
@@ -362,56 +365,56 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * caller must ensure that no command is in progress.
    */
   private void restart() {
-    copy.forget();
+    replica.reset();
     LOG.log(
         Level.WARNING,
         "array {0} is currently unavailable as a LUN on this node: {1}; see mirrorctl ha status",
         array,
-        LunRecordAccessor.LOST);
+        LunRecordAccessor.RECORD_LOST);
     try {
       lock.downgradeGate();
-      env.ioWhenPossible(this::beginLate);
+      env.ioWhenPossible(this::retryStartup);
     } catch (IOException e) {
-      end(e);
+      stopServing(e);
     }
   }
 
   // Node deaths
 
   private void watchNodes() {
-    gates.onViewChange(viewChanged);
-    if (copy.isStopped()) { // The gate may have been closed just before.
+    headGroup.onViewChange(viewListener);
+    if (replica.isStopped()) { // The gate may have been closed just before.
       unwatch();
     }
-    viewChanged();
+    onViewChange();
   }
 
   private void unwatch() {
-    gates.forget(viewChanged);
-    gates.forget(array, restorer);
+    headGroup.unregister(viewListener);
+    headGroup.unregister(array, restorer);
   }
 
   /** Handles a view change. Called on the event loop. */
-  private void viewChanged() {
-    lock.viewChanged();
+  private void onViewChange() {
+    lock.onViewChange();
     reportDeaths();
   }
 
   private void reportDeaths() {
-    onDeaths.accept(gates.standing()::isGone);
+    onDeaths.accept(headGroup.standing()::isGone);
   }
 
   // Shutdown
 
   /** Stops serving the unit on this head. Other heads may continue to serve it. */
-  private void end(IOException why) {
-    if (!copy.isStopped()) {
-      copy.end();
+  private void stopServing(IOException reason) {
+    if (!replica.isStopped()) {
+      replica.markStopped();
       LOG.log(
           Level.WARNING,
           "array {0} is no longer available as a LUN on this node: {1}",
           array,
-          why.getMessage());
+          reason.getMessage());
       env.ioWhenPossible(this::leave);
     }
   }
@@ -419,22 +422,22 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   @Override
   public void close() {
     unwatch();
-    copy.end();
+    replica.markStopped();
     leave();
   }
 
   private void leave() {
-    use.take();
+    gateMutex.acquire();
     try {
-      copy.drain();
-      copy.markPossiblyStale();
+      replica.drain();
+      replica.markPossiblyStale();
       lock.close();
     } catch (IOException e) {
       // The lock is released when the node's membership ends.
       LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
     } finally {
-      copy.open();
-      use.end();
+      replica.open();
+      gateMutex.release();
     }
   }
 }

@@ -21,31 +21,31 @@ final class ClusterLunStore implements LunRecordStore {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final int MAX_POLLS = 50;
 
-  private final IscsiHeadGroupMembership gates;
+  private final IscsiHeadGroupMembership headGroup;
   private final UUID array;
 
   /**
    * An exception indicating that the cluster has lost a LUN record and that no head has restored
    * it.
    */
-  static final class LostException extends IOException {
+  static final class RecordLostException extends IOException {
     private static final long serialVersionUID = 1L;
 
-    private LostException(ClusterLunStore record) {
+    private RecordLostException(ClusterLunStore record) {
       super(record + " is lost");
     }
   }
 
   /** The version of the record in the store. */
-  private OptionalInt stored = OptionalInt.empty();
+  private OptionalInt storedVersion = OptionalInt.empty();
 
-  ClusterLunStore(IscsiHeadGroupMembership gates, UUID array) {
-    this.gates = gates;
+  ClusterLunStore(IscsiHeadGroupMembership headGroup, UUID array) {
+    this.headGroup = headGroup;
     this.array = array;
   }
 
   @Override
-  public boolean canLose() {
+  public boolean canLoseRecord() {
     return true;
   }
 
@@ -57,8 +57,8 @@ final class ClusterLunStore implements LunRecordStore {
   @Override
   public Optional<LunRecord> load() throws IOException {
     Optional<ClusterTextRecord> found =
-        Await.done(gates.luns().read(array.toString()), "reading " + this);
-    stored = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
+        Await.uninterruptibly(headGroup.luns().read(array.toString()), "reading " + this);
+    storedVersion = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
     if (found.isEmpty()) {
       return Optional.empty();
     }
@@ -70,23 +70,24 @@ final class ClusterLunStore implements LunRecordStore {
   }
 
   /**
-   * Loads a record that must exist. If it is missing, this method waits briefly, because another head may be about to restore it from its own copy.
+   * Loads a record that must exist. If it is missing, this method waits briefly, because another
+   * head may be about to restore it from its own copy.
    *
-   * @throws LostException if no head restores the record
+   * @throws RecordLostException if no head restores the record
    */
-  LunRecord known() throws IOException {
+  LunRecord loadRequired() throws IOException {
     Optional<LunRecord> found = load();
     for (int i = 0; i < MAX_POLLS && found.isEmpty(); i++) {
-      pause();
+      sleepUntilNextPoll();
       found = load();
     }
-    return found.orElseThrow(() -> new LostException(this));
+    return found.orElseThrow(() -> new RecordLostException(this));
   }
 
   /** Sleeps until the next poll for the record. */
-  void pause() {
+  void sleepUntilNextPoll() {
     try {
-      gates.env().sleep(POLL_INTERVAL);
+      headGroup.env().sleep(POLL_INTERVAL);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -130,14 +131,14 @@ final class ClusterLunStore implements LunRecordStore {
    */
   private boolean tryPut(LunRecord next) throws IOException {
     String text = LunRecordCodec.encode(next);
-    return switch (Await.done(
-        gates.luns().put(array.toString(), text, stored), "writing " + this)) {
+    return switch (Await.uninterruptibly(
+        headGroup.luns().put(array.toString(), text, storedVersion), "writing " + this)) {
       case RecordUpdateResult.Done(int version) -> {
-        stored = OptionalInt.of(version);
+        storedVersion = OptionalInt.of(version);
         yield true;
       }
-      case RecordUpdateResult.Outdated _ -> false;
-      case RecordUpdateResult.Over _ ->
+      case RecordUpdateResult.VersionConflict _ -> false;
+      case RecordUpdateResult.NotMember _ ->
           throw new IOException("this node is no longer in its cluster");
     };
   }

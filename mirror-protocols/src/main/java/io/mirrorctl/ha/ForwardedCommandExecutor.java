@@ -34,9 +34,10 @@ import org.jspecify.annotations.Nullable;
  * waiting for the result. With each command, the other head reports how long the initiator is
  * certain to wait (the validity period). Each command also carries a deadline for starting it. This
  * head sends pings to the other head, and each forwarded command identifies the latest ping that
- * has arrived there. The validity period and the start deadline are both measured from the moment this head sent that ping.
+ * has arrived there. The validity period and the start deadline are both measured from the moment
+ * this head sent that ping.
  *
- * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
+ * <p>Threading: {@link #onMessage} is called by the reader thread. Commands that arrive together
  * start together. If a command has to block, it gets its own thread.
  */
 final class ForwardedCommandExecutor {
@@ -46,10 +47,10 @@ final class ForwardedCommandExecutor {
   static final int MAX_CDB_BYTES = 16;
 
   /** The transfer direction in which the other head sends the command's data to this head. */
-  static final int SENDS = 0;
+  static final int DATA_OUT = 0;
 
   /** The transfer direction in which the other head receives the command's data into a buffer. */
-  static final int RECEIVES = 1;
+  static final int DATA_IN = 1;
 
   private static final int MAX_COMMANDS = 128;
 
@@ -65,11 +66,12 @@ final class ForwardedCommandExecutor {
   private final InterlinkSession link;
   private final Function<String, Optional<ScsiTarget>> targets;
   private final Env env;
-  private final PeerSessionAnnouncement.Reader introduction = new PeerSessionAnnouncement.Reader();
-  private final Map<Long, ForwardedInitiatorSession> guests = new ConcurrentHashMap<>();
-  private final Map<Long, Running> running = new ConcurrentHashMap<>();
+  private final PeerSessionAnnouncement.Reader announcementReader =
+      new PeerSessionAnnouncement.Reader();
+  private final Map<Long, ForwardedInitiatorSession> sessions = new ConcurrentHashMap<>();
+  private final Map<Long, RunningCommand> running = new ConcurrentHashMap<>();
   private final Semaphore pages = new Semaphore(MAX_PAGES, true);
-  private volatile boolean lost;
+  private volatile boolean linkDown;
 
   /**
    * Creates the state for one connection.
@@ -84,64 +86,70 @@ final class ForwardedCommandExecutor {
   }
 
   /** Handles a message from the other head. */
-  void received(ProxyMessageType word, long id, ByteBuffer message) throws ProtocolViolation {
-    switch (word) {
+  void onMessage(ProxyMessageType type, long id, ByteBuffer message) throws ProtocolViolation {
+    switch (type) {
       case SESSION -> {
-        if (introduction.add(message)) {
-          registerSession(id, introduction.session());
+        if (announcementReader.add(message)) {
+          registerSession(id, announcementReader.decode());
         }
       }
-      case SESSION_OVER -> {
-        ForwardedInitiatorSession guest = guests.remove(id);
-        if (guest != null) {
-          guest.close();
+      case SESSION_ENDED -> {
+        ForwardedInitiatorSession session = sessions.remove(id);
+        if (session != null) {
+          session.close();
         }
       }
       case EXECUTE -> begin(id, message);
-      case COUNTS -> {
-        Running one = running.get(id);
-        if (one != null) { // The command may have completed in the meantime.
-          one.counts(message);
+      case UPDATE_VALIDITY -> {
+        RunningCommand runningCommand = running.get(id);
+        if (runningCommand != null) { // The command may have completed in the meantime.
+          runningCommand.updateValidity(message);
         }
       }
       case ABORT -> {
-        Running one = running.get(id);
-        if (one != null) {
-          env.ioWhenPossible(one::abort);
+        RunningCommand runningCommand = running.get(id);
+        if (runningCommand != null) {
+          env.ioWhenPossible(runningCommand::abort);
         }
       }
       case RESULT -> throw new ProtocolViolation("received an unexpected command result");
     }
   }
 
-  private void registerSession(long id, PeerSessionAnnouncement who) throws ProtocolViolation {
-    if (guests.size() >= MAX_SESSIONS) {
+  private void registerSession(long id, PeerSessionAnnouncement announcement)
+      throws ProtocolViolation {
+    if (sessions.size() >= MAX_SESSIONS) {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
-    Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
+    Optional<ScsiTarget> target =
+        targets.apply(announcement.session().registrant().port().target());
     // If this head does not serve the target, the session's commands are refused.
     if (target.isPresent()) {
-      ForwardedInitiatorSession guest = target.get().acceptGuest(who.session(), who.known());
-      if (guests.putIfAbsent(id, guest) != null) {
+      ForwardedInitiatorSession session =
+          target
+              .get()
+              .acceptForwardedSession(announcement.session(), announcement.previouslyAnnounced());
+      if (sessions.putIfAbsent(id, session) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
       }
     }
   }
 
   private void begin(long id, ByteBuffer message) throws ProtocolViolation {
-    var one = new Running(id, message);
-    if (running.putIfAbsent(id, one) != null || running.size() > MAX_COMMANDS) {
-      throw new ProtocolViolation("the other head exceeded the command limit or reused a command ID");
+    var runningCommand = new RunningCommand(id, message);
+    if (running.putIfAbsent(id, runningCommand) != null || running.size() > MAX_COMMANDS) {
+      throw new ProtocolViolation(
+          "the other head exceeded the command limit or reused a command ID");
     }
-    ByteBuffer came = InterlinkSession.inlineData(message);
-    if (came.hasRemaining()) {
-      one.take(came);
-    } else if (pages.tryAcquire(one.pages())) {
-      one.fetch();
+    ByteBuffer inlineData = InterlinkSession.inlineData(message);
+    if (inlineData.hasRemaining()) {
+      runningCommand.acceptInlineData(inlineData);
+    } else if (pages.tryAcquire(runningCommand.pages())) {
+      runningCommand.fetch();
     } else {
       env.ioWhenPossible(() -> {
-        pages.acquireUninterruptibly(one.pages());
-        one.fetch();
+        pages.acquireUninterruptibly(runningCommand.pages());
+        runningCommand.fetch();
       });
     }
   }
@@ -149,22 +157,22 @@ final class ForwardedCommandExecutor {
   /**
    * Handles the loss of the link. After this call, no forwarded command starts modifying anything.
    */
-  void lost() {
-    lost = true;
-    guests.values().forEach(ForwardedInitiatorSession::close);
+  void onLinkDown() {
+    linkDown = true;
+    sessions.values().forEach(ForwardedInitiatorSession::close);
   }
 
   /** A command that the other head has forwarded. */
-  private final class Running implements ScsiCommand.Caller {
+  private final class RunningCommand implements ScsiCommand.Caller {
     private final long id;
-    private final @Nullable ForwardedInitiatorSession guest;
+    private final @Nullable ForwardedInitiatorSession session;
     private final UUID unit;
     private final byte[] cdb;
-    private final boolean sends;
-    private final Region there;
-    private final boolean visits;
+    private final boolean isDataOut;
+    private final Region remoteBuffer;
+    private final boolean isVisit;
     private final long version;
-    private volatile Validity counts;
+    private volatile Validity validity;
     private volatile @Nullable ScsiCommand command;
     private volatile boolean aborted;
 
@@ -175,7 +183,8 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on a visit, which is a command forwarded to the presumed owner of its block range. The value is null for other commands.
+     * This head's decision on a visit, which is a command forwarded to the presumed owner of its
+     * block range. The value is null for other commands.
      */
     private volatile @Nullable Visit visit;
 
@@ -183,25 +192,25 @@ final class ForwardedCommandExecutor {
     private @Nullable ByteBuffer data;
 
     /** Whether the command's memory has been released. */
-    private final AtomicBoolean free = new AtomicBoolean();
+    private final AtomicBoolean released = new AtomicBoolean();
 
     /**
      * The time limits that the other head has reported for a command.
      *
      * @param ping the ping from which both periods are measured
-     * @param nanos how long the initiator is certain to keep waiting for the command
-     * @param waits how long the command may wait before it starts
+     * @param validNanos how long the initiator is certain to keep waiting for the command
+     * @param maxWaitNanos how long the command may wait before it starts
      */
-    private record Validity(long ping, long nanos, long waits) {
+    private record Validity(long ping, long validNanos, long maxWaitNanos) {
       static Validity read(ByteBuffer message) {
         return new Validity(message.getLong(), message.getLong(), message.getLong());
       }
     }
 
-    Running(long id, ByteBuffer message) throws ProtocolViolation {
+    RunningCommand(long id, ByteBuffer message) throws ProtocolViolation {
       this.id = id;
-      this.guest = guests.get(message.getLong());
-      this.unit = ProxyMessageType.uuid(message);
+      this.session = sessions.get(message.getLong());
+      this.unit = ProxyMessageType.readUuid(message);
       int length = message.getInt();
       if (length <= 0 || length > MAX_CDB_BYTES) {
         throw new ProtocolViolation("a forwarded command has a CDB of %d bytes".formatted(length));
@@ -209,23 +218,23 @@ final class ForwardedCommandExecutor {
       this.cdb = new byte[length];
       int at = message.position();
       message.get(cdb).position(at + MAX_CDB_BYTES);
-      this.sends = message.getInt() == SENDS;
-      this.there = Region.read(message);
-      if (there.length() <= 0 || there.length() > AlignedBuffers.LARGEST) {
-        throw new ProtocolViolation("a forwarded command has an invalid buffer: " + there);
+      this.isDataOut = message.getInt() == DATA_OUT;
+      this.remoteBuffer = Region.read(message);
+      if (remoteBuffer.length() <= 0 || remoteBuffer.length() > AlignedBuffers.MAX_BUFFER_BYTES) {
+        throw new ProtocolViolation("a forwarded command has an invalid buffer: " + remoteBuffer);
       }
-      this.counts = Validity.read(message);
-      this.visits = message.getInt() != 0;
+      this.validity = Validity.read(message);
+      this.isVisit = message.getInt() != 0;
       this.version = message.getLong();
     }
 
-    void counts(ByteBuffer message) {
-      counts = Validity.read(message);
+    void updateValidity(ByteBuffer message) {
+      validity = Validity.read(message);
     }
 
     @Override
     public boolean mayBegin() {
-      boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);
+      boolean may = remainingValidityNanos() > 0 && (begun || maxWaitNanos() > 0);
       if (may) {
         begun = true;
       }
@@ -233,20 +242,20 @@ final class ForwardedCommandExecutor {
     }
 
     @Override
-    public long countsFor() {
-      Validity now = counts;
-      return left(now.ping, now.nanos);
+    public long remainingValidityNanos() {
+      Validity current = validity;
+      return remainingNanos(current.ping, current.validNanos);
     }
 
     @Override
-    public long mayWaitFor() {
-      Validity now = counts;
-      return left(now.ping, now.waits);
+    public long maxWaitNanos() {
+      Validity current = validity;
+      return remainingNanos(current.ping, current.maxWaitNanos);
     }
 
-    private long left(long ping, long nanos) {
+    private long remainingNanos(long ping, long validNanos) {
       long since = link.nanosSince(ping);
-      return lost || since >= nanos ? 0 : nanos - since;
+      return linkDown || since >= validNanos ? 0 : validNanos - since;
     }
 
     /**
@@ -254,31 +263,32 @@ final class ForwardedCommandExecutor {
      * because their data travels inline with the messages and only a few commands run at a time.
      */
     int pages() {
-      return link.acceptsInline(there.length())
+      return link.acceptsInline(remoteBuffer.length())
           ? 0
-          : Math.ceilDiv(there.length(), AlignedBuffers.ALIGNMENT);
+          : Math.ceilDiv(remoteBuffer.length(), AlignedBuffers.ALIGNMENT);
     }
 
     /** Fetches the command's data, if any, from the other head. Does not block. */
     void fetch() {
-      if (!sends) {
+      if (!isDataOut) {
         link.begin(this::start);
       } else if (allocateBuffer()) {
-        InterlinkRequestResult begun = link.pull(there, data, this::fetched);
+        InterlinkRequestResult begun = link.pull(remoteBuffer, data, this::onFetched);
         if (begun != InterlinkRequestResult.WAIT) {
-          fetched(begun);
+          onFetched(begun);
         }
       }
     }
 
     /** Accepts data that arrived inline with the command. */
-    void take(ByteBuffer came) throws ProtocolViolation {
-      if (!sends || came.remaining() != there.length()) {
+    void acceptInlineData(ByteBuffer inlineData) throws ProtocolViolation {
+      if (!isDataOut || inlineData.remaining() != remoteBuffer.length()) {
         throw new ProtocolViolation(
-            "received an unexpected payload of %d bytes for a command".formatted(came.remaining()));
+            "received an unexpected payload of %d bytes for a command"
+                .formatted(inlineData.remaining()));
       }
       if (allocateBuffer()) {
-        data.put(came).flip();
+        data.put(inlineData).flip();
         link.begin(this::start);
       }
     }
@@ -289,7 +299,7 @@ final class ForwardedCommandExecutor {
      */
     private boolean allocateBuffer() {
       try {
-        data = AlignedBuffers.shared().acquire(there.length());
+        data = AlignedBuffers.shared().acquire(remoteBuffer.length());
         return true;
       } catch (OutOfMemoryError e) {
         LOG.log(
@@ -302,8 +312,8 @@ final class ForwardedCommandExecutor {
       }
     }
 
-    private void fetched(InterlinkRequestResult how) {
-      if (how == InterlinkRequestResult.SUCCESS) {
+    private void onFetched(InterlinkRequestResult result) {
+      if (result == InterlinkRequestResult.SUCCESS) {
         link.begin(this::start);
       } else {
         end(
@@ -318,34 +328,34 @@ final class ForwardedCommandExecutor {
      */
     void start(Batch batch) {
       run(() -> {
-        if (guest == null) {
+        if (session == null) {
           // This head does not currently serve the target.
           end(ForwardedCommandResult.of(ScsiStatus.BUSY));
           return;
         }
-        ScsiCommand taken = guest.take(unit, cdb, version);
-        command = taken;
+        ScsiCommand accepted = session.accept(unit, cdb, version);
+        command = accepted;
         if (aborted) {
           end(ForwardedCommandResult.of(ScsiStatus.UNANSWERED));
           return;
         }
-        visit = visits ? taken.visit() : null;
+        visit = isVisit ? accepted.admitAsRangeOwner() : null;
         if (visit == Visit.REFUSED) {
-          end(ForwardedCommandResult.AGAIN);
+          end(ForwardedCommandResult.RETRY);
           return;
         }
         if (data != null) { // Use no more data than the CDB specifies.
-          data.limit((int) Math.min(data.limit(), taken.takes()));
+          data.limit((int) Math.min(data.limit(), accepted.dataOutLength()));
         }
-        if (!isStarted(taken, batch)) {
+        if (!tryStart(accepted, batch)) {
           env.ioWhenPossible(this::execute);
         }
       });
     }
 
-    private boolean isStarted(ScsiCommand taken, Batch batch) {
+    private boolean tryStart(ScsiCommand accepted, Batch batch) {
       try {
-        return taken.start(batch, data, this);
+        return accepted.start(batch, data, this);
       } catch (OutOfMemoryError e) { // The buffers are exhausted, which execute reports properly.
         return false;
       }
@@ -356,19 +366,19 @@ final class ForwardedCommandExecutor {
       run(() -> {
         ScsiResult result = command.execute(data == null ? null : data.position(0), this);
         if (result == null) {
-          end(ForwardedCommandResult.AGAIN);
+          end(ForwardedCommandResult.RETRY);
         } else {
-          answer(result);
+          sendResult(result);
         }
       });
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       if (result == null) {
         env.ioWhenPossible(this::execute);
       } else {
-        run(() -> answer(result));
+        run(() -> sendResult(result));
       }
     }
 
@@ -378,40 +388,42 @@ final class ForwardedCommandExecutor {
         step.run();
       } catch (RuntimeException | Error e) {
         LOG.log(Level.ERROR, link + ": a command forwarded by the other head failed", e);
-        end(failed());
+        end(internalFailure());
       }
     }
 
-    private static ForwardedCommandResult failed() {
+    private static ForwardedCommandResult internalFailure() {
       return new ForwardedCommandResult(
           ScsiStatus.CHECK_CONDITION, Sense.INTERNAL_FAILURE.encode(false), 0, 0, null);
     }
 
     /** Sends the data that the command returns, followed by its result. */
-    private void answer(ScsiResult result) {
+    private void sendResult(ScsiResult result) {
       ByteBuffer returned = result.data();
       int length = returned == null ? 0 : returned.remaining();
       if (length == 0) {
         result.release();
         end(new ForwardedCommandResult(result.status(), result.sense(), 0, 0, null));
-      } else if (sends || length > there.length()) {
+      } else if (isDataOut || length > remoteBuffer.length()) {
         result.release();
-        end(failed());
+        end(internalFailure());
       } else {
-        ForwardedCommandResult said =
-            complete(new ForwardedCommandResult(result.status(), result.sense(), length, 0, null));
+        ForwardedCommandResult reply =
+            withVisitAndCapacity(
+                new ForwardedCommandResult(result.status(), result.sense(), length, 0, null));
         Consumer<ByteBuffer> content =
-            message -> said.write(ProxyMessageType.RESULT.begin(message));
-        Runnable whenGone =
+            message -> reply.write(ProxyMessageType.RESULT.writeTo(message));
+        Runnable onRelease =
             () -> {
               result.release();
-              free();
+              releaseMemory();
             };
         running.remove(id);
         InterlinkRequestResult begun =
             link.acceptsInline(length)
-                ? link.sendInline(id, content, returned, whenGone)
-                : link.push(returned, there.part(0, length), id, content, _ -> whenGone.run());
+                ? link.sendInline(id, content, returned, onRelease)
+                : link.push(
+                    returned, remoteBuffer.part(0, length), id, content, _ -> onRelease.run());
         if (begun != InterlinkRequestResult.WAIT && begun != InterlinkRequestResult.SUCCESS) {
           result.release();
           end(ForwardedCommandResult.of(ScsiStatus.BUSY));
@@ -419,27 +431,27 @@ final class ForwardedCommandExecutor {
       }
     }
 
-    private ForwardedCommandResult complete(ForwardedCommandResult result) {
+    private ForwardedCommandResult withVisitAndCapacity(ForwardedCommandResult result) {
       ForwardedCommandResult ofVisit =
-          visits && visit == null ? result.of(Visit.REFUSED) : result.of(visit);
-      return guest == null ? ofVisit : ofVisit.withBlocks(guest.blocks(unit));
+          isVisit && visit == null ? result.of(Visit.REFUSED) : result.of(visit);
+      return session == null ? ofVisit : ofVisit.withBlocks(session.blocks(unit));
     }
 
     /** Reports to the other head that the command has ended and will have no further effect. */
     private void end(ForwardedCommandResult result) {
-      ForwardedCommandResult said = complete(result);
+      ForwardedCommandResult reply = withVisitAndCapacity(result);
       running.remove(id);
-      free();
+      releaseMemory();
       InterlinkRequestResult sent =
-          link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
+          link.send(id, message -> reply.write(ProxyMessageType.RESULT.writeTo(message)));
       if (sent == InterlinkRequestResult.BUSY) {
         // Without a response, the other head would wait forever, so close the link.
         link.end("cannot send a response because the send queue is full");
       }
     }
 
-    private void free() {
-      if (!free.compareAndSet(false, true)) {
+    private void releaseMemory() {
+      if (!released.compareAndSet(false, true)) {
         return;
       }
       if (data != null) {

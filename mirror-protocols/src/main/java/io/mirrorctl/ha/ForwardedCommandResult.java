@@ -21,9 +21,9 @@ import org.jspecify.annotations.Nullable;
  * @param length the length of the data that was sent before this result
  * @param blocks the size of the logical unit in blocks, or 0 if the master does not report it
  * @param visit the outcome of a {@linkplain
- *     io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand#isVisit visit}, which is a
- *     command forwarded to the owner of a range. The value is null if the command was not a visit
- *     or the other head does not support visits
+ *     io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand#targetsRangeOwner visit}, which
+ *     is a command forwarded to the owner of a range. The value is null if the command was not a
+ *     visit or the other head does not support visits
  */
 record ForwardedCommandResult(
     @Nullable ScsiStatus status,
@@ -31,15 +31,16 @@ record ForwardedCommandResult(
     int length,
     long blocks,
     @Nullable Visit visit) {
-  static final ForwardedCommandResult AGAIN = new ForwardedCommandResult(null, null, 0, 0, null);
+  static final ForwardedCommandResult RETRY = new ForwardedCommandResult(null, null, 0, 0, null);
 
   /**
-   * The possible replies to a visit, which is a command forwarded to the presumed owner of its block range. The list is ordered by wire code, starting at 1.
+   * The possible replies to a visit, which is a command forwarded to the presumed owner of its
+   * block range. The list is ordered by wire code, starting at 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);
 
-  private static final int AGAIN_CODE = -2;
+  private static final int RETRY_CODE = -2;
   private static final int MAX_SENSE_BYTES = 200;
   private static final Map<Integer, ScsiStatus> BY_CODE =
       Arrays.stream(ScsiStatus.values()).collect(toUnmodifiableMap(ScsiStatus::code, one -> one));
@@ -48,12 +49,12 @@ record ForwardedCommandResult(
     return new ForwardedCommandResult(status, null, 0, 0, null);
   }
 
-  ForwardedCommandResult withBlocks(long now) {
-    return new ForwardedCommandResult(status, sense, length, now, visit);
+  ForwardedCommandResult withBlocks(long newBlocks) {
+    return new ForwardedCommandResult(status, sense, length, newBlocks, visit);
   }
 
-  ForwardedCommandResult of(@Nullable Visit now) {
-    return new ForwardedCommandResult(status, sense, length, blocks, now);
+  ForwardedCommandResult of(@Nullable Visit newVisit) {
+    return new ForwardedCommandResult(status, sense, length, blocks, newVisit);
   }
 
   /** Reads a result from the buffer's current position. */
@@ -61,9 +62,9 @@ record ForwardedCommandResult(
     int code = from.getInt();
     int length = from.getInt();
     int senseBytes = from.getInt();
-    if (code == AGAIN_CODE) {
+    if (code == RETRY_CODE) {
       from.position(from.position() + MAX_SENSE_BYTES + Long.BYTES);
-      return AGAIN.of(visit(from));
+      return RETRY.of(visit(from));
     }
     ScsiStatus status = BY_CODE.get(code);
     boolean hasSense = status == ScsiStatus.CHECK_CONDITION;
@@ -94,7 +95,7 @@ record ForwardedCommandResult(
 
   /** Writes this result at the buffer's current position. */
   void write(ByteBuffer into) {
-    into.putInt(status == null ? AGAIN_CODE : status.code()).putInt(length);
+    into.putInt(status == null ? RETRY_CODE : status.code()).putInt(length);
     into.putInt(sense == null ? 0 : sense.remaining());
     int at = into.position();
     if (sense != null) {
@@ -107,11 +108,12 @@ record ForwardedCommandResult(
    * Converts the result of a forwarded command into the {@code ScsiResult} that a local command
    * would return.
    *
-   * @param room a buffer from the shared pool that holds the returned data, or null if there is
-   *     none
+   * @param dataBuffer a buffer from the shared pool that holds the returned data, or null if there
+   *     is none
    */
-  ScsiResult toScsi(@Nullable ByteBuffer room) {
-    boolean hasData = room != null && length > 0;
-    return new ScsiResult(status, sense, hasData ? room.position(0).limit(length) : null, hasData);
+  ScsiResult toScsi(@Nullable ByteBuffer dataBuffer) {
+    boolean hasData = dataBuffer != null && length > 0;
+    return new ScsiResult(
+        status, sense, hasData ? dataBuffer.position(0).limit(length) : null, hasData);
   }
 }

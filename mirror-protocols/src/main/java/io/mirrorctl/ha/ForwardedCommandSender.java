@@ -15,7 +15,7 @@ import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Access;
 import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand;
-import io.mirrorctl.scsi.LunMasterCommandForwarder.LostException;
+import io.mirrorctl.scsi.LunMasterCommandForwarder.MasterLostException;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -69,7 +69,8 @@ final class ForwardedCommandSender {
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * How long the owner of a block range may take to answer a forwarded command before it counts as overdue. An overdue command indicates that the other head is waiting for a stalled disk.
+   * How long the owner of a block range may take to answer a forwarded command before it counts as
+   * overdue. An overdue command indicates that the other head is waiting for a stalled disk.
    */
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -77,53 +78,54 @@ final class ForwardedCommandSender {
    * The divisor that gives the safety margin for clock drift between heads. The value 100 assumes
    * that the clock rates of two heads differ by at most 1%.
    */
-  private static final int DRIFT = 100;
+  private static final int DRIFT_DIVISOR = 100;
 
   private final InterlinkSession link;
-  private final Set<NexusSession> known;
+  private final Set<NexusSession> knownSessions;
   private final Env env;
-  private final Semaphore places = new Semaphore(MAX_IN_FLIGHT, true);
+  private final Semaphore permits = new Semaphore(MAX_IN_FLIGHT, true);
   private final Map<Long, PendingCommand> waiting = new ConcurrentHashMap<>();
-  private final AtomicLong last = new AtomicLong();
+  private final AtomicLong lastId = new AtomicLong();
 
-  /**
-   * The sessions that have been announced to the other head, each with its ID on the interlink.
-   */
+  /** The sessions that have been announced to the other head, each with its ID on the interlink. */
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head is assumed to support visits, which are commands forwarded to the owner of their block range. Earlier releases do not forward such commands, but take ownership of the range instead.
+   * Whether the other head is assumed to support visits, which are commands forwarded to the owner
+   * of their block range. Earlier releases do not forward such commands, but take ownership of the
+   * range instead.
    */
-  private volatile boolean knowsVisits = true;
+  private volatile boolean peerSupportsVisits = true;
 
   /**
-   * Whether the last poll found that a command forwarded to the holder of a range lock is overdue. While this flag is set, this head locks ranges itself instead of forwarding
-   * commands to the head that holds the lock.
+   * Whether the last poll found that a command forwarded to the holder of a range lock is overdue.
+   * While this flag is set, this head locks ranges itself instead of forwarding commands to the
+   * head that holds the lock.
    */
-  private volatile boolean isHeldUp;
+  private volatile boolean isPeerStalled;
 
   /** The commands to send when the next batch is submitted. */
   private final Queue<PendingCommand> started = new ConcurrentLinkedQueue<>();
 
-  private final Runnable asking = this::sendStarted;
+  private final Runnable sendTask = this::sendStarted;
   private final Future<?> pollTask;
 
   /**
    * Creates the state for one connection.
    *
-   * @param known the sessions that have sent commands over an earlier connection; this object adds
-   *     the current connection's sessions to the set
+   * @param knownSessions the sessions that have sent commands over an earlier connection; this
+   *     object adds the current connection's sessions to the set
    */
-  ForwardedCommandSender(InterlinkSession link, Set<NexusSession> known, Env env) {
+  ForwardedCommandSender(InterlinkSession link, Set<NexusSession> knownSessions, Env env) {
     this.link = link;
-    this.known = known;
+    this.knownSessions = knownSessions;
     this.env = env;
     this.pollTask = env.repeat("poll forwarded commands", POLL_INTERVAL, this::poll);
   }
 
   private void poll() {
     long now = env.ticker().read();
-    isHeldUp = waiting.values().stream().anyMatch(one -> one.isOverdueVisit(now));
+    isPeerStalled = waiting.values().stream().anyMatch(pending -> pending.isOverdueVisit(now));
     waiting.values().forEach(PendingCommand::sendInitiatorState);
   }
 
@@ -132,16 +134,17 @@ final class ForwardedCommandSender {
    * io.mirrorctl.scsi.LunMasterCommandForwarder#execute}.
    */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
-    places.acquireUninterruptibly();
+    permits.acquireUninterruptibly();
     try {
-      var over = new CountDownLatch(1);
-      var one =
-          new PendingCommand(forwarded, introduced(forwarded.session()), _ -> over.countDown());
-      one.ask();
-      Uninterruptibles.awaitUninterruptibly(over);
-      return one.outcome();
+      var completed = new CountDownLatch(1);
+      var pending =
+          new PendingCommand(
+              forwarded, sessionNumber(forwarded.session()), _ -> completed.countDown());
+      pending.sendCommand();
+      Uninterruptibles.awaitUninterruptibly(completed);
+      return pending.outcome();
     } finally {
-      places.release();
+      permits.release();
     }
   }
 
@@ -150,60 +153,60 @@ final class ForwardedCommandSender {
    * io.mirrorctl.scsi.LunMasterCommandForwarder#start}.
    */
   boolean start(Batch batch, ForwardedCommand forwarded) {
-    boolean takesVisits = knowsVisits && !isHeldUp;
-    if ((forwarded.isVisit() && !takesVisits)
-        || places.hasQueuedThreads()
-        || !places.tryAcquire()) {
+    boolean takesVisits = peerSupportsVisits && !isPeerStalled;
+    if ((forwarded.targetsRangeOwner() && !takesVisits)
+        || permits.hasQueuedThreads()
+        || !permits.tryAcquire()) {
       return false;
     }
     long session;
     try {
-      session = introduced(forwarded.session());
+      session = sessionNumber(forwarded.session());
     } catch (DeviceException e) {
-      places.release();
+      permits.release();
       return false;
     }
     started.add(new PendingCommand(forwarded, session, this::complete));
-    batch.onSubmit(asking);
+    batch.onSubmit(sendTask);
     return true;
   }
 
   private void sendStarted() {
-    IoCompletionGroup.of(() -> {
-      for (PendingCommand one = started.poll(); one != null; one = started.poll()) {
+    IoCompletionGroup.deliver(() -> {
+      for (PendingCommand pending = started.poll(); pending != null; pending = started.poll()) {
         try {
-          one.ask();
+          pending.sendCommand();
         } catch (DeviceException | OutOfMemoryError e) {
-          places.release();
-          one.forwarded.ended(null); // A thread retries the command and reports the outcome.
+          permits.release();
+          pending.forwarded.onEnded(null); // A thread retries the command and reports the outcome.
         }
       }
     });
   }
 
   /** Reports the outcome of a command that was started without blocking. */
-  private void complete(PendingCommand one) {
-    if (one.mustWait()) {
-      env.ioWhenPossible(() -> reportOutcome(one));
+  private void complete(PendingCommand pending) {
+    if (pending.mustWait()) {
+      env.ioWhenPossible(() -> reportOutcome(pending));
     } else {
-      reportOutcome(one);
+      reportOutcome(pending);
     }
   }
 
-  private void reportOutcome(PendingCommand one) {
+  private void reportOutcome(PendingCommand pending) {
     try {
-      ScsiResult of = one.outcome();
-      places.release();
-      one.forwarded.ended(of);
+      ScsiResult scsiResult = pending.outcome();
+      permits.release();
+      pending.forwarded.onEnded(scsiResult);
     } catch (DeviceException e) {
-      places.release();
-      one.forwarded.failed(e);
+      permits.release();
+      pending.forwarded.onFailed(e);
     }
   }
 
-  private static DeviceException notForwarded(InterlinkRequestResult why) {
+  private static DeviceException notForwarded(InterlinkRequestResult reason) {
     return new DeviceException(
-        IoFailure.BUSY, "cannot forward the request to the master now: " + why);
+        IoFailure.BUSY, "cannot forward the request to the master now: " + reason);
   }
 
   // ---- Sessions
@@ -212,35 +215,36 @@ final class ForwardedCommandSender {
    * Returns the number of a session, announcing the session to the other head before its first
    * command.
    */
-  private long introduced(NexusSession session) throws DeviceException {
+  private long sessionNumber(NexusSession session) throws DeviceException {
     Long number = announced.get(session);
-    return number != null ? number : introduce(session);
+    return number != null ? number : announce(session);
   }
 
-  private synchronized long introduce(NexusSession session) throws DeviceException {
+  private synchronized long announce(NexusSession session) throws DeviceException {
     Long other = announced.get(session);
     if (other != null) {
       return other;
     }
-    long number = last.incrementAndGet();
-    for (ByteBuffer part : PeerSessionAnnouncement.encode(session, known.contains(session))) {
+    long number = lastId.incrementAndGet();
+    for (ByteBuffer part :
+        PeerSessionAnnouncement.encode(session, knownSessions.contains(session))) {
       send(ProxyMessageType.SESSION, number, part);
     }
     announced.put(session, number);
-    known.add(session);
+    knownSessions.add(session);
     return number;
   }
 
   /** Notifies the other head that a session has ended and that its commands have completed. */
-  void ended(NexusSession session) {
+  void onEnded(NexusSession session) {
     Long number = announced.remove(session);
     if (number != null) {
-      InterlinkRequestResult _ = link.send(number, ProxyMessageType.SESSION_OVER::begin);
+      InterlinkRequestResult _ = link.send(number, ProxyMessageType.SESSION_ENDED::writeTo);
     }
   }
 
-  private void send(ProxyMessageType word, long id, ByteBuffer content) throws DeviceException {
-    InterlinkRequestResult sent = link.send(id, message -> word.begin(message).put(content));
+  private void send(ProxyMessageType type, long id, ByteBuffer content) throws DeviceException {
+    InterlinkRequestResult sent = link.send(id, message -> type.writeTo(message).put(content));
     if (sent != InterlinkRequestResult.SUCCESS) {
       throw notForwarded(sent);
     }
@@ -249,35 +253,36 @@ final class ForwardedCommandSender {
   // ---- Incoming messages
 
   /** Handles the other head's report that a command has completed. */
-  void ended(long id, ByteBuffer message) throws ProtocolViolation {
-    PendingCommand one = waiting.get(id);
-    if (one == null) {
+  void onEnded(long id, ByteBuffer message) throws ProtocolViolation {
+    PendingCommand pending = waiting.get(id);
+    if (pending == null) {
       throw new ProtocolViolation("received a completion for a command that was not sent");
     }
-    one.take(ForwardedCommandResult.read(message), InterlinkSession.inlineData(message));
-    one.end();
+    pending.recordResult(
+        ForwardedCommandResult.read(message), InterlinkSession.inlineData(message));
+    pending.end();
   }
 
   /** Ends all pending commands because the link is down. */
-  void lost() {
+  void onLinkDown() {
     pollTask.cancel(false);
     waiting.values().forEach(PendingCommand::end);
   }
 
   /** A command that has been sent to the other head or is about to be sent. */
   private final class PendingCommand {
-    private final long id = last.incrementAndGet();
-    private final long since = env.ticker().read();
+    private final long id = lastId.incrementAndGet();
+    private final long createdAt = env.ticker().read();
     private final ForwardedCommand forwarded;
     private final long session;
-    private final Consumer<PendingCommand> whenOver;
+    private final Consumer<PendingCommand> onComplete;
     private volatile @Nullable ForwardedCommandResult result;
 
     /**
      * The buffer for the data that the command returns, or null if the command sends data to the
      * other head.
      */
-    private @Nullable ByteBuffer room;
+    private @Nullable ByteBuffer dataInBuffer;
 
     private @Nullable PeerAccessibleBufferHandle loan;
 
@@ -285,34 +290,35 @@ final class ForwardedCommandSender {
      * The deadline for the other head to start the command, measured on this head's monotonic
      * clock.
      */
-    private volatile long until;
+    private volatile long expiresAt;
 
     /**
      * Creates a command that has not been sent yet.
      *
      * @param session the number of the session
-     * @param whenOver called once when the command has completed or the link is down; not called if
-     *     the command was never sent. {@link #outcome} must be called after this callback
+     * @param onComplete called once when the command has completed or the link is down; not called
+     *     if the command was never sent. {@link #outcome} must be called after this callback
      */
-    PendingCommand(ForwardedCommand forwarded, long session, Consumer<PendingCommand> whenOver) {
+    PendingCommand(ForwardedCommand forwarded, long session, Consumer<PendingCommand> onComplete) {
       this.forwarded = forwarded;
       this.session = session;
-      this.whenOver = whenOver;
+      this.onComplete = onComplete;
     }
 
     /** Sends the command without blocking. If sending fails, the command has had no effect. */
-    void ask() throws DeviceException {
+    void sendCommand() throws DeviceException {
       ByteBuffer data = forwarded.data();
       if (data == null) {
-        room =
+        dataInBuffer =
             AlignedBuffers.shared()
-                .acquire(forwarded.gives() > 0 ? forwarded.gives() : DEFAULT_BUFFER_BYTES);
+                .acquire(
+                    forwarded.dataInLength() > 0 ? forwarded.dataInLength() : DEFAULT_BUFFER_BYTES);
       }
-      ByteBuffer memory = data == null ? room : data;
-      boolean isLoaded = link.acceptsInline(memory.remaining());
+      ByteBuffer memory = data == null ? dataInBuffer : data;
+      boolean isInline = link.acceptsInline(memory.remaining());
       boolean begun = false;
       try {
-        if (!isLoaded) {
+        if (!isInline) {
           loan = link.lend(memory, data == null ? Access.WRITE : Access.READ);
           if (loan == null) {
             throw notForwarded(InterlinkRequestResult.BUSY);
@@ -320,11 +326,11 @@ final class ForwardedCommandSender {
         }
         waiting.put(id, this);
         begun = true;
-        Region place = loan == null ? new Region(-1, 0, 0, memory.remaining()) : loan.place();
+        Region region = loan == null ? new Region(-1, 0, 0, memory.remaining()) : loan.region();
         Consumer<ByteBuffer> command =
-            message -> write(ProxyMessageType.EXECUTE.begin(message), place);
+            message -> write(ProxyMessageType.EXECUTE.writeTo(message), region);
         InterlinkRequestResult sent =
-            isLoaded && data != null
+            isInline && data != null
                 ? link.sendInline(id, command, data, () -> {})
                 : link.send(id, command);
         if (sent != InterlinkRequestResult.SUCCESS) {
@@ -342,22 +348,24 @@ final class ForwardedCommandSender {
 
     private void write(ByteBuffer command, Region memory) {
       command.putLong(session);
-      ProxyMessageType.put(command, forwarded.unit());
+      ProxyMessageType.writeUuid(command, forwarded.unit());
       byte[] cdb = forwarded.cdb();
       command.putInt(cdb.length).put(Arrays.copyOf(cdb, ForwardedCommandExecutor.MAX_CDB_BYTES));
       command.putInt(
-          room == null ? ForwardedCommandExecutor.SENDS : ForwardedCommandExecutor.RECEIVES);
+          dataInBuffer == null
+              ? ForwardedCommandExecutor.DATA_OUT
+              : ForwardedCommandExecutor.DATA_IN);
       memory.write(command);
       putValidity(command);
-      command.putInt(forwarded.isVisit() ? 1 : 0).putLong(forwarded.version());
+      command.putInt(forwarded.targetsRangeOwner() ? 1 : 0).putLong(forwarded.version());
     }
 
-    private void releaseBuffers(boolean keepsRoom) {
+    private void releaseBuffers(boolean keepDataInBuffer) {
       if (loan != null) {
-        loan.end();
+        loan.revoke();
       }
-      if (room != null && !keepsRoom) {
-        AlignedBuffers.shared().release(room);
+      if (dataInBuffer != null && !keepDataInBuffer) {
+        AlignedBuffers.shared().release(dataInBuffer);
       }
     }
 
@@ -371,22 +379,23 @@ final class ForwardedCommandSender {
       // Read the ping first, because the ping must be older than the time at which the periods are
       // computed.
       long ping = link.lastReceivedPing();
-      long counts = Math.min(forwarded.countsFor(), MAX_VALIDITY_NANOS);
-      message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
-      until = env.ticker().read() + counts + counts / DRIFT;
+      long validNanos = Math.min(forwarded.remainingValidityNanos(), MAX_VALIDITY_NANOS);
+      message.putLong(ping).putLong(validNanos).putLong(forwarded.maxWaitNanos());
+      expiresAt = env.ticker().read() + validNanos + validNanos / DRIFT_DIVISOR;
     }
 
     boolean isOverdueVisit(long now) {
-      return forwarded.isVisit() && now - since > VISIT_OVERDUE_NANOS;
+      return forwarded.targetsRangeOwner() && now - createdAt > VISIT_OVERDUE_NANOS;
     }
 
     /** Reports the state of the command's initiator to the other head. */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {
-        InterlinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::begin);
-      } else if (forwarded.modifies() && forwarded.countsFor() > 0) {
+        InterlinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::writeTo);
+      } else if (forwarded.modifies() && forwarded.remainingValidityNanos() > 0) {
         InterlinkRequestResult _ =
-            link.send(id, message -> putValidity(ProxyMessageType.COUNTS.begin(message)));
+            link.send(
+                id, message -> putValidity(ProxyMessageType.UPDATE_VALIDITY.writeTo(message)));
       }
     }
 
@@ -395,22 +404,24 @@ final class ForwardedCommandSender {
      *
      * @param returned the data that arrived with the result
      */
-    void take(ForwardedCommandResult end, ByteBuffer returned) throws ProtocolViolation {
+    void recordResult(ForwardedCommandResult reply, ByteBuffer returned) throws ProtocolViolation {
       if (returned.hasRemaining()) {
-        if (room == null || returned.remaining() != end.length() || end.length() > room.limit()) {
+        if (dataInBuffer == null
+            || returned.remaining() != reply.length()
+            || reply.length() > dataInBuffer.limit()) {
           throw new ProtocolViolation(
               "a command returned an unexpected payload of %d bytes"
                   .formatted(returned.remaining()));
         }
-        room.put(0, returned, returned.position(), returned.remaining());
+        dataInBuffer.put(0, returned, returned.position(), returned.remaining());
       }
-      result = end;
+      result = reply;
     }
 
     /** Ends the command, because the other head has reported its completion or the link is down. */
     void end() {
       if (waiting.remove(id) != null) {
-        whenOver.accept(this);
+        onComplete.accept(this);
       }
     }
 
@@ -424,28 +435,32 @@ final class ForwardedCommandSender {
      * is still waiting for the command.
      */
     @Nullable ScsiResult outcome() throws DeviceException {
-      ForwardedCommandResult end = result;
-      boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
-      ScsiResult of =
-          end == null || end.status() == null || isFailedVisit ? null : end.toScsi(room);
-      releaseBuffers(of != null && of.pooled());
-      if (end == null) {
+      ForwardedCommandResult reply = result;
+      boolean isFailedVisit =
+          reply != null && forwarded.targetsRangeOwner() && handleVisitOutcome(reply);
+      ScsiResult scsiResult =
+          reply == null || reply.status() == null || isFailedVisit
+              ? null
+              : reply.toScsi(dataInBuffer);
+      releaseBuffers(scsiResult != null && scsiResult.pooled());
+      if (reply == null) {
         throw awaitExpiry();
       }
-      forwarded.onCapacityReported(end.blocks());
-      return of;
+      forwarded.onCapacityReported(reply.blocks());
+      return scsiResult;
     }
 
     /**
-     * Processes the outcome of a command that was forwarded to the owner of its block range. Returns whether this head must execute the command itself.
+     * Processes the outcome of a command that was forwarded to the owner of its block range.
+     * Returns whether this head must execute the command itself.
      */
-    private boolean hasFailed(ForwardedCommandResult end) {
-      if (end.visit() == null) {
-        knowsVisits = false;
-      } else if (end.visit() == Visit.LAST) {
-        forwarded.takeNext();
+    private boolean handleVisitOutcome(ForwardedCommandResult reply) {
+      if (reply.visit() == null) {
+        peerSupportsVisits = false;
+      } else if (reply.visit() == Visit.LAST) {
+        forwarded.acquireRangeNextTime();
       }
-      return end.status() != ScsiStatus.GOOD;
+      return reply.status() != ScsiStatus.GOOD;
     }
 
     /**
@@ -456,12 +471,14 @@ final class ForwardedCommandSender {
       if (!forwarded.modifies()) {
         return notForwarded(InterlinkRequestResult.DISCONNECTED);
       }
-      for (long left = until - env.ticker().read(); left > 0; left = until - env.ticker().read()) {
-        var past = new CountDownLatch(1);
-        Future<?> _ = env.timer().schedule(past::countDown, left, TimeUnit.NANOSECONDS);
-        Uninterruptibles.awaitUninterruptibly(past);
+      for (long left = expiresAt - env.ticker().read();
+          left > 0;
+          left = expiresAt - env.ticker().read()) {
+        var expired = new CountDownLatch(1);
+        Future<?> _ = env.timer().schedule(expired::countDown, left, TimeUnit.NANOSECONDS);
+        Uninterruptibles.awaitUninterruptibly(expired);
       }
-      return new LostException("the interlink went down before the master responded");
+      return new MasterLostException("the interlink went down before the master responded");
     }
   }
 }

@@ -40,16 +40,16 @@ public final class IscsiHeadGroupMembership implements Closeable {
   private static final int MAX_HEADS = 64;
 
   private static final long GATE_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
-  private static final long RECENT = TimeUnit.SECONDS.toNanos(30);
+  private static final long RECENT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private final Lockspace.Node node;
   private final Membership membership;
   private final Lockspace lockspace;
   private final ClusterTextRecordStore luns;
-  private final Set<Runnable> onViewChange = new CopyOnWriteArraySet<>();
+  private final Set<Runnable> viewListeners = new CopyOnWriteArraySet<>();
 
   /** The action that restores the LUN record of each array if the record is missing. */
-  private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
+  private final Map<UUID, Restorer> restorers = new ConcurrentHashMap<>();
 
   /**
    * The time at which a wait for a LUN's cluster lock (its gate) last timed out, as a ticker
@@ -78,7 +78,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
       throws IOException {
     String what = "joining the nodes that serve iSCSI";
     JoinOutcome outcome =
-        Await.done(
+        Await.uninterruptibly(
             Lockspace.join(
                 node,
                 LOCKSPACE,
@@ -88,11 +88,13 @@ public final class IscsiHeadGroupMembership implements Closeable {
     switch (outcome) {
       case JoinOutcome.Joined(Lockspace lockspace) -> {
         lockspace.removeUnused();
-        var gates = new IscsiHeadGroupMembership(node, membership, lockspace);
-        membership.onViewChange(gates::viewChanged);
-        gates.viewChanged();
-        var _ = Await.done(gates.luns.watch(gates::lunsChanged), "watching the LUNs");
-        return gates;
+        var headGroup = new IscsiHeadGroupMembership(node, membership, lockspace);
+        membership.onViewChange(headGroup::handleViewChange);
+        headGroup.handleViewChange();
+        var _ =
+            Await.uninterruptibly(
+                headGroup.luns.watch(headGroup::onLunsChanged), "watching the LUNs");
+        return headGroup;
       }
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
           throw new IOException(
@@ -106,16 +108,16 @@ public final class IscsiHeadGroupMembership implements Closeable {
     }
   }
 
-  private void viewChanged() {
+  private void handleViewChange() {
     lockspace.nodesGone();
-    onViewChange.forEach(Runnable::run);
+    viewListeners.forEach(Runnable::run);
   }
 
-  private void lunsChanged() {
+  private void onLunsChanged() {
     BackgroundTasks.onSuccess(
         luns.names(),
         names ->
-            onLoss.forEach((array, restorer) -> {
+            restorers.forEach((array, restorer) -> {
               if (!names.contains(array.toString())) {
                 env().ioWhenPossible(() -> restore(array, restorer));
               }
@@ -162,7 +164,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
   public void close() throws IOException {
     if (node.standing().end().isEmpty()) {
       LeaveOutcome _ =
-          Await.done(
+          Await.uninterruptibly(
               lockspace.leave(Lockspace.Leaving.CLEAN), "leaving the nodes that serve iSCSI");
     }
   }
@@ -192,8 +194,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
    * not cause a full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {
-    long vain = lastTimeout;
-    return vain != 0 && env().ticker().read() - vain < RECENT
+    long timedOutAt = lastTimeout;
+    return timedOutAt != 0 && env().ticker().read() - timedOutAt < RECENT_TIMEOUT_NANOS
         ? GATE_TIMEOUT_NANOS / 50
         : GATE_TIMEOUT_NANOS;
   }
@@ -204,15 +206,15 @@ public final class IscsiHeadGroupMembership implements Closeable {
   }
 
   /**
-   * Runs a task on the event loop whenever nodes have joined or left, until {@link #forget} is
+   * Runs a task on the event loop whenever nodes have joined or left, until {@link #unregister} is
    * called.
    */
   void onViewChange(Runnable task) {
-    onViewChange.add(task);
+    viewListeners.add(task);
   }
 
-  void forget(Runnable task) {
-    onViewChange.remove(task);
+  void unregister(Runnable task) {
+    viewListeners.remove(task);
   }
 
   /** An action that rewrites the record of a LUN if the cluster has lost it. */
@@ -226,16 +228,16 @@ public final class IscsiHeadGroupMembership implements Closeable {
    * Registers a restorer for the record of a LUN. Until the restorer is unregistered, it is called
    * whenever the record may have been lost.
    */
-  public void onLoss(UUID array, Restorer restorer) {
-    onLoss.put(array, restorer);
+  public void registerRestorer(UUID array, Restorer restorer) {
+    restorers.put(array, restorer);
   }
 
   /**
    * Unregisters the given callback for restoring a deleted LUN record. If a newer callback has been
    * registered for the same LUN, it stays registered.
    */
-  public void forget(UUID array, Restorer restorer) {
-    boolean _ = onLoss.remove(array, restorer);
+  public void unregister(UUID array, Restorer restorer) {
+    boolean _ = restorers.remove(array, restorer);
   }
 
   void restore(UUID array, Restorer restorer) {
@@ -254,8 +256,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
    * Returns whether the array is safe from late I/O by dead nodes. The array is safe once the slots
    * of the dead nodes have been taken over.
    */
-  boolean isSettled(UUID array) throws IOException {
-    return Await.done(
+  boolean areTakeoversComplete(UUID array) throws IOException {
+    return Await.uninterruptibly(
             SlotOccupancyReader.slots(node.store(), "md-" + array),
             "listing the nodes that use array " + array)
         .stream()

@@ -47,7 +47,7 @@ final class LunAdmissionLock {
   private final Lock gate;
   private final Lock turn;
   private final Env env;
-  private final LunAdmissionWatchdog overdue;
+  private final LunAdmissionWatchdog watchdog;
   private boolean closed;
 
   /**
@@ -56,10 +56,10 @@ final class LunAdmissionLock {
    * @param wanted runs on the event loop when another head is waiting for EX. The callback runs
    *     again whenever this head is granted PR and the other head is still waiting
    */
-  LunAdmissionLock(IscsiHeadGroupMembership gates, UUID array, Runnable wanted) {
-    this.lockspace = gates.lockspace();
-    this.env = gates.env();
-    this.overdue = new LunAdmissionWatchdog(gates);
+  LunAdmissionLock(IscsiHeadGroupMembership headGroup, UUID array, Runnable wanted) {
+    this.lockspace = headGroup.lockspace();
+    this.env = headGroup.env();
+    this.watchdog = new LunAdmissionWatchdog(headGroup);
     this.turn = lockspace.lock("turn-" + array);
     this.gate =
         lockspace.lock(
@@ -77,7 +77,7 @@ final class LunAdmissionLock {
    * this head already holds. The lock manager serves conversions before new requests.
    */
   void downgradeAll() throws IOException {
-    var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
+    var _ = runSteps(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
@@ -85,12 +85,13 @@ final class LunAdmissionLock {
    * then on, the other heads do not expect this head to have a current copy of the LUN record.
    */
   void downgradeGate() throws IOException {
-    var _ = all(List.of(Step.to(gate, LockMode.NL)));
+    var _ = runSteps(List.of(Step.to(gate, LockMode.NL)));
   }
 
   /** Returns whether other heads are admitting commands or are waiting to do so. */
   boolean isShared() throws IOException {
-    LockTable table = Await.done(lockspace.table(), "reading the holders of " + gate.resource());
+    LockTable table =
+        Await.uninterruptibly(lockspace.table(), "reading the holders of " + gate.resource());
     return table.resources().stream()
         .filter(one -> one.name().equals(gate.resource()))
         .flatMap(one ->
@@ -107,33 +108,35 @@ final class LunAdmissionLock {
    *
    * @return false if the lock was not granted by the deadline
    */
-  boolean enter(long deadline) throws IOException {
-    CompletableFuture<LockOutcome> asked = gate.convert(LockMode.PR);
-    return isGranted(gate, asked, isDone(asked, deadline));
+  boolean acquireShared(long deadline) throws IOException {
+    CompletableFuture<LockOutcome> request = gate.convert(LockMode.PR);
+    return grantedOrCancel(gate, request, awaitUntil(request, deadline));
   }
 
   /**
    * Releases the lock so that another head can acquire it in EX mode, and then waits to regain it
    * in PR mode.
    *
-   * @param left returns whether this head no longer needs the lock. The wait can be long, because a
-   *     dead head may hold EX until its death is confirmed
+   * @param isStopped returns whether this head no longer needs the lock. The wait can be long,
+   *     because a dead head may hold EX until its death is confirmed
    */
-  ValueBlock yieldToExclusive(BooleanSupplier left) throws IOException {
+  ValueBlock yieldToExclusive(BooleanSupplier isStopped) throws IOException {
     // Queue behind the EX request. Otherwise, one of several heads could always regain PR before
     // the last head releases it.
-    LockRequest again = LockRequest.to(LockMode.PR).behindOthers();
+    LockRequest reacquire = LockRequest.to(LockMode.PR).behindOthers();
     // Use one commit. Otherwise two changes could happen in between, and this head would miss one
     // of them.
-    CompletableFuture<RunOutcome> asked =
-        lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));
-    while (!isDoneInTime(asked, LockMode.PR, env.ticker().read() + POLL_INTERVAL_NANOS)) {
-      if (left.getAsBoolean()) {
+    CompletableFuture<RunOutcome> request =
+        lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, reacquire)));
+    while (!awaitOrEject(request, LockMode.PR, env.ticker().read() + POLL_INTERVAL_NANOS)) {
+      if (isStopped.getAsBoolean()) {
         gate.cancel();
         break;
       }
     }
-    return granted(Await.done(asked, "yielding the lock " + gate.resource()).last()).value();
+    return requireGrant(
+            Await.uninterruptibly(request, "yielding the lock " + gate.resource()).last())
+        .value();
   }
 
   /**
@@ -142,9 +145,9 @@ final class LunAdmissionLock {
    *
    * @return false if the turn lock was not granted by the deadline or the thread was interrupted
    */
-  boolean takeTurn(long deadline) throws IOException {
-    CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX);
-    return isGranted(turn, asked, isDone(asked, deadline));
+  boolean acquireTurn(long deadline) throws IOException {
+    CompletableFuture<LockOutcome> request = turn.convert(LockMode.EX);
+    return grantedOrCancel(turn, request, awaitUntil(request, deadline));
   }
 
   /**
@@ -154,21 +157,21 @@ final class LunAdmissionLock {
    *
    * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
-  boolean takeExclusive(long deadline) throws IOException {
-    CompletableFuture<LockOutcome> asked = gate.convert(LockMode.EX);
-    return isGranted(gate, asked, isDoneInTime(asked, LockMode.EX, deadline));
+  boolean acquireExclusive(long deadline) throws IOException {
+    CompletableFuture<LockOutcome> request = gate.convert(LockMode.EX);
+    return grantedOrCancel(gate, request, awaitOrEject(request, LockMode.EX, deadline));
   }
 
-  private boolean isGranted(Lock lock, CompletableFuture<LockOutcome> asked, boolean done)
+  private boolean grantedOrCancel(Lock lock, CompletableFuture<LockOutcome> request, boolean done)
       throws IOException {
     if (!done) {
       lock.cancel();
     }
-    LockOutcome outcome = Await.done(asked, "waiting for " + lock.resource());
+    LockOutcome outcome = Await.uninterruptibly(request, "waiting for " + lock.resource());
     if (outcome instanceof LockOutcome.Cancelled) {
       return false;
     }
-    var _ = granted(outcome);
+    var _ = requireGrant(outcome);
     return true;
   }
 
@@ -176,43 +179,43 @@ final class LunAdmissionLock {
    * Waits for the LUN's gate lock to be granted, and ejects any head that blocks the request for
    * too long.
    */
-  private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
+  private boolean awaitOrEject(CompletableFuture<?> request, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
     try {
-      long limit = overdue.begin();
-      if (limit - deadline < 0 && !isDone(asked, limit)) {
-        overdue.eject(gate.resource(), wanted);
+      long limit = watchdog.beginWait();
+      if (limit - deadline < 0 && !awaitUntil(request, limit)) {
+        watchdog.eject(gate.resource(), wanted);
       }
-      done = isDone(asked, deadline);
+      done = awaitUntil(request, deadline);
       return done;
     } finally {
-      overdue.end(done);
+      watchdog.endWait(done);
     }
   }
 
   /** Records that the cluster's view has changed. */
-  void viewChanged() {
-    overdue.viewChanged();
+  void onViewChange() {
+    watchdog.onViewChange();
   }
 
-  private boolean isDone(CompletableFuture<?> asked, long deadline) {
-    var over = new CompletableFuture<Void>();
-    BackgroundTasks.onCompletion(asked, (_, _) -> over.complete(null));
-    Future<?> end =
+  private boolean awaitUntil(CompletableFuture<?> request, long deadline) {
+    var wakeup = new CompletableFuture<Void>();
+    BackgroundTasks.onCompletion(request, (_, _) -> wakeup.complete(null));
+    Future<?> timeout =
         env.timer()
             .schedule(
-                () -> over.complete(null), deadline - env.ticker().read(), TimeUnit.NANOSECONDS);
+                () -> wakeup.complete(null), deadline - env.ticker().read(), TimeUnit.NANOSECONDS);
     try {
-      var _ = over.get();
+      var _ = wakeup.get();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } catch (ExecutionException e) {
       throw new AssertionError(e);
     } finally {
-      end.cancel(false);
+      timeout.cancel(false);
     }
-    return asked.isDone();
+    return request.isDone();
   }
 
   /**
@@ -221,44 +224,48 @@ final class LunAdmissionLock {
    * ensures that only one head at a time requests EX mode.
    */
   void downgradeToShared(long version) throws IOException {
-    var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
+    var _ = runSteps(List.of(new Step(gate, versionedRequest(LockMode.PR, version))));
   }
 
   /**
    * Converts the LUN's gate lock from EX to PR like {@link #downgradeToShared}, and also releases
    * the turn lock. The turn lock ensures that only one head at a time requests EX mode.
    */
-  void endExclusive(long version) throws IOException {
-    var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));
+  void downgradeAndReleaseTurn(long version) throws IOException {
+    var _ =
+        runSteps(
+            List.of(
+                new Step(gate, versionedRequest(LockMode.PR, version)),
+                Step.to(turn, LockMode.NL)));
   }
 
   /**
    * Releases the turn lock, which serializes EX requests. This head must not be holding the gate in
    * EX mode.
    */
-  void endTurn() throws IOException {
-    var _ = all(List.of(Step.to(turn, LockMode.NL)));
+  void releaseTurn() throws IOException {
+    var _ = runSteps(List.of(Step.to(turn, LockMode.NL)));
   }
 
-  private static LockRequest to(LockMode mode, long version) {
-    return LockRequest.to(mode).writing(block(version));
+  private static LockRequest versionedRequest(LockMode mode, long version) {
+    return LockRequest.to(mode).writing(encodeVersion(version));
   }
 
-  private static Bytes block(long version) {
+  private static Bytes encodeVersion(long version) {
     return Bytes.of(ByteBuffer.allocate(ValueBlock.BYTES).putLong(version).rewind());
   }
 
   /** Returns whether the value block proves that the record has the given version. */
   static boolean hasVersion(ValueBlock value, long version) {
-    return value.valid() && value.content().equals(block(version));
+    return value.valid() && value.content().equals(encodeVersion(version));
   }
 
-  private ValueBlock all(List<Step> steps) throws IOException {
-    RunOutcome outcome = Await.done(lockspace.run(steps), "changing " + gate.resource());
-    return granted(outcome.last()).value();
+  private ValueBlock runSteps(List<Step> steps) throws IOException {
+    RunOutcome outcome = Await.uninterruptibly(lockspace.run(steps), "changing " + gate.resource());
+    return requireGrant(outcome.last()).value();
   }
 
-  private Grant granted(LockOutcome outcome) throws IOException {
+  private Grant requireGrant(LockOutcome outcome) throws IOException {
     return switch (outcome) {
       case LockOutcome.Granted(Grant grant) -> grant;
       case LockOutcome.Cancelled _ ->
@@ -282,14 +289,14 @@ final class LunAdmissionLock {
     }
     closed = true;
     LockOutcome last =
-        Await.done(
+        Await.uninterruptibly(
             gate.convert(LockRequest.to(LockMode.EX).orBusy()), "leaving " + gate.resource());
     var _ =
-        Await.done(
+        Await.uninterruptibly(
             last instanceof LockOutcome.Granted
                 ? gate.unlock(ValueBlock.ZERO.content())
                 : gate.unlock(),
             "leaving " + gate.resource());
-    var _ = Await.done(turn.unlock(), "leaving " + turn.resource());
+    var _ = Await.uninterruptibly(turn.unlock(), "leaving " + turn.resource());
   }
 }

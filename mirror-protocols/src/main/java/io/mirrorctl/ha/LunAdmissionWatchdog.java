@@ -21,9 +21,10 @@ import java.util.concurrent.TimeUnit;
  * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
  * LUN's cluster lock (the gate). Because initiators retry their commands, the watchdog adds up the
  * waits of successive attempts to change the LUN record. The total is reset when a node joins or
- * leaves. The lock holder is then not to blame for the delay, because its I/O is suspended or may be waiting for a dead node's resources.
+ * leaves. The lock holder is then not to blame for the delay, because its I/O is suspended or may
+ * be waiting for a dead node's resources.
  *
- * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
+ * <p>Threading: only one thread may wait at a time; {@link #onViewChange} may be called from any
  * thread.
  */
 final class LunAdmissionWatchdog {
@@ -37,21 +38,21 @@ final class LunAdmissionWatchdog {
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  private final IscsiHeadGroupMembership gates;
+  private final IscsiHeadGroupMembership headGroup;
   private final Env env;
-  private long begun;
-  private long ended;
-  private long waited;
-  private volatile boolean changed;
+  private long waitStartedAt;
+  private long waitEndedAt;
+  private long waitedNanos;
+  private volatile boolean resetPending;
 
-  LunAdmissionWatchdog(IscsiHeadGroupMembership gates) {
-    this.gates = gates;
-    this.env = gates.env();
-    this.ended = env.ticker().read();
+  LunAdmissionWatchdog(IscsiHeadGroupMembership headGroup) {
+    this.headGroup = headGroup;
+    this.env = headGroup.env();
+    this.waitEndedAt = env.ticker().read();
   }
 
-  void viewChanged() {
-    changed = true;
+  void onViewChange() {
+    resetPending = true;
   }
 
   /**
@@ -59,19 +60,19 @@ final class LunAdmissionWatchdog {
    * commands). Returns the ticker time at which the caller should call {@link #eject} if it is
    * still waiting.
    */
-  long begin() {
-    begun = env.ticker().read();
-    if (changed || begun - ended > IDLE_RESET_NANOS) {
-      waited = 0;
-      changed = false;
+  long beginWait() {
+    waitStartedAt = env.ticker().read();
+    if (resetPending || waitStartedAt - waitEndedAt > IDLE_RESET_NANOS) {
+      waitedNanos = 0;
+      resetPending = false;
     }
-    return begun + EJECT_TIMEOUT_NANOS - waited;
+    return waitStartedAt + EJECT_TIMEOUT_NANOS - waitedNanos;
   }
 
   /** Ends the wait for the gate. */
-  void end(boolean granted) {
-    ended = env.ticker().read();
-    waited = granted ? 0 : waited + ended - begun;
+  void endWait(boolean granted) {
+    waitEndedAt = env.ticker().read();
+    waitedNanos = granted ? 0 : waitedNanos + waitEndedAt - waitStartedAt;
   }
 
   /**
@@ -79,13 +80,13 @@ final class LunAdmissionWatchdog {
    * only if the cluster is stable.
    */
   void eject(String resource, LockMode wanted) throws IOException {
-    if (changed || !isClusterStable()) {
-      changed = true;
+    if (resetPending || !isClusterStable()) {
+      resetPending = true;
       return;
     }
-    Lockspace heads = gates.lockspace();
-    LockTable table = Await.done(heads.table(), "reading the holders of " + resource);
-    List<LockOwner> inTheWay =
+    Lockspace heads = headGroup.lockspace();
+    LockTable table = Await.uninterruptibly(heads.table(), "reading the holders of " + resource);
+    List<LockOwner> blockers =
         table.resources().stream()
             .filter(one -> one.name().equals(resource))
             .flatMap(one -> one.held().stream())
@@ -93,20 +94,22 @@ final class LunAdmissionWatchdog {
             .map(LockTable.Held::owner)
             .filter(owner -> owner.slot() != heads.slot())
             .toList();
-    for (LockOwner owner : inTheWay) {
-      if (table.view().slots().get(owner.slot()) instanceof SlotState.Member(int node, long life)
-          && life == owner.incarnation()) {
-        eject(new Incarnation(node, life), resource);
+    for (LockOwner owner : blockers) {
+      if (table.view().slots().get(owner.slot())
+              instanceof SlotState.Member(int node, long incarnation)
+          && incarnation == owner.incarnation()) {
+        eject(new Incarnation(node, incarnation), resource);
       }
     }
-    changed = true; // The next holder gets the full timeout.
+    resetPending = true; // The next holder gets the full timeout.
   }
 
   private void eject(Incarnation victim, String resource) throws IOException {
     String reason = "it has blocked other heads from locking %s for too long".formatted(resource);
     ServiceResult result =
-        Await.done(
-            gates.membership().eject(victim, Membership.Vouch.NO, reason), "ejecting " + victim);
+        Await.uninterruptibly(
+            headGroup.membership().eject(victim, Membership.Vouch.NO, reason),
+            "ejecting " + victim);
     LOG.log(Level.WARNING, "ejecting {0} because {1}: {2}", victim, reason, result.text());
   }
 
@@ -115,9 +118,10 @@ final class LunAdmissionWatchdog {
    * suspended.
    */
   private boolean isClusterStable() throws IOException {
-    Diagnostics now =
-        Await.done(gates.membership().diagnostics(), "reading the cluster membership");
-    return now.cluster().stage() == Stage.STABLE
-        && now.peers().stream().allMatch(peer -> peer.waiting().isEmpty());
+    Diagnostics diagnostics =
+        Await.uninterruptibly(
+            headGroup.membership().diagnostics(), "reading the cluster membership");
+    return diagnostics.cluster().stage() == Stage.STABLE
+        && diagnostics.peers().stream().allMatch(peer -> peer.waiting().isEmpty());
   }
 }

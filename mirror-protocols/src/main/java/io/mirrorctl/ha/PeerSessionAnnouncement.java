@@ -17,32 +17,32 @@ import java.util.List;
  * A message that announces a session of the other head. The announcement is sent as text in several
  * parts, because the target and initiator names do not fit into one interlink message.
  *
- * @param known whether the session has sent commands over an earlier connection
+ * @param previouslyAnnounced whether the session has sent commands over an earlier connection
  */
-record PeerSessionAnnouncement(NexusSession session, boolean known) {
-  private static final int PART = 200;
+record PeerSessionAnnouncement(NexusSession session, boolean previouslyAnnounced) {
+  private static final int MAX_PART_BYTES = 200;
   private static final int MAX_BYTES = 1 << 10;
 
   /**
    * Encodes the announcement as an ordered list of parts. Each part records the announcement's
    * total length, the part's offset and the part's length.
    */
-  static List<ByteBuffer> encode(NexusSession session, boolean known) {
-    Registrant who = session.registrant();
+  static List<ByteBuffer> encode(NexusSession session, boolean previouslyAnnounced) {
+    Registrant registrant = session.registrant();
     String text =
         String.join(
             "\n",
-            who.port().target(),
-            Integer.toString(who.port().group()),
-            who.initiator().name(),
-            Long.toHexString(who.initiator().isid()),
+            registrant.port().target(),
+            Integer.toString(registrant.port().group()),
+            registrant.initiator().name(),
+            Long.toHexString(registrant.initiator().isid()),
             Long.toString(session.head()),
             Long.toString(session.number()),
-            Boolean.toString(known));
+            Boolean.toString(previouslyAnnounced));
     byte[] bytes = text.getBytes(UTF_8);
     List<ByteBuffer> parts = new ArrayList<>();
-    for (int at = 0; at < bytes.length; at += PART) {
-      int length = Math.min(PART, bytes.length - at);
+    for (int at = 0; at < bytes.length; at += MAX_PART_BYTES) {
+      int length = Math.min(MAX_PART_BYTES, bytes.length - at);
       parts.add(
           ByteBuffer.allocate(12 + length)
               .order(ByteOrder.LITTLE_ENDIAN)
@@ -62,27 +62,27 @@ record PeerSessionAnnouncement(NexusSession session, boolean known) {
 
     /** Adds the next part, and returns whether it was the last one. */
     boolean add(ByteBuffer part) throws ProtocolViolation {
-      int all = part.getInt();
+      int totalLength = part.getInt();
       int at = part.getInt();
       int length = part.getInt();
-      if (at == 0 && all > 0 && all <= MAX_BYTES) {
-        text = new byte[all];
+      if (at == 0 && totalLength > 0 && totalLength <= MAX_BYTES) {
+        text = new byte[totalLength];
         read = 0;
       }
-      if (all != text.length
+      if (totalLength != text.length
           || at != read
           || length <= 0
           || length > part.remaining()
-          || length > all - at) {
+          || length > totalLength - at) {
         throw new ProtocolViolation("a session announcement has invalid parts");
       }
       part.get(text, at, length);
       read += length;
-      return read == all;
+      return read == totalLength;
     }
 
     /** Decodes the reassembled announcement. */
-    PeerSessionAnnouncement session() throws ProtocolViolation {
+    PeerSessionAnnouncement decode() throws ProtocolViolation {
       List<String> lines = Splitter.on('\n').splitToList(new String(text, UTF_8));
       try {
         var port = new TargetPort(lines.get(0), Integer.parseInt(lines.get(1)));

@@ -20,21 +20,21 @@ enum ProxyMessageType {
    */
   SESSION(0),
   /** A session has ended. */
-  SESSION_OVER(1),
+  SESSION_ENDED(1),
   /** A command to execute. */
   EXECUTE(2),
   /**
    * An update to a forwarded command's validity period. The validity period is the time for which
    * the initiator is certain to keep waiting for the command.
    */
-  COUNTS(3),
+  UPDATE_VALIDITY(3),
   /** A request to abort a command as soon as possible. */
   ABORT(4),
   /** The result of a command. */
   RESULT(5);
 
   private static final Map<Integer, ProxyMessageType> BY_NUMBER =
-      Arrays.stream(values()).collect(toUnmodifiableMap(word -> word.number, word -> word));
+      Arrays.stream(values()).collect(toUnmodifiableMap(type -> type.number, type -> type));
 
   private final int number;
 
@@ -49,24 +49,24 @@ enum ProxyMessageType {
    */
   static ProxyMessageType read(ByteBuffer from) throws ProtocolViolation {
     int number = from.getInt();
-    ProxyMessageType word = BY_NUMBER.get(number);
-    if (word == null) {
+    ProxyMessageType type = BY_NUMBER.get(number);
+    if (type == null) {
       throw new ProtocolViolation("a command message has the unknown type " + number);
     }
-    return word;
+    return type;
   }
 
   /** Writes this type at the start of a message. */
-  ByteBuffer begin(ByteBuffer message) {
+  ByteBuffer writeTo(ByteBuffer message) {
     return message.putInt(number);
   }
 
-  static UUID uuid(ByteBuffer from) {
+  static UUID readUuid(ByteBuffer from) {
     long high = from.getLong();
     return new UUID(high, from.getLong());
   }
 
-  static ByteBuffer put(ByteBuffer into, UUID uuid) {
+  static ByteBuffer writeUuid(ByteBuffer into, UUID uuid) {
     return into.putLong(uuid.getMostSignificantBits()).putLong(uuid.getLeastSignificantBits());
   }
 }

@@ -21,8 +21,9 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The SCSI command forwarder for proxy mode. It listens on the interlink, which connects the two heads (nodes). It sends this head's incoming commands to the other head, and
- * executes the commands that the other head sends.
+ * The SCSI command forwarder for proxy mode. It listens on the interlink, which connects the two
+ * heads (nodes). It sends this head's incoming commands to the other head, and executes the
+ * commands that the other head sends.
  *
  * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
  * of {@link Env#io}.
@@ -35,14 +36,14 @@ public final class ScsiCommandForwarder
   private final Env env;
 
   /** The sessions of this head that have forwarded commands to the other head. */
-  private final Set<NexusSession> known = ConcurrentHashMap.newKeySet();
+  private final Set<NexusSession> knownSessions = ConcurrentHashMap.newKeySet();
 
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
   /** One interlink connection, with the commands that are forwarded over it in both directions. */
   private record Connection(
-      InterlinkSession link, ForwardedCommandSender forwarded, ForwardedCommandExecutor guests) {}
+      InterlinkSession link, ForwardedCommandSender sender, ForwardedCommandExecutor executor) {}
 
   /**
    * Creates a proxy that is not connected yet.
@@ -62,8 +63,7 @@ public final class ScsiCommandForwarder
 
   /**
    * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink, in which initiators receive BUSY and
-   * retry.
+   * during a brief outage of the interlink, in which initiators receive BUSY and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
@@ -71,62 +71,62 @@ public final class ScsiCommandForwarder
 
   @Override
   public @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
-    Connection now = connection;
-    if (now == null) {
+    Connection current = connection;
+    if (current == null) {
       throw new DeviceException(IoFailure.BUSY, "the interlink to the master is down");
     }
-    return now.forwarded.execute(forwarded);
+    return current.sender.execute(forwarded);
   }
 
   @Override
   public boolean start(Batch batch, ForwardedCommand forwarded) {
-    Connection now = connection;
-    return now != null && now.forwarded.start(batch, forwarded);
+    Connection current = connection;
+    return current != null && current.sender.start(batch, forwarded);
   }
 
   /** Handles the end of a session on this head. All of the session's commands have completed. */
   @Override
-  public void ended(NexusSession session) {
-    if (known.remove(session)) {
-      Connection now = connection;
-      if (now != null) {
-        now.forwarded.ended(session);
+  public void onEnded(NexusSession session) {
+    if (knownSessions.remove(session)) {
+      Connection current = connection;
+      if (current != null) {
+        current.sender.onEnded(session);
       }
     }
   }
 
   @Override
-  public void up(InterlinkSession link) {
+  public void onConnected(InterlinkSession link) {
     connection =
         new Connection(
             link,
-            new ForwardedCommandSender(link, known, env),
+            new ForwardedCommandSender(link, knownSessions, env),
             new ForwardedCommandExecutor(link, targets, env));
   }
 
   @Override
-  public void received(InterlinkSession link, long id, ByteBuffer message)
+  public void onMessage(InterlinkSession link, long id, ByteBuffer message)
       throws ProtocolViolation {
-    Connection now = connection;
-    if (now == null) {
+    Connection current = connection;
+    if (current == null) {
       return;
     }
-    ProxyMessageType word = ProxyMessageType.read(message);
-    if (word == ProxyMessageType.RESULT) {
-      now.forwarded.ended(id, message);
+    ProxyMessageType type = ProxyMessageType.read(message);
+    if (type == ProxyMessageType.RESULT) {
+      current.sender.onEnded(id, message);
     } else {
-      now.guests.received(word, id, message);
+      current.executor.onMessage(type, id, message);
     }
   }
 
   @Override
-  public void down(InterlinkSession link, String why) {
-    Connection was = connection;
+  public void onDisconnected(InterlinkSession link, String reason) {
+    Connection previous = connection;
     downSince = env.ticker().read();
     connection = null;
-    if (was != null) {
-      was.forwarded.lost();
-      was.guests.lost();
+    if (previous != null) {
+      previous.sender.onLinkDown();
+      previous.executor.onLinkDown();
     }
   }
 }

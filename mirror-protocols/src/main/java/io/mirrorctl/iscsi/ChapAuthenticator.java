@@ -1,11 +1,11 @@
 package io.mirrorctl.iscsi;
 
-import static io.mirrorctl.iscsi.Login.LoginStatus.AUTHENTICATION_FAILED;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.AUTHENTICATION_FAILED;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
-import io.mirrorctl.iscsi.Login.LoginRefusal;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginRefusal;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
@@ -28,7 +28,7 @@ final class ChapAuthenticator {
   private static final int CHALLENGE_BYTES = 32;
   private static final int MAX_CHALLENGE_BYTES = 1024;
 
-  private final List<Chap> known;
+  private final List<Chap> credentials;
   private final boolean required;
   private final RandomGenerator random;
 
@@ -47,12 +47,12 @@ final class ChapAuthenticator {
   /**
    * Starts the security stage.
    *
-   * @param known the accepted credentials; the initiator must prove that it knows one of them
+   * @param credentials the accepted credentials; the initiator must prove that it knows one of them
    * @param required whether the initiator must authenticate even if it offers to log in without
    *     authentication
    */
-  ChapAuthenticator(List<Chap> known, boolean required, RandomGenerator random) {
-    this.known = known;
+  ChapAuthenticator(List<Chap> credentials, boolean required, RandomGenerator random) {
+    this.credentials = credentials;
     this.required = required;
     this.random = random;
   }
@@ -63,9 +63,10 @@ final class ChapAuthenticator {
    * @throws LoginRefusal if authentication is required and the initiator tries to continue without
    *     starting it
    */
-  boolean suffices() throws LoginRefusal {
+  boolean mayProceed() throws LoginRefusal {
     if (state == State.OPEN && required) {
-      throw failed("the target requires CHAP, but the initiator skipped authentication");
+      throw authenticationFailure(
+          "the target requires CHAP, but the initiator skipped authentication");
     }
     return state == State.DONE || state == State.OPEN;
   }
@@ -74,52 +75,53 @@ final class ChapAuthenticator {
    * Processes the authentication keys of a login request. This method removes those keys from
    * {@code keys} and writes the responses to {@code out}.
    */
-  void take(Map<String, String> keys, TextOutput out) throws LoginRefusal {
+  void processKeys(Map<String, String> keys, TextOutput out) throws LoginRefusal {
     String methods = keys.remove("AuthMethod");
     if (methods != null) {
-      choose(TextKeyValueCodec.list(methods), out);
+      chooseMethod(TextKeyValueCodec.parseList(methods), out);
     }
     String algorithms = keys.remove("CHAP_A");
     if (algorithms != null) {
-      challenge(TextKeyValueCodec.list(algorithms), out);
+      sendChallenge(TextKeyValueCodec.parseList(algorithms), out);
     }
     String name = keys.remove("CHAP_N");
     String response = keys.remove("CHAP_R");
     String theirIdentifier = keys.remove("CHAP_I");
     String theirChallenge = keys.remove("CHAP_C");
     if (name != null || response != null) {
-      Chap proved = check(name, response);
+      Chap matched = verifyResponse(name, response);
       if (theirIdentifier != null || theirChallenge != null) {
-        authenticateTarget(proved, theirIdentifier, theirChallenge, out);
+        authenticateTarget(matched, theirIdentifier, theirChallenge, out);
       }
       state = State.DONE;
     } else if (theirIdentifier != null || theirChallenge != null) {
-      throw failed("the initiator sent a challenge before its response");
+      throw authenticationFailure("the initiator sent a challenge before its response");
     }
   }
 
-  private void choose(List<String> methods, TextOutput out) throws LoginRefusal {
+  private void chooseMethod(List<String> methods, TextOutput out) throws LoginRefusal {
     expect(State.OPEN);
     if (!required && methods.contains("None")) {
       out.put("AuthMethod", "None");
       state = State.DONE;
-    } else if (!known.isEmpty() && methods.contains("CHAP")) {
+    } else if (!credentials.isEmpty() && methods.contains("CHAP")) {
       out.put("AuthMethod", "CHAP");
       state = State.CHAP;
     } else {
-      throw failed(
+      throw authenticationFailure(
           required
               ? "the target requires CHAP, but the initiator does not offer it"
               : "the initiator insists on authentication, but the target has no secret for it");
     }
   }
 
-  private void challenge(List<String> algorithms, TextOutput out) throws LoginRefusal {
+  private void sendChallenge(List<String> algorithms, TextOutput out) throws LoginRefusal {
     expect(State.CHAP);
     algorithm =
         ChapAlgorithm.strongest(algorithms)
-            .orElseThrow(
-                () -> failed("the initiator and the target have no CHAP algorithm in common"));
+            .orElseThrow(() ->
+                authenticationFailure(
+                    "the initiator and the target have no CHAP algorithm in common"));
     identifier = random.nextInt(256);
     challenge = new byte[CHALLENGE_BYTES];
     random.nextBytes(challenge);
@@ -132,74 +134,79 @@ final class ChapAuthenticator {
   /**
    * Verifies the initiator's CHAP response, and returns the credentials that match the response.
    */
-  private Chap check(@Nullable String name, @Nullable String response) throws LoginRefusal {
+  private Chap verifyResponse(@Nullable String name, @Nullable String response)
+      throws LoginRefusal {
     expect(State.CHALLENGED);
     byte[] user = (name == null ? "" : name).getBytes(UTF_8);
-    byte[] answer =
+    byte[] responseBytes =
         Optional.ofNullable(response)
-            .flatMap(TextKeyValueCodec::bytes)
+            .flatMap(TextKeyValueCodec::parseBytes)
             .orElseGet(() -> new byte[0]);
-    Chap proved = null;
+    Chap matched = null;
     // Compare all entries and both fields, so that timing does not reveal which one was wrong.
-    for (Chap one : known) {
+    for (Chap one : credentials) {
       Credentials expected = one.initiator();
       boolean sameUser = MessageDigest.isEqual(expected.user().getBytes(UTF_8), user);
       boolean sameSecret =
           MessageDigest.isEqual(
-              algorithm.response(identifier, expected.secret(), challenge), answer);
+              algorithm.response(identifier, expected.secret(), challenge), responseBytes);
       if (sameUser && sameSecret) {
-        proved = one;
+        matched = one;
       }
     }
-    if (proved == null) {
-      throw failed("wrong CHAP name or secret");
+    if (matched == null) {
+      throw authenticationFailure("wrong CHAP name or secret");
     }
-    return proved;
+    return matched;
   }
 
   private void authenticateTarget(
-      Chap proved,
+      Chap matched,
       @Nullable String theirIdentifier,
       @Nullable String theirChallenge,
       TextOutput out)
       throws LoginRefusal {
     Credentials ours =
-        proved
+        matched
             .target()
             .orElseThrow(() ->
-                failed("the initiator requests mutual CHAP, but the target has no secret for it"));
+                authenticationFailure(
+                    "the initiator requests mutual CHAP, but the target has no secret for it"));
     OptionalInt number =
         theirIdentifier == null
             ? OptionalInt.empty()
-            : TextKeyValueCodec.number(theirIdentifier, 0, 255);
-    byte[] question =
+            : TextKeyValueCodec.parseNumber(theirIdentifier, 0, 255);
+    byte[] challengeBytes =
         Optional.ofNullable(theirChallenge)
-            .flatMap(TextKeyValueCodec::bytes)
+            .flatMap(TextKeyValueCodec::parseBytes)
             .orElseGet(() -> new byte[0]);
-    if (number.isEmpty() || question.length == 0 || question.length > MAX_CHALLENGE_BYTES) {
-      throw failed("the initiator sent an invalid CHAP challenge");
+    if (number.isEmpty()
+        || challengeBytes.length == 0
+        || challengeBytes.length > MAX_CHALLENGE_BYTES) {
+      throw authenticationFailure("the initiator sent an invalid CHAP challenge");
     }
-    if (MessageDigest.isEqual(question, challenge)) {
-      throw failed("the initiator sent back the target's own challenge");
+    if (MessageDigest.isEqual(challengeBytes, challenge)) {
+      throw authenticationFailure("the initiator sent back the target's own challenge");
     }
-    if (ours.secret().equals(proved.initiator().secret())) {
-      throw failed(
+    if (ours.secret().equals(matched.initiator().secret())) {
+      throw authenticationFailure(
           "mutual CHAP cannot use one secret for both directions: give the target a"
               + " different secret");
     }
     out.put("CHAP_N", ours.user());
     out.put(
         "CHAP_R",
-        TextKeyValueCodec.hex(algorithm.response(number.getAsInt(), ours.secret(), question)));
+        TextKeyValueCodec.hex(
+            algorithm.response(number.getAsInt(), ours.secret(), challengeBytes)));
   }
 
   private void expect(State expected) throws LoginRefusal {
     if (state != expected) {
-      throw failed("the initiator sent the CHAP steps out of order");
+      throw authenticationFailure("the initiator sent the CHAP steps out of order");
     }
   }
 
-  private static LoginRefusal failed(String reason) {
+  private static LoginRefusal authenticationFailure(String reason) {
     return new LoginRefusal(AUTHENTICATION_FAILED, reason);
   }
 

@@ -21,8 +21,8 @@ final class CommandWindow {
    */
   private final Set<Integer> skipped = new HashSet<>();
 
-  private volatile int expected;
-  private final AtomicInteger highest;
+  private volatile int expCmdSn;
+  private final AtomicInteger maxCmdSn;
 
   /**
    * Creates a window.
@@ -30,25 +30,25 @@ final class CommandWindow {
    * @param first the number of the next command
    */
   CommandWindow(int first) {
-    expected = first;
-    highest = new AtomicInteger(first + SIZE - 1);
+    expCmdSn = first;
+    maxCmdSn = new AtomicInteger(first + SIZE - 1);
   }
 
   /**
-   * Accepts the next command, which is in flight until {@link #ended} is called. Returns false if
-   * the command must be ignored.
+   * Accepts the next command, which is in flight until {@link #onCommandEnded} is called. Returns
+   * false if the command must be ignored.
    *
    * @throws ProtocolViolation if earlier commands are missing; the initiator will not send them any
    *     more
    */
-  boolean take(int number) throws ProtocolViolation {
-    int next = expected;
-    if (number - next < 0 || number - highest.get() > 0) {
+  boolean accept(int cmdSn) throws ProtocolViolation {
+    int next = expCmdSn;
+    if (cmdSn - next < 0 || cmdSn - maxCmdSn.get() > 0) {
       return false;
     }
-    if (number != next) {
+    if (cmdSn != next) {
       throw new ProtocolViolation(
-          "received command %d, expected %d".formatted(number, Integer.toUnsignedLong(next)));
+          "received command %d, expected %d".formatted(cmdSn, Integer.toUnsignedLong(next)));
     }
     advance(next + 1);
     return true;
@@ -58,33 +58,33 @@ final class CommandWindow {
    * Skips the sequence number of a command that the initiator has abandoned. The number is inside
    * the window, but the command will never arrive.
    */
-  void skip(int number) {
-    skipped.add(number);
-    advance(expected);
+  void skip(int cmdSn) {
+    skipped.add(cmdSn);
+    advance(expCmdSn);
   }
 
   private void advance(int from) {
     int next = from;
     while (!skipped.isEmpty() && skipped.remove(next)) {
       next++;
-      ended();
+      onCommandEnded();
     }
-    expected = next;
+    expCmdSn = next;
   }
 
   /**
    * Widens the window by one command. Called when an accepted command has been answered or has
    * ended without a response.
    */
-  void ended() {
-    highest.incrementAndGet();
+  void onCommandEnded() {
+    maxCmdSn.incrementAndGet();
   }
 
-  int expected() {
-    return expected;
+  int expCmdSn() {
+    return expCmdSn;
   }
 
-  int highest() {
-    return highest.get();
+  int maxCmdSn() {
+    return maxCmdSn.get();
   }
 }

@@ -10,29 +10,30 @@ import io.mirrorctl.net.ProtocolViolation;
  */
 final class DataOutTransfer {
   private int tag = PduConstants.NO_TAG;
-  private int asked;
-  private int number;
-  private long at;
-  private boolean broken;
+  private int r2tCount;
+  private int nextDataSn;
+  private long offset;
+  private boolean outOfSequence;
 
   /** The offset at which the current sequence must end at the latest. */
   private long end;
 
   /**
    * Whether the last PDU of the current sequence has arrived. This field is written after the other
-   * fields and read before them. That order keeps the reader thread from accepting a PDU for a sequence that is only partly initialized.
+   * fields and read before them. That order keeps the reader thread from accepting a PDU for a
+   * sequence that is only partly initialized.
    */
-  private volatile boolean over;
+  private volatile boolean sequenceComplete;
 
   /**
    * Returns the state for a command that starts with an unsolicited sequence.
    *
-   * @param at the offset of the first byte after the immediate data
+   * @param offset the offset of the first byte after the immediate data
    * @param end the limit for unsolicited data
    */
-  static DataOutTransfer unsolicited(int at, int end) {
+  static DataOutTransfer unsolicited(int offset, int end) {
     var data = new DataOutTransfer();
-    data.at = at;
+    data.offset = offset;
     data.end = end;
     return data;
   }
@@ -44,11 +45,11 @@ final class DataOutTransfer {
 
   /** Starts a solicited sequence, and returns its number, which is also its tag. */
   int solicit(long from, int length) {
-    tag = asked++;
-    number = 0;
-    at = from;
+    tag = r2tCount++;
+    nextDataSn = 0;
+    offset = from;
     end = from + length;
-    over = false;
+    sequenceComplete = false;
     return tag;
   }
 
@@ -59,34 +60,35 @@ final class DataOutTransfer {
    *     this PDU and all later PDUs
    */
   boolean check(PduReader pdu) throws ProtocolViolation {
-    if (over || (at == end && tag != PduConstants.NO_TAG)) {
+    if (sequenceComplete || (offset == end && tag != PduConstants.NO_TAG)) {
       throw new ProtocolViolation("received data that was not requested");
     }
     if (pdu.u32(PduConstants.TRANSFER_TAG) != tag) {
       throw new ProtocolViolation("received data with the tag of another sequence");
     }
-    over = pdu.has(PduConstants.FINAL);
-    broken |=
-        pdu.u32(PduConstants.DATA_NUMBER) != number
-            || Integer.toUnsignedLong(pdu.u32(PduConstants.DATA_OFFSET)) != at;
-    if (broken) {
+    sequenceComplete = pdu.has(PduConstants.FINAL);
+    outOfSequence |=
+        pdu.u32(PduConstants.DATA_SN) != nextDataSn
+            || Integer.toUnsignedLong(pdu.u32(PduConstants.DATA_OFFSET)) != offset;
+    if (outOfSequence) {
       return false;
     }
-    number++;
-    at += pdu.length();
-    if (at > end || (pdu.has(PduConstants.FINAL) && tag != PduConstants.NO_TAG && at < end)) {
+    nextDataSn++;
+    offset += pdu.length();
+    if (offset > end
+        || (pdu.has(PduConstants.FINAL) && tag != PduConstants.NO_TAG && offset < end)) {
       throw new ProtocolViolation("a data sequence does not have the requested length");
     }
     return true;
   }
 
   /** Returns whether the last PDU of the current sequence has arrived. */
-  boolean isOver() {
-    return over;
+  boolean isSequenceComplete() {
+    return sequenceComplete;
   }
 
   /** Returns the number of sequences that have been solicited. */
-  int asked() {
-    return asked;
+  int r2tCount() {
+    return r2tCount;
   }
 }

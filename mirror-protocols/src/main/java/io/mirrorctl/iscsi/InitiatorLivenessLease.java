@@ -14,31 +14,32 @@ import org.jspecify.annotations.Nullable;
  * take effect, because it could overwrite the newer data.
  *
  * <p>The initiator renews the lease by answering a ping or a request for data. Each renewal lasts
- * for {@link #LENGTH}, counted from the moment when the target sent the ping or request. The target
- * sends a ping every second as long as commands arrive, and whenever an operation is waiting for
- * the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
+ * for {@link #DURATION}, counted from the moment when the target sent the ping or request. The
+ * target sends a ping every second as long as commands arrive, and whenever an operation is waiting
+ * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
  * Versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a data
  * transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
 final class InitiatorLivenessLease {
-  static final Duration LENGTH = Duration.ofSeconds(4);
+  static final Duration DURATION = Duration.ofSeconds(4);
 
   /**
    * How long an operation waits for a silent initiator to show that it is still connected. After
    * this time, the connection is considered unusable.
    */
-  static final Duration SILENCE = Duration.ofSeconds(10);
+  static final Duration RESPONSE_TIMEOUT = Duration.ofSeconds(10);
 
-  private static final Duration PERIOD = Duration.ofSeconds(1);
+  private static final Duration PING_INTERVAL = Duration.ofSeconds(1);
 
   private final Env env;
 
   /**
-   * The start of the current lease period: the send time of the latest message known to have reached the initiator.
+   * The start of the current lease period: the send time of the latest message known to have
+   * reached the initiator.
    */
-  private volatile DualClockTimestamp seen;
+  private volatile DualClockTimestamp renewedAt;
 
   private volatile boolean busy;
 
@@ -47,10 +48,10 @@ final class InitiatorLivenessLease {
 
   /** The send time of the last ping. A response to an earlier ping does not renew the lease. */
   @GuardedBy("this")
-  private DualClockTimestamp sent;
+  private DualClockTimestamp pingSentAt;
 
   @GuardedBy("this")
-  private boolean unsent;
+  private boolean pingQueued;
 
   @GuardedBy("this")
   private boolean unanswered;
@@ -59,7 +60,7 @@ final class InitiatorLivenessLease {
    * The time at which an operation began to wait for the lease, or null if no operation is waiting.
    */
   @GuardedBy("this")
-  private @Nullable DualClockTimestamp wanted;
+  private @Nullable DualClockTimestamp waitingSince;
 
   @GuardedBy("this")
   private boolean ended;
@@ -70,21 +71,21 @@ final class InitiatorLivenessLease {
    */
   InitiatorLivenessLease(Env env) {
     this.env = env;
-    this.seen = now();
-    this.sent = seen;
+    this.renewedAt = now();
+    this.pingSentAt = renewedAt;
   }
 
   /** Returns whether a write may reach the device at this moment. */
   boolean isValid() {
-    return left() > 0;
+    return remainingNanos() > 0;
   }
 
   /**
    * Returns the number of nanoseconds for which the lease remains valid if no further ping is
    * answered. The result is zero or negative if the lease has expired.
    */
-  long left() {
-    return LENGTH.toNanos() - seen.nanosUntil(now());
+  long remainingNanos() {
+    return DURATION.toNanos() - renewedAt.nanosUntil(now());
   }
 
   private boolean isWithin(DualClockTimestamp moment, Duration age) {
@@ -92,7 +93,7 @@ final class InitiatorLivenessLease {
   }
 
   /** Records that a command has arrived. */
-  void used() {
+  void onCommand() {
     if (!busy) {
       busy = true;
     }
@@ -100,16 +101,16 @@ final class InitiatorLivenessLease {
 
   /**
    * Returns whether a ping should be sent now. If the result is true, the caller must call {@link
-   * #sending} or {@link #deferPing}.
+   * #beginPing} or {@link #deferPing}.
    */
-  synchronized boolean wantsPing() {
-    boolean due = wanted != null || (busy && !isWithin(sent, PERIOD));
-    boolean underWay = unsent || (unanswered && isWithin(sent, LENGTH));
-    if (!due || underWay) {
+  synchronized boolean tryClaimPing() {
+    boolean due = waitingSince != null || (busy && !isWithin(pingSentAt, PING_INTERVAL));
+    boolean inFlight = pingQueued || (unanswered && isWithin(pingSentAt, DURATION));
+    if (!due || inFlight) {
       return false;
     }
     busy = false;
-    unsent = true;
+    pingQueued = true;
     return true;
   }
 
@@ -117,9 +118,9 @@ final class InitiatorLivenessLease {
    * Records that a ping is about to be sent, and returns the ping's tag. The ping is sent after
    * everything that was already written to the connection.
    */
-  synchronized int sending() {
-    sent = now();
-    unsent = false;
+  synchronized int beginPing() {
+    pingSentAt = now();
+    pingQueued = false;
     unanswered = true;
     tag = tag + 1 & Integer.MAX_VALUE;
     return tag;
@@ -127,7 +128,7 @@ final class InitiatorLivenessLease {
 
   /** Records that the ping was not sent and remains due. */
   synchronized void deferPing() {
-    unsent = false;
+    pingQueued = false;
     busy = true;
   }
 
@@ -135,17 +136,17 @@ final class InitiatorLivenessLease {
    * Records the initiator's response to a ping, and returns whether the response has made the lease
    * valid.
    */
-  synchronized boolean answered(int answeredTag) {
+  synchronized boolean onPingResponse(int answeredTag) {
     if (!unanswered || answeredTag != tag) {
       return false;
     }
     unanswered = false;
-    return seenSince(sent);
+    return renewFrom(pingSentAt);
   }
 
   /**
    * Returns the current time. The caller takes this time just before it sends a request, and later
-   * passes it to {@link #seenSince}.
+   * passes it to {@link #renewFrom}.
    */
   DualClockTimestamp now() {
     return DualClockTimestamp.now(env.ticker(), env.wallClock());
@@ -155,31 +156,31 @@ final class InitiatorLivenessLease {
    * Renews the lease because the initiator has sent data that the target requested. Some initiator
    * firmware never answers pings, so the arrival of requested data counts as a ping reply.
    *
-   * @param asked a time before the request was sent
+   * @param requestedAt a time before the request was sent
    * @return whether the lease is now valid
    */
-  synchronized boolean seenSince(DualClockTimestamp asked) {
-    if (seen.nanosUntil(asked) > 0) {
-      seen = asked;
+  synchronized boolean renewFrom(DualClockTimestamp requestedAt) {
+    if (renewedAt.nanosUntil(requestedAt) > 0) {
+      renewedAt = requestedAt;
     }
     boolean valid = isValid();
     if (valid) {
-      wanted = null;
+      waitingSince = null;
       notifyAll();
     }
     return valid;
   }
 
   /** Records that an operation is waiting for the lease to become valid. */
-  synchronized void want() {
-    if (wanted == null) {
-      wanted = now();
+  synchronized void requestRenewal() {
+    if (waitingSince == null) {
+      waitingSince = now();
     }
   }
 
   /** Returns whether the initiator has kept an operation waiting for too long. */
   synchronized boolean isTimedOut() {
-    return wanted != null && !isWithin(wanted, SILENCE);
+    return waitingSince != null && !isWithin(waitingSince, RESPONSE_TIMEOUT);
   }
 
   /**
@@ -188,7 +189,7 @@ final class InitiatorLivenessLease {
    */
   synchronized boolean await() throws InterruptedException {
     while (!ended && !isValid()) {
-      want();
+      requestRenewal();
       wait();
     }
     return !ended;

@@ -18,7 +18,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that takes an initiator's requests from the stream and returns them when they are ready
- * to execute. It holds back a command until all its data has arrived, and returns a write only if the {@link InitiatorLivenessLease} is valid.
+ * to execute. It holds back a command until all its data has arrived, and returns a write only if
+ * the {@link InitiatorLivenessLease} is valid.
  *
  * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
  * never to wait for memory.
@@ -44,11 +45,11 @@ final class InitiatorRequestReader {
 
   private final IscsiSession session;
   private final PduReader pdu;
-  private final LoginParameters agreed;
+  private final LoginParameters parameters;
   private final CommandWindow window;
   private final SessionMemoryBudget memory;
   private final InitiatorLivenessLease lease;
-  private final TextRequestHandler texts;
+  private final TextRequestHandler textHandler;
 
   /** Writes that have their data and are waiting for the response to a ping. */
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
@@ -62,23 +63,23 @@ final class InitiatorRequestReader {
   InitiatorRequestReader(
       IscsiSession session,
       PduReader pdu,
-      LoginParameters agreed,
+      LoginParameters parameters,
       CommandWindow window,
       SessionMemoryBudget memory,
       InitiatorLivenessLease lease,
-      TextRequestHandler texts) {
+      TextRequestHandler textHandler) {
     this.session = session;
     this.pdu = pdu;
-    this.agreed = agreed;
+    this.parameters = parameters;
     this.window = window;
     this.memory = memory;
     this.lease = lease;
-    this.texts = texts;
+    this.textHandler = textHandler;
   }
 
   /** Returns whether a request is available immediately or has begun to arrive. */
-  boolean moreArrived() {
-    return !readyTasks.isEmpty() || pdu.moreArrived();
+  boolean hasBufferedInput() {
+    return !readyTasks.isEmpty() || pdu.hasBufferedInput();
   }
 
   /** Waits for the next request to execute. Returns null if the stream ends first. */
@@ -88,7 +89,7 @@ final class InitiatorRequestReader {
       if (!pdu.next()) {
         return null;
       }
-      message = take();
+      message = readPdu();
     }
     return message;
   }
@@ -97,7 +98,7 @@ final class InitiatorRequestReader {
   @Nullable IscsiMessage tryNext() throws IOException {
     IscsiMessage message = readyTasks.poll();
     while (message == null && pdu.tryNext()) {
-      message = take();
+      message = readPdu();
     }
     return message;
   }
@@ -106,38 +107,42 @@ final class InitiatorRequestReader {
    * Reads the rest of the PDU whose header has been read. Returns null if there is nothing to
    * execute.
    */
-  private @Nullable IscsiMessage take() throws IOException {
+  private @Nullable IscsiMessage readPdu() throws IOException {
     int opcode = pdu.opcode();
     if (opcode == PduConstants.DATA_OUT) {
-      return dataOut();
+      return readDataOut();
     }
     if (opcode == PduConstants.NOP_OUT && pdu.u32(PduConstants.TASK_TAG) == PduConstants.NO_TAG) {
-      return pingAnswered();
+      return onPingResponse();
     }
     TaskManagementRequest management =
         opcode == PduConstants.MANAGEMENT ? new TaskManagementRequest(pdu, window) : null;
-    if (!pdu.isImmediate() && !window.take(pdu.u32(PduConstants.COMMAND_NUMBER))) {
-      boolean _ = pdu.drop();
+    if (!pdu.isImmediate() && !window.accept(pdu.u32(PduConstants.CMD_SN))) {
+      boolean _ = pdu.skipData();
       return null;
     }
     if (opcode == PduConstants.COMMAND) {
-      return command();
+      return readCommand();
     }
     if (!pdu.isImmediate()) {
-      window.ended(); // The response follows soon, so these requests need no limit of their own.
+      window
+          .onCommandEnded(); // The response follows soon, so these requests need no limit of their
+      // own.
     }
     return switch (opcode) {
-      case PduConstants.NOP_OUT -> echo();
+      case PduConstants.NOP_OUT -> readNopOut();
       case PduConstants.MANAGEMENT ->
-          agreed.isDiscovery() ? reject(PduConstants.PROTOCOL_ERROR) : management(management);
-      case PduConstants.TEXT -> text();
-      case PduConstants.LOGOUT -> logout();
+          parameters.isDiscovery()
+              ? reject(PduConstants.PROTOCOL_ERROR)
+              : startTaskManagement(management);
+      case PduConstants.TEXT -> readText();
+      case PduConstants.LOGOUT -> readLogout();
       default -> reject(PduConstants.NOT_SUPPORTED);
     };
   }
 
   private Rejection reject(int reason) throws IOException {
-    boolean _ = pdu.drop();
+    boolean _ = pdu.skipData();
     return rejection(reason);
   }
 
@@ -145,34 +150,34 @@ final class InitiatorRequestReader {
     return new Rejection(reason, ByteBuffer.wrap(pdu.header()));
   }
 
-  private @Nullable IscsiMessage pingAnswered() throws IOException {
-    boolean _ = pdu.drop();
-    releaseIf(lease.answered(pdu.u32(PduConstants.TRANSFER_TAG)));
+  private @Nullable IscsiMessage onPingResponse() throws IOException {
+    boolean _ = pdu.skipData();
+    releaseWaitingWritesIf(lease.onPingResponse(pdu.u32(PduConstants.TRANSFER_TAG)));
     return readyTasks.poll();
   }
 
-  private void releaseIf(boolean isProven) {
-    if (isProven) {
+  private void releaseWaitingWritesIf(boolean leaseValid) {
+    if (leaseValid) {
       readyTasks.addAll(awaitingLease);
       awaitingLease.clear();
     }
   }
 
-  private IscsiMessage echo() throws IOException {
-    ByteBuffer data = pdu.data(Math.min(MAX_ECHO_BYTES, texts.segmentToInitiator()));
+  private IscsiMessage readNopOut() throws IOException {
+    ByteBuffer data = pdu.data(Math.min(MAX_ECHO_BYTES, textHandler.segmentToInitiator()));
     return data == null
-        ? rejection(PduConstants.DATA_DIGEST)
+        ? rejection(PduConstants.DATA_DIGEST_ERROR)
         : new Echo(pdu.u32(PduConstants.TASK_TAG), data);
   }
 
-  private IscsiMessage text() throws IOException {
+  private IscsiMessage readText() throws IOException {
     ByteBuffer data = pdu.data();
     if (data == null) {
-      return rejection(PduConstants.DATA_DIGEST);
+      return rejection(PduConstants.DATA_DIGEST_ERROR);
     }
     try {
-      TextRequestHandler.TextAnswer answer =
-          texts.answer(
+      TextRequestHandler.TextResponse answer =
+          textHandler.handle(
               pdu.has(PduConstants.FINAL),
               pdu.has(PduConstants.CONTINUE),
               pdu.u32(PduConstants.TRANSFER_TAG),
@@ -181,21 +186,21 @@ final class InitiatorRequestReader {
           pdu.u32(PduConstants.TASK_TAG),
           pdu.u64(PduConstants.LUN),
           answer,
-          texts.segmentToInitiator());
-    } catch (TextInput.Malformed e) {
+          textHandler.segmentToInitiator());
+    } catch (TextInput.MalformedException e) {
       return rejection(PduConstants.PROTOCOL_ERROR);
     }
   }
 
-  private IscsiMessage logout() throws IOException {
-    boolean _ = pdu.drop();
+  private IscsiMessage readLogout() throws IOException {
+    boolean _ = pdu.skipData();
     int tag = pdu.u32(PduConstants.TASK_TAG);
     return switch (pdu.flags() & 0x7f) {
       case CLOSE_SESSION -> new Logout(tag, Logout.DONE);
       case CLOSE_CONNECTION ->
           new Logout(
               tag,
-              pdu.u16(PduConstants.CONNECTION) == agreed.cid()
+              pdu.u16(PduConstants.CID) == parameters.cid()
                   ? Logout.DONE
                   : Logout.UNKNOWN_CONNECTION);
       default -> new Logout(tag, Logout.NO_RECOVERY);
@@ -206,57 +211,57 @@ final class InitiatorRequestReader {
    * Starts a task management function. If the function affects a command that is still waiting for
    * its data, that command has not started executing and is discarded immediately.
    */
-  private IscsiMessage management(TaskManagementRequest management) throws IOException {
-    boolean _ = pdu.drop();
+  private IscsiMessage startTaskManagement(TaskManagementRequest management) throws IOException {
+    boolean _ = pdu.skipData();
     boolean found = false;
     for (IscsiTask task : session.tasks().all()) {
-      if (!task.isComplete() && management.concerns(task)) {
-        boolean _ = memory.forget(task);
+      if (!task.isDispatched() && management.affects(task)) {
+        boolean _ = memory.cancel(task);
         boolean _ = awaitingLease.remove(task) || readyTasks.remove(task);
-        session.forget(task);
+        session.discardUndispatched(task);
         found = true;
       }
     }
-    session.begin(management, found);
+    session.startTaskManagement(management, found);
     return management;
   }
 
-  private @Nullable IscsiMessage command() throws IOException {
-    if (agreed.isDiscovery()) {
-      return refuse(PduConstants.PROTOCOL_ERROR);
+  private @Nullable IscsiMessage readCommand() throws IOException {
+    if (parameters.isDiscovery()) {
+      return rejectCommand(PduConstants.PROTOCOL_ERROR);
     }
     if (session.tasks().size() >= MAX_TASKS) {
-      return refuse(PduConstants.TOO_MANY_IMMEDIATE);
+      return rejectCommand(PduConstants.TOO_MANY_IMMEDIATE);
     }
-    IscsiTask task = session.take(pdu);
+    IscsiTask task = session.createTask(pdu);
     if (task == null) {
-      return refuse(PduConstants.TASK_IN_PROGRESS);
+      return rejectCommand(PduConstants.TASK_IN_PROGRESS);
     }
-    lease.used();
+    lease.onCommand();
     int length = pdu.length();
-    boolean follows =
-        task.has(PduConstants.WRITES) && !task.has(PduConstants.FINAL) && !agreed.initialR2t();
-    if (length > (agreed.immediateData() ? agreed.firstBurst() : 0)) {
+    boolean hasUnsolicitedData =
+        task.has(PduConstants.WRITES) && !task.has(PduConstants.FINAL) && !parameters.initialR2t();
+    if (length > (parameters.immediateData() ? parameters.firstBurst() : 0)) {
       throw new ProtocolViolation("a command has more immediate data than was negotiated");
     }
-    if (length > 0 || follows) {
-      allocateInitialBuffer(task, follows ? agreed.firstBurst() : length);
+    if (length > 0 || hasUnsolicitedData) {
+      allocateInitialBuffer(task, hasUnsolicitedData ? parameters.firstBurst() : length);
     }
-    if (!follows) {
-      takeData(task);
+    if (!hasUnsolicitedData) {
+      readData(task);
       return proceed(task);
     }
-    int most = (int) Math.min(agreed.firstBurst(), task.expected());
+    int maxUnsolicited = (int) Math.min(parameters.firstBurst(), task.expectedLength());
     // No ping is sent while the unsolicited data is still expected.
-    task.expect(DataOutTransfer.unsolicited(length, Math.max(length, most)));
-    takeData(task);
-    task.setDataTimeout(session.startDataTimeout(most));
+    task.expect(DataOutTransfer.unsolicited(length, Math.max(length, maxUnsolicited)));
+    readData(task);
+    task.setDataTimeout(session.startDataTimeout(maxUnsolicited));
     return null;
   }
 
-  private Rejection refuse(int reason) throws IOException {
+  private Rejection rejectCommand(int reason) throws IOException {
     if (!pdu.isImmediate()) {
-      window.ended();
+      window.onCommandEnded();
     }
     return reject(reason);
   }
@@ -264,50 +269,51 @@ final class InitiatorRequestReader {
   /**
    * Allocates a buffer for all the data that the task needs, or at least for the unsolicited data.
    *
-   * @param unasked the number of unsolicited bytes
+   * @param unsolicitedBytes the number of unsolicited bytes
    */
-  private void allocateInitialBuffer(IscsiTask task, int unasked) {
-    int all = task.wanted();
-    if (all == 0 || (memory.tryTake(task, all) && task.allocateBuffer(all))) {
+  private void allocateInitialBuffer(IscsiTask task, int unsolicitedBytes) {
+    int neededBytes = task.neededBytes();
+    if (neededBytes == 0
+        || (memory.tryReserve(task, neededBytes) && task.allocateBuffer(neededBytes))) {
       return;
     }
-    int first = Math.min(all, unasked);
-    if (!memory.tryTakeUnsolicited(task, first) || !task.allocateBuffer(first)) {
+    int first = Math.min(neededBytes, unsolicitedBytes);
+    if (!memory.tryReserveUnsolicited(task, first) || !task.allocateBuffer(first)) {
       task.refuse(ScsiStatus.TASK_SET_FULL);
     }
   }
 
-  private void takeData(IscsiTask task) throws IOException {
+  private void readData(IscsiTask task) throws IOException {
     int before = task.received();
-    if (!task.take(pdu) && !task.hasEnded()) {
-      session.sendNotice(new IscsiMessage.Damage(ByteBuffer.wrap(pdu.header())));
-      task.lost(DATA_LOST);
+    if (!task.readData(pdu) && !task.hasEnded()) {
+      session.sendNotice(new IscsiMessage.DataDigestError(ByteBuffer.wrap(pdu.header())));
+      task.onDataLost(DATA_LOST);
     }
-    session.count(task.received() - before);
+    session.countWrittenBytes(task.received() - before);
   }
 
-  private @Nullable IscsiMessage dataOut() throws IOException {
+  private @Nullable IscsiMessage readDataOut() throws IOException {
     IscsiTask task = session.tasks().get(pdu.u32(PduConstants.TASK_TAG));
     if (task == null) { // The task has already ended.
-      boolean _ = pdu.drop();
+      boolean _ = pdu.skipData();
       return null;
     }
     DataOutTransfer data = task.dataOut();
-    if (data == null || (task.isComplete() && task.moved() == 0)) {
+    if (data == null || (task.isDispatched() && task.transferredBytes() == 0)) {
       throw new ProtocolViolation("received data for a command that expects none");
     }
     if (data.check(pdu)) {
-      takeData(task);
+      readData(task);
     } else { // The command fails once all its data has arrived (RFC 7143, 7.8 and 7.9).
-      boolean _ = pdu.drop();
-      task.lost(DATA_LOST);
+      boolean _ = pdu.skipData();
+      task.onDataLost(DATA_LOST);
     }
     if (!pdu.has(PduConstants.FINAL)) {
       return null;
     }
-    DualClockTimestamp asked = task.askedAt();
-    if (asked != null) {
-      releaseIf(lease.seenSince(asked));
+    DualClockTimestamp requestedAt = task.dataRequestedAt();
+    if (requestedAt != null) {
+      releaseWaitingWritesIf(lease.renewFrom(requestedAt));
     }
     IscsiTask next = proceed(task);
     if (next != null) {
@@ -321,57 +327,58 @@ final class InitiatorRequestReader {
    * data, this method requests it from the initiator.
    */
   private @Nullable IscsiTask proceed(IscsiTask task) {
-    boolean isHere = task.hasEnded() || task.received() == task.wanted();
+    boolean hasAllData = task.hasEnded() || task.received() == task.neededBytes();
     // The task's thread is waiting for this piece of data, unless the task was aborted.
-    if (task.isComplete()) {
-      if (isHere) {
-        task.arrived();
+    if (task.isDispatched()) {
+      if (hasAllData) {
+        task.onDataArrived();
       } else if (!task.isAborted()) {
-        ask(task);
+        requestData(task);
       }
       return null;
     }
-    if (isHere) {
-      return complete(task);
+    if (hasAllData) {
+      return readyOrAwaitLease(task);
     }
-    if (task.hasRoom()
-        || (memory.tryTake(task, task.wanted()) && task.allocateBuffer(task.wanted()))) {
-      ask(task);
+    if (task.hasFullBuffer()
+        || (memory.tryReserve(task, task.neededBytes())
+            && task.allocateBuffer(task.neededBytes()))) {
+      requestData(task);
     } else {
       task.setDataTimeout(null);
-      memory.takeLater(task, task.wanted(), () -> allocateAndRequestData(task));
+      memory.reserveAsync(task, task.neededBytes(), () -> allocateAndRequestData(task));
     }
     return null;
   }
 
   private void allocateAndRequestData(IscsiTask task) {
-    if (session.isCut()) {
+    if (session.isTerminated()) {
       // The session is closed, so no memory was reserved and the initiator will send nothing more.
       return;
     }
-    if (task.allocateBuffer(task.wanted())) {
-      ask(task);
+    if (task.allocateBuffer(task.neededBytes())) {
+      requestData(task);
     } else {
-      session.end(task, ScsiStatus.TASK_SET_FULL);
+      session.failUndispatched(task, ScsiStatus.TASK_SET_FULL);
     }
   }
 
   /**
    * Asks the initiator to send a task's data. The buffer for the data must already be allocated.
    */
-  void ask(IscsiTask task) {
-    if (task.asked() == 0 || task.received() == 0) {
+  void requestData(IscsiTask task) {
+    if (task.r2tCount() == 0 || task.received() == 0) {
       // One timeout covers all the bursts.
-      task.setDataTimeout(session.startDataTimeout(task.wanted()));
+      task.setDataTimeout(session.startDataTimeout(task.neededBytes()));
     }
-    task.askedAt(lease.now());
-    session.sendNotice(task.ask(agreed.maxBurst()));
+    task.dataRequestedAt(lease.now());
+    session.sendNotice(task.nextR2t(parameters.maxBurst()));
   }
 
-  private @Nullable IscsiTask complete(IscsiTask task) {
+  private @Nullable IscsiTask readyOrAwaitLease(IscsiTask task) {
     if (!task.hasEnded() && task.modifies() && !lease.isValid()) {
       awaitingLease.add(task);
-      lease.want();
+      lease.requestRenewal();
       session.ping();
       return null;
     }

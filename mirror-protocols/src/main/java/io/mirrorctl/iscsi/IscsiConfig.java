@@ -12,41 +12,42 @@ import java.util.List;
  *
  * @param portals the addresses to listen on
  * @param allowed the address ranges from which initiators may connect; empty to allow all
- * @param sessions the maximum number of concurrent sessions; by default one for each MiB of heap,
- *     and at least 64
- * @param logins the maximum number of unfinished logins. One address may use three quarters of this
- *     limit. The same number also limits discovery sessions, which count against no other limit
- * @param inFlightBytes the maximum amount of data that all sessions hold in memory. Commands with
- *     at most 16 KiB of data are not counted. Beyond this limit, commands wait for memory. One
+ * @param maxSessions the maximum number of concurrent sessions; by default one for each MiB of
+ *     heap, and at least 64
+ * @param maxLogins the maximum number of unfinished logins. One address may use three quarters of
+ *     this limit. The same number also limits discovery sessions, which count against no other
+ *     limit
+ * @param maxInFlightBytes the maximum amount of data that all sessions hold in memory. Commands
+ *     with at most 16 KiB of data are not counted. Beyond this limit, commands wait for memory. One
  *     session may use at most half of this limit, unless a single command needs more.
- * @param loginLimit the maximum time from connecting to the end of the login
- * @param stallLimit how long an initiator may pause in the middle of a PDU, fail to read a PDU, or
- *     withhold the data of a write; also the maximum duration of a discovery session
- * @param drainLimit how long commands in flight may take to complete when the server closes
+ * @param loginTimeout the maximum time from connecting to the end of the login
+ * @param stallTimeout how long an initiator may pause in the middle of a PDU, fail to read a PDU,
+ *     or withhold the data of a write; also the maximum duration of a discovery session
+ * @param drainTimeout how long commands in flight may take to complete when the server closes
  */
 public record IscsiConfig(
     List<Endpoint.Tcp> portals,
     List<AddressRange> allowed,
-    int sessions,
-    int logins,
-    long inFlightBytes,
-    Duration loginLimit,
-    Duration stallLimit,
-    Duration drainLimit) {
+    int maxSessions,
+    int maxLogins,
+    long maxInFlightBytes,
+    Duration loginTimeout,
+    Duration stallTimeout,
+    Duration drainTimeout) {
 
   public IscsiConfig {
     portals = List.copyOf(portals);
     allowed = List.copyOf(allowed);
     checkArgument(!portals.isEmpty(), "an iSCSI server needs an address to listen on");
-    checkArgument(sessions > 0, "invalid limit of %s sessions", sessions);
-    checkArgument(logins > 0, "invalid limit of %s logins", logins);
+    checkArgument(maxSessions > 0, "invalid limit of %s sessions", maxSessions);
+    checkArgument(maxLogins > 0, "invalid limit of %s logins", maxLogins);
     checkArgument(
-        inFlightBytes >= 1 << 20,
+        maxInFlightBytes >= 1 << 20,
         "the limit of %s bytes in flight is less than 1 MiB",
-        inFlightBytes);
-    checkArgument(loginLimit.isPositive(), "login limit %s is not positive", loginLimit);
-    checkArgument(stallLimit.isPositive(), "stall limit %s is not positive", stallLimit);
-    checkArgument(!drainLimit.isNegative(), "drain limit %s is negative", drainLimit);
+        maxInFlightBytes);
+    checkArgument(loginTimeout.isPositive(), "login limit %s is not positive", loginTimeout);
+    checkArgument(stallTimeout.isPositive(), "stall limit %s is not positive", stallTimeout);
+    checkArgument(!drainTimeout.isNegative(), "drain limit %s is negative", drainTimeout);
   }
 
   /**
@@ -54,10 +55,10 @@ public record IscsiConfig(
    * While the array executes the requests on its member disks, it needs an equal amount of
    * additional memory.
    */
-  private static final long IN_FLIGHT_BYTES = 32L << 20;
+  private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 
   /** Returns the default session limit for the heap size. Each idle session uses about 100 KiB. */
-  private static int sessionsByMemory() {
+  private static int defaultMaxSessions() {
     return Math.clamp(Runtime.getRuntime().maxMemory() >> 20, 64, 4096);
   }
 
@@ -66,28 +67,36 @@ public record IscsiConfig(
     return new IscsiConfig(
         List.of(portals),
         List.of(),
-        sessionsByMemory(),
+        defaultMaxSessions(),
         64,
-        IN_FLIGHT_BYTES,
+        DEFAULT_IN_FLIGHT_BYTES,
         Duration.ofSeconds(15),
         Duration.ofSeconds(60),
         Duration.ofSeconds(30));
   }
 
   /** Returns a copy with the given capacity limits. */
-  public IscsiConfig withLimits(int sessions, int logins, long inFlightBytes) {
+  public IscsiConfig withLimits(int maxSessions, int maxLogins, long maxInFlightBytes) {
     return new IscsiConfig(
-        portals, allowed, sessions, logins, inFlightBytes, loginLimit, stallLimit, drainLimit);
+        portals,
+        allowed,
+        maxSessions,
+        maxLogins,
+        maxInFlightBytes,
+        loginTimeout,
+        stallTimeout,
+        drainTimeout);
   }
 
   /** Returns a copy with the given maximum number of concurrent sessions. */
-  public IscsiConfig withSessions(int most) {
-    return withLimits(most, logins, inFlightBytes);
+  public IscsiConfig withMaxSessions(int max) {
+    return withLimits(max, maxLogins, maxInFlightBytes);
   }
 
   /** Returns a copy with the given time limits. */
-  public IscsiConfig withTimes(Duration login, Duration stall, Duration drain) {
-    return new IscsiConfig(portals, allowed, sessions, logins, inFlightBytes, login, stall, drain);
+  public IscsiConfig withTimeouts(Duration login, Duration stall, Duration drain) {
+    return new IscsiConfig(
+        portals, allowed, maxSessions, maxLogins, maxInFlightBytes, login, stall, drain);
   }
 
   /**
@@ -96,6 +105,13 @@ public record IscsiConfig(
    */
   public IscsiConfig withAllowed(List<AddressRange> ranges) {
     return new IscsiConfig(
-        portals, ranges, sessions, logins, inFlightBytes, loginLimit, stallLimit, drainLimit);
+        portals,
+        ranges,
+        maxSessions,
+        maxLogins,
+        maxInFlightBytes,
+        loginTimeout,
+        stallTimeout,
+        drainTimeout);
   }
 }

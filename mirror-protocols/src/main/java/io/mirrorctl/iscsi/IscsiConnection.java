@@ -4,8 +4,8 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
 import io.mirrorctl.iscsi.IscsiSessionRegistry.SessionKey;
-import io.mirrorctl.iscsi.Login.LoginAnswer;
-import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginResponse;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
@@ -47,20 +47,20 @@ final class IscsiConnection
   /** The services that the server provides to a connection. */
   interface Owner {
     /** Terminates all sessions of a target without waiting for them to close. */
-    void endAll(String target, String why);
+    void terminateSessions(String target, String reason);
 
     /** Called when the connection has closed and released all its resources. */
-    void over(IscsiConnection connection);
+    void onClosed(IscsiConnection connection);
   }
 
-  private final PeerSocket line;
+  private final PeerSocket socket;
   private final String peer;
-  private final InetAddress from;
-  private final InetSocketAddress reached;
+  private final InetAddress remoteAddress;
+  private final InetSocketAddress localAddress;
   private final IscsiServerResources server;
   private final Owner owner;
-  private final long arrival;
-  private final CountDownLatch over = new CountDownLatch(1);
+  private final long acceptedAt;
+  private final CountDownLatch closed = new CountDownLatch(1);
 
   private final ByteBuffer inputMemory =
       AlignedBuffers.shared().acquire(ConnectionInputBuffer.BUFFER_BYTES);
@@ -68,8 +68,8 @@ final class IscsiConnection
   private volatile boolean loginTimedOut;
   private volatile @Nullable String endReason;
   private volatile @Nullable IscsiSession session;
-  private volatile Instant since = Instant.EPOCH;
-  private volatile @Nullable SessionKey ends;
+  private volatile Instant loggedInAt = Instant.EPOCH;
+  private volatile @Nullable SessionKey sessionKey;
 
   /**
    * The quota against which this connection is counted; initially the quota of logins in progress.
@@ -81,44 +81,44 @@ final class IscsiConnection
    * of logins in progress.
    *
    * @param peer a human-readable description of the remote end
-   * @param from the initiator's address
-   * @param reached the local end of the connection
+   * @param remoteAddress the initiator's address
+   * @param localAddress the local end of the connection
    */
   IscsiConnection(
-      PeerSocket line,
+      PeerSocket socket,
       String peer,
-      InetAddress from,
-      InetSocketAddress reached,
+      InetAddress remoteAddress,
+      InetSocketAddress localAddress,
       IscsiServerResources server,
       Owner owner) {
-    this.line = line;
+    this.socket = socket;
     this.peer = peer;
-    this.from = from;
-    this.reached = reached;
+    this.remoteAddress = remoteAddress;
+    this.localAddress = localAddress;
     this.server = server;
     this.owner = owner;
-    this.arrival = server.env().ticker().read();
-    this.quota = server.logins();
+    this.acceptedAt = server.env().ticker().read();
+    this.quota = server.loginQuota();
   }
 
   /** Moves this connection to another quota. Returns false if that quota is exhausted. */
-  private boolean moveTo(ResourceUsageLimiter next) {
-    if (!next.tryTake()) {
+  private boolean tryMoveToQuota(ResourceUsageLimiter next) {
+    if (!next.tryAcquire()) {
       return false;
     }
-    quota.give();
+    quota.release();
     quota = next;
     return true;
   }
 
   /** Returns whether this connection comes from the given address and is still logging in. */
   boolean isLoggingInFrom(InetAddress address) {
-    return session == null && from.equals(address);
+    return session == null && remoteAddress.equals(address);
   }
 
   /** Returns the ticker time at which the connection was accepted. */
-  long arrival() {
-    return arrival;
+  long acceptedAt() {
+    return acceptedAt;
   }
 
   /** Aborts this unfinished login to make room for a new login from the same address. */
@@ -128,7 +128,7 @@ final class IscsiConnection
         "iscsi {0}: connection closed during login, because its address has too many"
             + " logins in progress",
         peer);
-    line.abort();
+    socket.abort();
     try {
       boolean _ = awaitClosed(EVICTION_TIMEOUT_NANOS);
     } catch (InterruptedException e) {
@@ -143,8 +143,8 @@ final class IscsiConnection
 
   /** Returns whether this connection has a session with the given target. */
   boolean hasSessionWith(String target) {
-    SessionKey known = ends;
-    return known != null && known.target().equals(target);
+    SessionKey key = sessionKey;
+    return key != null && key.target().equals(target);
   }
 
   /**
@@ -152,32 +152,34 @@ final class IscsiConnection
    * sessions.
    */
   Optional<SessionStatus> status() {
-    IscsiSession begun = session;
-    return begun == null || ends == null
+    IscsiSession current = session;
+    return current == null || sessionKey == null
         ? Optional.empty()
-        : Optional.of(begun.status(peer, since));
+        : Optional.of(current.status(peer, loggedInAt));
   }
 
   /**
    * Returns the reason for terminating an older session of the same initiator port. If the
    * addresses differ, the text warns that two hosts may share an initiator name.
    */
-  String replacementReason(IscsiConnection before) {
-    return from.equals(before.from)
+  String replacementReason(IscsiConnection previous) {
+    return remoteAddress.equals(previous.remoteAddress)
         ? "replaced by a new login"
         : ("replaced by a new login from %s, which has the same initiator name as %s; if"
                 + " these are two hosts, give each a name of its own")
-            .formatted(InetAddresses.toAddrString(from), InetAddresses.toAddrString(before.from));
+            .formatted(
+                InetAddresses.toAddrString(remoteAddress),
+                InetAddresses.toAddrString(previous.remoteAddress));
   }
 
   /** Terminates the connection as if it had been lost, without waiting for it to close. */
-  void end(String why) {
-    endReason = why;
-    IscsiSession begun = session;
-    if (begun == null) {
-      line.abort();
+  void terminate(String reason) {
+    endReason = reason;
+    IscsiSession current = session;
+    if (current == null) {
+      socket.abort();
     } else {
-      begun.cut(why, Level.INFO);
+      current.terminate(reason, Level.INFO);
     }
   }
 
@@ -186,22 +188,23 @@ final class IscsiConnection
    * serving.
    */
   void refuse() {
-    line.abort();
-    over();
+    socket.abort();
+    onClosed();
   }
 
   /** Waits until the connection has released all its resources. Returns false on timeout. */
   boolean awaitClosed(long nanos) throws InterruptedException {
-    return over.await(nanos, TimeUnit.NANOSECONDS);
+    return closed.await(nanos, TimeUnit.NANOSECONDS);
   }
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. It also ends if this connection turns out to have been open when {@code later} was accepted, which shows that the initiator had not abandoned it.
+   * passes. It also ends if this connection turns out to have been open when {@code later} was
+   * accepted, which shows that the initiator had not abandoned it.
    */
-  void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
-    while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
-      line.requestOpenCheck();
+  void awaitClosedOrKnownOpen(IscsiConnection later, long deadline) throws InterruptedException {
+    while (!socket.wasOpenAfter(later.acceptedAt) && server.env().ticker().read() - deadline < 0) {
+      socket.requestOpenCheck();
       if (awaitClosed(POLL_INTERVAL_NANOS)) {
         return;
       }
@@ -210,10 +213,10 @@ final class IscsiConnection
 
   @Override
   public void run() {
-    server.watch().add(this);
-    IscsiSession begun = null;
+    server.watchdog().add(this);
+    IscsiSession current = null;
     try {
-      begun = login();
+      current = login();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "iscsi {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
@@ -228,11 +231,11 @@ final class IscsiConnection
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, "iscsi " + peer, e);
     }
-    server.watch().remove(this);
-    if (begun == null) {
+    server.watchdog().remove(this);
+    if (current == null) {
       refuse();
     } else {
-      begun.serve();
+      current.serve();
     }
   }
 
@@ -240,103 +243,109 @@ final class IscsiConnection
    * Processes login requests. Returns the session to serve, or null if the login did not succeed.
    */
   private @Nullable IscsiSession login() throws IOException, InterruptedException {
-    BlockingByteStream transport = BlockingByteStream.plain(line);
-    var patience = new MessageTransferTimeout(server.env().ticker(), server.config().stallLimit());
-    var pdu = new PduReader(new ConnectionInputBuffer(transport, inputMemory), patience);
-    var login = new Login(server.targets(), server.env().random());
-    var responses = new LoginPduCodec(transport);
+    BlockingByteStream transport = BlockingByteStream.plain(socket);
+    var stallTimeout =
+        new MessageTransferTimeout(server.env().ticker(), server.config().stallTimeout());
+    var pdu = new PduReader(new ConnectionInputBuffer(transport, inputMemory), stallTimeout);
+    var login = new LoginStateMachine(server.targets(), server.env().random());
+    var codec = new LoginPduCodec(transport);
     while (pdu.next()) {
-      LoginAnswer answer = login.answer(responses.request(pdu));
-      if (answer.agreed().isPresent()) {
-        answer = admit(answer, transport, pdu, patience, responses);
+      LoginResponse response = login.handle(codec.readRequest(pdu));
+      if (response.parameters().isPresent()) {
+        response = admit(response, transport, pdu, stallTimeout, codec);
       }
-      if (answer.isRefused()) {
-        refuse(login.initiator(), answer, responses);
+      if (response.isRefused()) {
+        refuse(login.initiator(), response, codec);
         return null;
       }
-      IscsiSession begun = session;
+      IscsiSession current = session;
       try {
-        responses.send(answer, begun == null ? 0 : server.sessions().number());
+        codec.send(response, current == null ? 0 : server.sessions().nextTsih());
       } catch (IOException e) {
-        if (begun == null) {
+        if (current == null) {
           throw e;
         }
-        begun.cut("connection lost during login", Level.DEBUG);
+        current.terminate("connection lost during login", Level.DEBUG);
       }
-      if (begun != null) {
-        return begun;
+      if (current != null) {
+        return current;
       }
     }
     return null;
   }
 
   /** Starts the negotiated session and returns the login response to send. */
-  private LoginAnswer admit(
-      LoginAnswer answer,
+  private LoginResponse admit(
+      LoginResponse response,
       BlockingByteStream transport,
       PduReader pdu,
-      MessageTransferTimeout patience,
-      LoginPduCodec responses)
+      MessageTransferTimeout stallTimeout,
+      LoginPduCodec codec)
       throws InterruptedException {
-    LoginParameters agreed = answer.agreed().orElseThrow();
+    LoginParameters parameters = response.parameters().orElseThrow();
     Nexus nexus = null;
-    if (agreed.target().isPresent()) {
-      var wanted = new SessionKey(agreed.initiator(), agreed.target().get(), agreed.group());
-      if (!server.sessions().enter(wanted, this)) {
-        return LoginAnswer.refused(
+    if (parameters.target().isPresent()) {
+      var wanted =
+          new SessionKey(parameters.initiator(), parameters.target().get(), parameters.group());
+      if (!server.sessions().register(wanted, this)) {
+        return LoginResponse.refused(
             LoginStatus.SERVICE_UNAVAILABLE,
             "the previous session of this initiator still has commands in flight on a disk");
       }
-      ends = wanted;
+      sessionKey = wanted;
       server.sessions().awaitAbandonedSessions(wanted, this);
     }
     // The session quota is taken only now, because a replaced session had to release its share
     // first.
-    if (!moveTo(agreed.isDiscovery() ? server.discoveries() : server.places())) {
-      return LoginAnswer.refused(
+    if (!tryMoveToQuota(
+        parameters.isDiscovery() ? server.discoveryQuota() : server.sessionQuota())) {
+      return LoginResponse.refused(
           LoginStatus.OUT_OF_RESOURCES,
           "the limit of %d sessions has been reached"
               .formatted(
-                  agreed.isDiscovery() ? server.config().logins() : server.config().sessions()));
+                  parameters.isDiscovery()
+                      ? server.config().maxLogins()
+                      : server.config().maxSessions()));
     }
-    if (agreed.isDiscovery() && server.targets().offersFor(agreed.initiator().name()).isEmpty()) {
+    if (parameters.isDiscovery()
+        && server.targets().offersFor(parameters.initiator().name()).isEmpty()) {
       server
           .targets()
-          .refused(
-              agreed.initiator().name(),
+          .onLoginRefused(
+              parameters.initiator().name(),
               peer,
               "the initiator ran a discovery, but no target is offered to it");
     }
-    SessionKey known = ends;
-    if (known != null) {
+    SessionKey key = sessionKey;
+    if (key != null) {
       try {
         nexus =
             server
                 .targets()
                 .connect(
-                    known.target(),
-                    known.initiator(),
-                    known.group(),
-                    () -> end("the target is not offered to the initiator any more"));
-      } catch (IscsiTargetLookup.Unavailable e) {
-        return LoginAnswer.refused(LoginStatus.SERVICE_UNAVAILABLE, e.getMessage());
+                    key.target(),
+                    key.initiator(),
+                    key.group(),
+                    () -> terminate("the target is not offered to the initiator any more"));
+      } catch (IscsiTargetLookup.UnavailableException e) {
+        return LoginResponse.refused(LoginStatus.SERVICE_UNAVAILABLE, e.getMessage());
       }
     }
-    since = server.env().wallClock().instant();
-    pdu.applyLoginParameters(agreed);
-    IscsiSession begun;
+    loggedInAt = server.env().wallClock().instant();
+    pdu.applyLoginParameters(parameters);
+    IscsiSession current;
     try {
-      begun =
+      current =
           new IscsiSession(
               peer,
               transport,
               pdu,
-              patience,
-              agreed,
-              responses.command(),
-              responses.status() + 1,
+              stallTimeout,
+              parameters,
+              codec.cmdSn(),
+              codec.statSn() + 1,
               nexus,
-              new TextRequestHandler(server.targets(), agreed, reached),
+              new TextRequestHandler(server.targets(), parameters, localAddress),
               server,
               this);
     } catch (RuntimeException | Error e) { // For example, out of memory.
@@ -345,59 +354,59 @@ final class IscsiConnection
       }
       throw e;
     }
-    session = begun;
-    String why = endReason;
-    if (why != null) {
-      begun.cut(why, Level.INFO);
+    session = current;
+    String reason = endReason;
+    if (reason != null) {
+      current.terminate(reason, Level.INFO);
     }
-    return answer;
+    return response;
   }
 
-  private void refuse(String initiator, LoginAnswer answer, LoginPduCodec responses)
+  private void refuse(String initiator, LoginResponse response, LoginPduCodec codec)
       throws IOException, InterruptedException {
-    LOG.log(Level.WARNING, "iscsi {0} {1}: login refused: {2}", peer, initiator, answer.reason());
-    server.targets().refused(initiator, peer, answer.reason());
-    if (answer.status() == LoginStatus.AUTHENTICATION_FAILED) {
-      if (!moveTo(server.penalties())) {
+    LOG.log(Level.WARNING, "iscsi {0} {1}: login refused: {2}", peer, initiator, response.reason());
+    server.targets().onLoginRefused(initiator, peer, response.reason());
+    if (response.status() == LoginStatus.AUTHENTICATION_FAILED) {
+      if (!tryMoveToQuota(server.authDelayQuota())) {
         // Too many logins are failing to delay them all. Close without a response, because an
         // immediate response would speed up the guessing of secrets.
         return;
       }
       server.env().sleep(AUTH_FAILURE_DELAY);
     }
-    responses.send(answer, 0);
+    codec.send(response, 0);
   }
 
   @Override
   public void check(long now) {
-    if (now - arrival > server.config().loginLimit().toNanos() && !loginTimedOut) {
+    if (now - acceptedAt > server.config().loginTimeout().toNanos() && !loginTimedOut) {
       loginTimedOut = true;
-      line.abort();
+      socket.abort();
     }
   }
 
   @Override
-  public void lost(String why) {
-    if (ends != null) {
-      server.targets().lost(ends.target(), ends.initiator(), why);
+  public void onLost(String reason) {
+    if (sessionKey != null) {
+      server.targets().onSessionLost(sessionKey.target(), sessionKey.initiator(), reason);
     }
   }
 
   @Override
   public void resetTarget() {
-    if (ends != null) {
-      owner.endAll(ends.target(), "the initiator has reset the target");
+    if (sessionKey != null) {
+      owner.terminateSessions(sessionKey.target(), "the initiator has reset the target");
     }
   }
 
   @Override
-  public void over() {
-    if (ends != null) {
-      server.sessions().leave(ends, this);
+  public void onClosed() {
+    if (sessionKey != null) {
+      server.sessions().unregister(sessionKey, this);
     }
     AlignedBuffers.shared().release(inputMemory);
-    quota.give();
-    over.countDown();
-    owner.over(this);
+    quota.release();
+    closed.countDown();
+    owner.onClosed(this);
   }
 }

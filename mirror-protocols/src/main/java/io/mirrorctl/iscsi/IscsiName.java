@@ -16,7 +16,7 @@ import java.util.regex.Pattern;
 public final class IscsiName {
   static final int MAX_BYTES = 223;
 
-  private static final Pattern FORM =
+  private static final Pattern NAME_PATTERN =
       Pattern.compile(
           "iqn\\.[0-9]{4}-(0[1-9]|1[0-2])\\.[a-z0-9][a-z0-9_.-]*(:[a-z0-9_.:-]*)?"
               + "|eui\\.[0-9a-f]{16}"
@@ -25,9 +25,9 @@ public final class IscsiName {
   /**
    * The prefix to which QEMU appends the name of a guest, whatever characters that name contains.
    */
-  private static final String QEMU = "iqn.2008-11.org.linux-kvm:";
+  private static final String QEMU_PREFIX = "iqn.2008-11.org.linux-kvm:";
 
-  private static final CharMatcher PLAIN =
+  private static final CharMatcher ALLOWED_CHARS =
       CharMatcher.inRange('a', 'z').or(CharMatcher.inRange('0', '9')).or(CharMatcher.anyOf("_.:-"));
 
   private IscsiName() {}
@@ -43,15 +43,16 @@ public final class IscsiName {
     String name = Ascii.toLowerCase(text);
     // Reject U+FFFD, because that character replaces any invalid bytes and would make different
     // names equal.
-    if (!name.startsWith(QEMU) || name.contains("\ufffd")) {
+    if (!name.startsWith(QEMU_PREFIX) || name.contains("\ufffd")) {
       return of(text);
     }
-    var plain = new StringBuilder();
+    var escaped = new StringBuilder();
     for (byte one : name.getBytes(UTF_8)) {
-      char sign = (char) Byte.toUnsignedInt(one);
-      plain.append(PLAIN.matches(sign) ? String.valueOf(sign) : "_%02x".formatted(one));
+      char character = (char) Byte.toUnsignedInt(one);
+      escaped.append(
+          ALLOWED_CHARS.matches(character) ? String.valueOf(character) : "_%02x".formatted(one));
     }
-    return of(plain.toString());
+    return of(escaped.toString());
   }
 
   /**
@@ -62,7 +63,7 @@ public final class IscsiName {
    */
   public static String of(String text) {
     String name = Ascii.toLowerCase(text);
-    if (name.length() > MAX_BYTES || !FORM.matcher(name).matches()) {
+    if (name.length() > MAX_BYTES || !NAME_PATTERN.matcher(name).matches()) {
       throw new IllegalArgumentException(
           ("\"%s\" is not a valid iSCSI name, such as iqn.2026-01.com.example:disks; it"
                   + " may contain only letters, digits and .:-_, and at most %d characters")

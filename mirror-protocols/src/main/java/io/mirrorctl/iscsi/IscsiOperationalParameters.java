@@ -19,22 +19,22 @@ final class IscsiOperationalParameters {
   static final String NOT_UNDERSTOOD = "NotUnderstood";
 
   /** The login key that declares how many data bytes the sender of the key accepts in one PDU. */
-  static final String SEGMENT = "MaxRecvDataSegmentLength";
+  static final String MAX_SEGMENT_KEY = "MaxRecvDataSegmentLength";
 
   /**
    * The default limit on data bytes in one PDU. The default applies to each side until that side
    * declares its own limit.
    */
-  static final int DEFAULT_SEGMENT = 8192;
+  static final int DEFAULT_SEGMENT_BYTES = 8192;
 
   /** The number of data bytes that this target accepts in one PDU. */
-  static final int OUR_SEGMENT = 256 << 10;
+  static final int TARGET_SEGMENT_BYTES = 256 << 10;
 
   /**
    * The amount of unsolicited data that this target accepts per command. The amount is so small
    * that memory is always available for it, no matter how many commands arrive concurrently.
    */
-  private static final int OUR_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
+  private static final int MAX_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 
   private static final int MIN_BYTES = 512;
   private static final int MAX_BYTES = (1 << 24) - 1;
@@ -42,8 +42,8 @@ final class IscsiOperationalParameters {
 
   private boolean headerDigest;
   private boolean dataDigest;
-  private int segmentToInitiator = DEFAULT_SEGMENT;
-  private int segmentToTarget = DEFAULT_SEGMENT;
+  private int segmentToInitiator = DEFAULT_SEGMENT_BYTES;
+  private int segmentToTarget = DEFAULT_SEGMENT_BYTES;
   private int maxBurst = 256 << 10;
   private int firstBurst = 64 << 10;
   private boolean initialR2t = true;
@@ -54,46 +54,47 @@ final class IscsiOperationalParameters {
    * Processes the initiator's offers and declarations and writes the responses. The first call also
    * declares the target's segment length.
    */
-  void take(Map<String, String> keys, TextOutput out) throws TextInput.Malformed {
-    String segment = keys.remove(SEGMENT);
+  void negotiate(Map<String, String> keys, TextOutput out) throws TextInput.MalformedException {
+    String segment = keys.remove(MAX_SEGMENT_KEY);
     if (segment != null) {
-      segmentToInitiator = segment(segment);
+      segmentToInitiator = parseSegmentLength(segment);
     }
     String burst = keys.remove("MaxBurstLength");
     if (burst != null) { // Handle this key first, because FirstBurstLength must not exceed it.
-      out.put("MaxBurstLength", answer("MaxBurstLength", burst));
+      out.put("MaxBurstLength", negotiateKey("MaxBurstLength", burst));
     }
-    keys.forEach((key, value) -> out.put(key, answer(key, value)));
-    if (segmentToTarget != OUR_SEGMENT) {
-      segmentToTarget = OUR_SEGMENT;
-      out.put(SEGMENT, Integer.toString(OUR_SEGMENT));
+    keys.forEach((key, value) -> out.put(key, negotiateKey(key, value)));
+    if (segmentToTarget != TARGET_SEGMENT_BYTES) {
+      segmentToTarget = TARGET_SEGMENT_BYTES;
+      out.put(MAX_SEGMENT_KEY, Integer.toString(TARGET_SEGMENT_BYTES));
     }
   }
 
   /** Parses a declared MaxRecvDataSegmentLength. A declaration gets no response. */
-  static int segment(String value) throws TextInput.Malformed {
-    OptionalInt bytes = TextKeyValueCodec.number(value, MIN_BYTES, MAX_BYTES);
-    return bytes.orElseThrow(() -> new TextInput.Malformed("invalid value for " + SEGMENT));
+  static int parseSegmentLength(String value) throws TextInput.MalformedException {
+    OptionalInt bytes = TextKeyValueCodec.parseNumber(value, MIN_BYTES, MAX_BYTES);
+    return bytes.orElseThrow(
+        () -> new TextInput.MalformedException("invalid value for " + MAX_SEGMENT_KEY));
   }
 
   /**
    * Returns the response to a key that arrives before the operational stage of the login. A known
    * key gets the response {@code Reject}, but the initiator may offer the key again later.
    */
-  static String early(String key, String value) {
-    String answer = new IscsiOperationalParameters().answer(key, value);
+  static String outOfStageResponse(String key, String value) {
+    String answer = new IscsiOperationalParameters().negotiateKey(key, value);
     return answer.equals(NOT_UNDERSTOOD) ? NOT_UNDERSTOOD : REJECT;
   }
 
-  private String answer(String key, String value) {
+  private String negotiateKey(String key, String value) {
     return switch (key) {
       case "HeaderDigest" -> {
-        String chosen = digest(value);
+        String chosen = chooseDigest(value);
         headerDigest = chosen.equals("CRC32C");
         yield chosen;
       }
       case "DataDigest" -> {
-        String chosen = digest(value);
+        String chosen = chooseDigest(value);
         dataDigest = chosen.equals("CRC32C");
         yield chosen;
       }
@@ -107,29 +108,31 @@ final class IscsiOperationalParameters {
       }
       case "DataPDUInOrder", "DataSequenceInOrder" -> yesOrNo(value, true);
       case "IFMarker", "OFMarker" -> yesOrNo(value, false);
-      case "MaxBurstLength" -> number(value, MIN_BYTES, MAX_BYTES, offered -> maxBurst = offered);
+      case "MaxBurstLength" ->
+          negotiateNumber(value, MIN_BYTES, MAX_BYTES, offered -> maxBurst = offered);
       case "FirstBurstLength" ->
-          number(
+          negotiateNumber(
               value,
               MIN_BYTES,
               MAX_BYTES,
-              offered -> firstBurst = Math.min(Math.min(offered, maxBurst), OUR_FIRST_BURST));
-      case "MaxConnections", "MaxOutstandingR2T" -> number(value, 1, 65_535, _ -> 1);
-      case "DefaultTime2Wait" -> number(value, 0, MAX_SECONDS, offered -> time2Wait = offered);
-      case "DefaultTime2Retain" -> number(value, 0, MAX_SECONDS, _ -> 0);
-      case "ErrorRecoveryLevel" -> number(value, 0, 2, _ -> 0);
-      case "iSCSIProtocolLevel" -> number(value, 0, 31, offered -> Math.min(offered, 1));
+              offered -> firstBurst = Math.min(Math.min(offered, maxBurst), MAX_FIRST_BURST));
+      case "MaxConnections", "MaxOutstandingR2T" -> negotiateNumber(value, 1, 65_535, _ -> 1);
+      case "DefaultTime2Wait" ->
+          negotiateNumber(value, 0, MAX_SECONDS, offered -> time2Wait = offered);
+      case "DefaultTime2Retain" -> negotiateNumber(value, 0, MAX_SECONDS, _ -> 0);
+      case "ErrorRecoveryLevel" -> negotiateNumber(value, 0, 2, _ -> 0);
+      case "iSCSIProtocolLevel" -> negotiateNumber(value, 0, 31, offered -> Math.min(offered, 1));
       case "TaskReporting" ->
-          TextKeyValueCodec.list(value).contains("RFC3720") ? "RFC3720" : REJECT;
-      case "IFMarkInt", "OFMarkInt", SEGMENT -> REJECT;
+          TextKeyValueCodec.parseList(value).contains("RFC3720") ? "RFC3720" : REJECT;
+      case "IFMarkInt", "OFMarkInt", MAX_SEGMENT_KEY -> REJECT;
       case "AuthMethod", "CHAP_A", "CHAP_I", "CHAP_C", "CHAP_N", "CHAP_R" -> REJECT;
       case "SendTargets", "TargetAddress", "TargetAlias", "TargetPortalGroupTag" -> REJECT;
       default -> NOT_UNDERSTOOD;
     };
   }
 
-  private static String digest(String choices) {
-    return TextKeyValueCodec.list(choices).stream()
+  private static String chooseDigest(String choices) {
+    return TextKeyValueCodec.parseList(choices).stream()
         .filter(List.of("None", "CRC32C")::contains)
         .findFirst()
         .orElse(REJECT);
@@ -142,12 +145,12 @@ final class IscsiOperationalParameters {
     return chosen ? "Yes" : "No";
   }
 
-  private static String number(String offered, int least, int most, IntUnaryOperator choose) {
-    OptionalInt number = TextKeyValueCodec.number(offered, least, most);
+  private static String negotiateNumber(String offered, int min, int max, IntUnaryOperator choose) {
+    OptionalInt number = TextKeyValueCodec.parseNumber(offered, min, max);
     return number.isEmpty() ? REJECT : Integer.toString(choose.applyAsInt(number.getAsInt()));
   }
 
-  LoginParameters agreed(InitiatorPort initiator, int cid, Optional<Offer> offer) {
+  LoginParameters toLoginParameters(InitiatorPort initiator, int cid, Optional<Offer> offer) {
     return new LoginParameters(
         initiator,
         cid,

@@ -40,8 +40,8 @@ public final class IscsiServer implements Closeable {
   /** The maximum time that shutdown waits for hosts to accept the final message. */
   private static final Duration SHUTDOWN_NOTICE_TIMEOUT = Duration.ofSeconds(1);
 
-  private static final Comparator<IscsiConnection> OLDEST =
-      Comparator.comparingLong(IscsiConnection::arrival);
+  private static final Comparator<IscsiConnection> OLDEST_FIRST =
+      Comparator.comparingLong(IscsiConnection::acceptedAt);
 
   private final IscsiServerResources server;
   private final List<ListeningSocket> listeners;
@@ -64,18 +64,18 @@ public final class IscsiServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @param listens called with the listening addresses, including ports that the system has chosen,
-   *     before the first initiator is accepted
+   * @param onListening called with the listening addresses, including ports that the system has
+   *     chosen, before the first initiator is accepted
    * @throws IOException if the server cannot listen on one of the addresses; in that case nothing
    *     has been started
    */
   public static IscsiServer start(
-      IscsiConfig config, IscsiTargetLookup targets, Consumer<List<Endpoint>> listens, Env env)
+      IscsiConfig config, IscsiTargetLookup targets, Consumer<List<Endpoint>> onListening, Env env)
       throws IOException {
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.portals(), config.allowed());
     var server = new IscsiServer(IscsiServerResources.of(config, targets, env), listeners);
-    listens.accept(server.addresses());
-    env.io().execute(server.server.watch());
+    onListening.accept(server.addresses());
+    env.io().execute(server.server.watchdog());
     for (ListeningSocket listener : listeners) {
       env.io()
           .execute(
@@ -87,14 +87,14 @@ public final class IscsiServer implements Closeable {
   private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     InetAddress from = ((InetSocketAddress) socket.getRemoteAddress()).getAddress();
-    int most = server.config().logins();
-    List<IscsiConnection> same =
-        connections.stream().filter(one -> one.isLoggingInFrom(from)).sorted(OLDEST).toList();
+    int maxLogins = server.config().maxLogins();
+    List<IscsiConnection> sameAddressLogins =
+        connections.stream().filter(one -> one.isLoggingInFrom(from)).sorted(OLDEST_FIRST).toList();
     // A quarter of the login quota is reserved for other addresses.
-    if (same.size() >= most - most / 4) {
-      same.getFirst().evictLogin();
+    if (sameAddressLogins.size() >= maxLogins - maxLogins / 4) {
+      sameAddressLogins.getFirst().evictLogin();
     }
-    if (!server.logins().tryTake()) {
+    if (!server.loginQuota().tryAcquire()) {
       LOG.log(
           Level.WARNING,
           "iscsi {0}: connection closed because too many logins are in progress",
@@ -104,11 +104,11 @@ public final class IscsiServer implements Closeable {
     }
     IscsiConnection connection;
     try {
-      var reached = (InetSocketAddress) socket.getLocalAddress();
-      var line = new PeerSocket(socket, server.env().ticker());
-      connection = new IscsiConnection(line, peer, from, reached, server, new Owner());
+      var localAddress = (InetSocketAddress) socket.getLocalAddress();
+      var peerSocket = new PeerSocket(socket, server.env().ticker());
+      connection = new IscsiConnection(peerSocket, peer, from, localAddress, server, new Owner());
     } catch (IOException | RuntimeException | Error e) {
-      server.logins().give();
+      server.loginQuota().release();
       socket.close();
       throw e;
     }
@@ -124,25 +124,25 @@ public final class IscsiServer implements Closeable {
       connection.refuse();
     }
     if (closed) {
-      connection.end("closed by the server");
+      connection.terminate("closed by the server");
     }
   }
 
   private final class Owner implements IscsiConnection.Owner {
     @Override
-    public void endAll(String target, String why) {
+    public void terminateSessions(String target, String reason) {
       // Collect the connections first, because initiators reconnect while other sessions are still
       // being terminated.
       connections.stream()
           .filter(one -> one.hasSessionWith(target))
           .toList()
-          .forEach(one -> one.end(why));
+          .forEach(one -> one.terminate(reason));
     }
 
     @Override
-    public void over(IscsiConnection connection) {
+    public void onClosed(IscsiConnection connection) {
       synchronized (closedSessionTraffic) {
-        connection.status().ifPresent(session -> count(session, closedSessionTraffic));
+        connection.status().ifPresent(session -> addTraffic(session, closedSessionTraffic));
         connections.remove(connection);
       }
     }
@@ -160,7 +160,9 @@ public final class IscsiServer implements Closeable {
 
   /** Returns the number of data bytes currently held in memory. */
   long bytesInFlight() {
-    return server.little().used() + server.asked().used() + server.unasked().used();
+    return server.smallMemory().used()
+        + server.solicitedMemory().used()
+        + server.unsolicitedMemory().used();
   }
 
   /** Returns the current normal (non-discovery) sessions, oldest first. */
@@ -177,17 +179,17 @@ public final class IscsiServer implements Closeable {
   public Map<String, TargetTraffic> traffic() {
     synchronized (closedSessionTraffic) {
       Map<String, TargetTraffic> all = new TreeMap<>(closedSessionTraffic);
-      sessions().forEach(session -> count(session, all));
+      sessions().forEach(session -> addTraffic(session, all));
       return all;
     }
   }
 
-  private static void count(SessionStatus session, Map<String, TargetTraffic> to) {
+  private static void addTraffic(SessionStatus session, Map<String, TargetTraffic> to) {
     to.merge(session.target(), TargetTraffic.of(session), TargetTraffic::plus);
   }
 
   /**
-   * Shuts the server down. It stops accepting logins, waits up to {@link IscsiConfig#drainLimit}
+   * Shuts the server down. It stops accepting logins, waits up to {@link IscsiConfig#drainTimeout}
    * for commands in flight to complete, and then closes every connection. When this method returns,
    * no logical unit is in use.
    */
@@ -202,21 +204,21 @@ public final class IscsiServer implements Closeable {
         all.stream().map(IscsiConnection::session).filter(Objects::nonNull).toList();
     sessions.forEach(IscsiSession::drain);
     Ticker ticker = server.env().ticker();
-    long until = ticker.read() + server.config().drainLimit().toNanos();
+    long drainDeadline = ticker.read() + server.config().drainTimeout().toNanos();
     try {
       for (IscsiSession session : sessions) {
-        session.awaitAnswered(until - ticker.read());
+        session.awaitAnswered(drainDeadline - ticker.read());
       }
       sessions.forEach(IscsiSession::sendShutdownNotice);
-      long told = ticker.read() + SHUTDOWN_NOTICE_TIMEOUT.toNanos();
+      long noticeDeadline = ticker.read() + SHUTDOWN_NOTICE_TIMEOUT.toNanos();
       for (IscsiSession session : sessions) {
-        session.awaitShutdownNotice(told - ticker.read());
+        session.awaitShutdownNotice(noticeDeadline - ticker.read());
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
-    sessions.forEach(session -> session.cut("closed by the server", Level.DEBUG));
-    all.forEach(connection -> connection.end("closed by the server"));
+    sessions.forEach(session -> session.terminate("closed by the server", Level.DEBUG));
+    all.forEach(connection -> connection.terminate("closed by the server"));
     try {
       for (IscsiConnection connection : all) {
         connection.awaitClosed(Long.MAX_VALUE);
@@ -224,7 +226,7 @@ public final class IscsiServer implements Closeable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      server.watch().stop();
+      server.watchdog().stop();
     }
   }
 
@@ -255,7 +257,7 @@ public final class IscsiServer implements Closeable {
    * @param peer the initiator's address
    * @param since the time at which the login completed
    * @param commands the number of commands accepted
-   * @param underWay the number of accepted commands that have no response yet
+   * @param inFlight the number of accepted commands that have no response yet
    * @param readBytes the number of data bytes sent to the initiator
    * @param writtenBytes the number of data bytes received from the initiator
    */
@@ -265,7 +267,7 @@ public final class IscsiServer implements Closeable {
       String peer,
       Instant since,
       long commands,
-      int underWay,
+      int inFlight,
       long readBytes,
       long writtenBytes) {}
 }

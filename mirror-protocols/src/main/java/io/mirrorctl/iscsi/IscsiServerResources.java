@@ -9,61 +9,63 @@ import io.mirrorctl.net.ServerConnectionSettings;
 /**
  * The resources that all connections of one iSCSI server share.
  *
- * @param little the unlimited memory budget for commands with little data
- * @param asked the memory budget for read data and solicited write data
- * @param unasked the memory budget for unsolicited write data
- * @param logins the quota of logins in progress
- * @param places the quota of sessions with a target
- * @param discoveries the quota of discovery sessions, which any initiator that connects may open
- * @param penalties the quota of initiators that are being delayed after a failed authentication
+ * @param smallMemory the unlimited memory budget for commands with little data
+ * @param solicitedMemory the memory budget for read data and solicited write data
+ * @param unsolicitedMemory the memory budget for unsolicited write data
+ * @param loginQuota the quota of logins in progress
+ * @param sessionQuota the quota of sessions with a target
+ * @param discoveryQuota the quota of discovery sessions, which any initiator that connects may open
+ * @param authDelayQuota the quota of initiators that are being delayed after a failed
+ *     authentication
  */
 record IscsiServerResources(
     Env env,
     IscsiConfig config,
     IscsiTargetLookup targets,
-    PayloadMemoryLimiter little,
-    PayloadMemoryLimiter asked,
-    PayloadMemoryLimiter unasked,
+    PayloadMemoryLimiter smallMemory,
+    PayloadMemoryLimiter solicitedMemory,
+    PayloadMemoryLimiter unsolicitedMemory,
     ResourceUsageLimiter extraThreads,
-    ConnectionWatchdog watch,
+    ConnectionWatchdog watchdog,
     IscsiSessionRegistry sessions,
-    ResourceUsageLimiter logins,
-    ResourceUsageLimiter places,
-    ResourceUsageLimiter discoveries,
-    ResourceUsageLimiter penalties) {
+    ResourceUsageLimiter loginQuota,
+    ResourceUsageLimiter sessionQuota,
+    ResourceUsageLimiter discoveryQuota,
+    ResourceUsageLimiter authDelayQuota) {
 
   /**
    * The request limit per connection. The limit exceeds the command window to leave room for
    * immediate commands and for responses that are being sent.
    */
-  private static final int REQUESTS = 2 * CommandWindow.SIZE + 64;
+  private static final int MAX_REQUESTS = 2 * CommandWindow.SIZE + 64;
 
   /**
    * The limit on extra threads. The server approaches this limit only when requests are blocked in
    * a device.
    */
-  private static final int THREADS = 2048;
+  private static final int MAX_EXTRA_THREADS = 2048;
 
   static IscsiServerResources of(IscsiConfig config, IscsiTargetLookup targets, Env env) {
-    long asked = config.inFlightBytes() / 4 * 3;
-    long unasked = config.inFlightBytes() - asked;
+    long solicitedMemory = config.maxInFlightBytes() / 4 * 3;
+    long unsolicitedMemory = config.maxInFlightBytes() - solicitedMemory;
     return new IscsiServerResources(
         env,
         config,
         targets,
         new PayloadMemoryLimiter(Long.MAX_VALUE, Long.MAX_VALUE),
-        new PayloadMemoryLimiter(asked, config.inFlightBytes() / 4),
-        new PayloadMemoryLimiter(unasked, unasked),
-        new ResourceUsageLimiter(THREADS),
+        new PayloadMemoryLimiter(solicitedMemory, config.maxInFlightBytes() / 4),
+        new PayloadMemoryLimiter(unsolicitedMemory, unsolicitedMemory),
+        new ResourceUsageLimiter(MAX_EXTRA_THREADS),
         new ConnectionWatchdog(env),
         new IscsiSessionRegistry(env.ticker()),
-        new ResourceUsageLimiter(config.logins()),
-        new ResourceUsageLimiter(config.sessions()),
-        new ResourceUsageLimiter(config.logins()),
-        new ResourceUsageLimiter(config.logins()));
+        new ResourceUsageLimiter(config.maxLogins()),
+        new ResourceUsageLimiter(config.maxSessions()),
+        new ResourceUsageLimiter(config.maxLogins()),
+        new ResourceUsageLimiter(config.maxLogins()));
   }
 
-  ServerConnectionSettings terms() {
-    return new ServerConnectionSettings(env, watch, extraThreads, REQUESTS, config.stallLimit());
+  ServerConnectionSettings connectionSettings() {
+    return new ServerConnectionSettings(
+        env, watchdog, extraThreads, MAX_REQUESTS, config.stallTimeout());
   }
 }

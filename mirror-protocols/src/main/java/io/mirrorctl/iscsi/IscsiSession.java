@@ -54,17 +54,17 @@ final class IscsiSession
    */
   interface LifecycleListener {
     /** Called when the session is about to end for a reason other than a logout. */
-    void lost(String why);
+    void onLost(String reason);
 
     /** Called when the initiator requests that all sessions of its target be terminated. */
     void resetTarget();
 
     /** Called when the session has released all its resources and its nexus is closed. */
-    void over();
+    void onClosed();
   }
 
   private final IscsiServerResources server;
-  private final LoginParameters agreed;
+  private final LoginParameters parameters;
   private final @Nullable Nexus nexus;
   private final LifecycleListener lifecycleListener;
   private final MessageTransferTimeout receiveTimeout;
@@ -73,7 +73,7 @@ final class IscsiSession
   private final CommandWindow window;
   private final SessionMemoryBudget memory;
   private final InitiatorLivenessLease lease;
-  private final RequestDispatcher<IscsiMessage, IscsiMessage> exchange;
+  private final RequestDispatcher<IscsiMessage, IscsiMessage> dispatcher;
 
   /** The number of notices that are waiting to be sent. */
   private final AtomicInteger notices = new AtomicInteger();
@@ -106,15 +106,15 @@ final class IscsiSession
    * Whether the initiator or this server asked to end the session. A session that ends without such
    * a request counts as lost.
    */
-  private volatile boolean endWanted;
+  private volatile boolean closeRequested;
 
   /**
    * Creates a session that starts after the final login response.
    *
    * @param peer a human-readable description of the remote end
    * @param pdu the reader, which continues where the login ended
-   * @param patience the stall timeout of that reader
-   * @param command the next command sequence number (CmdSN)
+   * @param timeout the stall timeout of that reader
+   * @param cmdSn the next command sequence number (CmdSN)
    * @param status the next status sequence number (StatSN)
    * @param nexus the I_T nexus, or null in a discovery session
    */
@@ -122,61 +122,62 @@ final class IscsiSession
       String peer,
       BlockingByteStream transport,
       PduReader pdu,
-      MessageTransferTimeout patience,
-      LoginParameters agreed,
-      int command,
+      MessageTransferTimeout timeout,
+      LoginParameters parameters,
+      int cmdSn,
       int status,
       @Nullable Nexus nexus,
-      TextRequestHandler texts,
+      TextRequestHandler textHandler,
       IscsiServerResources server,
-      LifecycleListener fate) {
+      LifecycleListener lifecycleListener) {
     this.server = server;
-    this.agreed = agreed;
+    this.parameters = parameters;
     this.nexus = nexus;
-    this.lifecycleListener = fate;
-    this.receiveTimeout = patience;
-    this.window = new CommandWindow(command);
+    this.lifecycleListener = lifecycleListener;
+    this.receiveTimeout = timeout;
+    this.window = new CommandWindow(cmdSn);
     this.memory =
         new SessionMemoryBudget(
             server.env(),
-            server.little().share(),
-            server.asked().share(),
-            server.unasked().share());
+            server.smallMemory().newShare(),
+            server.solicitedMemory().newShare(),
+            server.unsolicitedMemory().newShare());
     this.lease = new InitiatorLivenessLease(server.env());
-    this.reader = new InitiatorRequestReader(this, pdu, agreed, window, memory, lease, texts);
-    this.exchange =
+    this.reader =
+        new InitiatorRequestReader(this, pdu, parameters, window, memory, lease, textHandler);
+    this.dispatcher =
         new RequestDispatcher<>(
-            peer + " " + agreed.initiator().name(),
+            peer + " " + parameters.initiator().name(),
             transport,
             this,
             new PduBatch(
-                agreed,
+                parameters,
                 status,
                 window,
                 lease,
-                this::dataArrives,
+                this::isDataArriving,
                 this::retire,
                 AlignedBuffers.shared()),
-            server.terms(),
-            this::over);
+            server.connectionSettings(),
+            this::onClosed);
     this.lastDataCheck = server.env().ticker().read();
     this.discoveryTimeout = nexus == null ? startDataTimeout(0) : null;
   }
 
   @Override
   public String toString() {
-    return exchange.toString();
+    return dispatcher.toString();
   }
 
   /** Serves the session in the calling thread; see {@link RequestDispatcher#serve}. */
   void serve() {
-    server.watch().add(this);
-    exchange.serve();
+    server.watchdog().add(this);
+    dispatcher.serve();
   }
 
   /** Rejects all further commands. Commands that have already been read continue. */
   void drain() {
-    exchange.drain();
+    dispatcher.drain();
   }
 
   /**
@@ -184,13 +185,13 @@ final class IscsiSession
    * timeout.
    */
   boolean awaitAnswered(long nanos) throws InterruptedException {
-    return exchange.awaitAnswered(nanos);
+    return dispatcher.awaitAnswered(nanos);
   }
 
   /** Notifies the initiator that the session is about to end. */
   void sendShutdownNotice() {
-    endWanted = true;
-    sendNotice(new IscsiMessage.Event(IscsiMessage.Event.SESSION_DROPPED));
+    closeRequested = true;
+    sendNotice(new IscsiMessage.AsyncEvent(IscsiMessage.AsyncEvent.SESSION_DROPPED));
   }
 
   /**
@@ -203,15 +204,15 @@ final class IscsiSession
   /**
    * Terminates the session immediately. No further command is started, and the socket is closed.
    */
-  void cut(String why, Level level) {
-    exchange.cut(why, level);
+  void terminate(String reason, Level level) {
+    dispatcher.abort(reason, level);
   }
 
   /** Returns the status that is shown to operators. */
   SessionStatus status(String peer, Instant since) {
     return new SessionStatus(
-        agreed.initiator(),
-        agreed.target().orElse(""),
+        parameters.initiator(),
+        parameters.target().orElse(""),
         peer,
         since,
         commands.get(),
@@ -222,8 +223,8 @@ final class IscsiSession
 
   // ---- methods for the message reader
 
-  boolean isCut() {
-    return exchange.isCut();
+  boolean isTerminated() {
+    return dispatcher.isAborted();
   }
 
   TaskTable tasks() {
@@ -234,7 +235,7 @@ final class IscsiSession
    * Creates and registers a task for the command whose header has been read. Returns null if the
    * task tag is in use.
    */
-  @Nullable IscsiTask take(PduReader pdu) {
+  @Nullable IscsiTask createTask(PduReader pdu) {
     var task = new IscsiTask(this, nexus, pdu, lease, server.env().ticker());
     if (!tasks.add(task)) {
       return null;
@@ -245,12 +246,12 @@ final class IscsiSession
   }
 
   /** Adds received data bytes to the session's statistics. */
-  void count(int bytes) {
+  void countWrittenBytes(int bytes) {
     writtenBytes.lazySet(writtenBytes.getPlain() + bytes);
   }
 
   /** Starts a task management function; see {@link TaskManagementRequest#begin}. */
-  void begin(TaskManagementRequest management, boolean foundTask) {
+  void startTaskManagement(TaskManagementRequest management, boolean foundTask) {
     management.begin(nexus, foundTask, tasks);
   }
 
@@ -259,9 +260,9 @@ final class IscsiSession
    * bytes.
    */
   MessageTransferTimeout startDataTimeout(int bytes) {
-    var patience = new MessageTransferTimeout(exchange.ticker(), server.config().stallLimit());
-    patience.begin(bytes);
-    return patience;
+    var timeout = new MessageTransferTimeout(dispatcher.ticker(), server.config().stallTimeout());
+    timeout.start(bytes);
+    return timeout;
   }
 
   /**
@@ -270,35 +271,36 @@ final class IscsiSession
    */
   void sendNotice(IscsiMessage.Notice notice) {
     if (notices.incrementAndGet() > MAX_NOTICES) {
-      exchange.cut("closed, the initiator is not reading the messages sent to it", Level.WARNING);
+      dispatcher.abort(
+          "closed, the initiator is not reading the messages sent to it", Level.WARNING);
     }
-    exchange.send(notice);
+    dispatcher.send(notice);
   }
 
   /** Pings the initiator if a ping is due. */
   void ping() {
-    if (lease.wantsPing()) {
+    if (lease.tryClaimPing()) {
       sendNotice(new IscsiMessage.Ping(lastLun));
     }
   }
 
-  private boolean dataArrives() {
-    return tasks.all().stream().anyMatch(IscsiTask::isArriving);
+  private boolean isDataArriving() {
+    return tasks.all().stream().anyMatch(IscsiTask::isDataArriving);
   }
 
   /** Discards a command that has not been dispatched yet, without sending a response. */
-  void forget(IscsiTask task) {
+  void discardUndispatched(IscsiTask task) {
     if (retire(task)) {
       task.release();
     }
   }
 
   /** Completes a command that has not been dispatched yet with the given status. */
-  void end(IscsiTask task, ScsiStatus status) {
+  void failUndispatched(IscsiTask task, ScsiStatus status) {
     if (retire(task)) {
       task.refuse(status);
       task.release(); // Release now, because queued messages may be dropped when the session ends.
-      exchange.send(task);
+      dispatcher.send(task);
     }
   }
 
@@ -310,7 +312,7 @@ final class IscsiSession
   private boolean retire(IscsiTask task) {
     boolean first = tasks.remove(task);
     if (first && !task.isImmediate()) {
-      window.ended();
+      window.onCommandEnded();
     }
     return first;
   }
@@ -333,8 +335,8 @@ final class IscsiSession
   }
 
   @Override
-  public boolean moreArrived() {
-    return reader.moreArrived();
+  public boolean hasBufferedInput() {
+    return reader.hasBufferedInput();
   }
 
   @Override
@@ -348,7 +350,7 @@ final class IscsiSession
   }
 
   @Override
-  public void taken(IscsiMessage request) {
+  public void onReceived(IscsiMessage request) {
     if (request instanceof IscsiTask task) {
       task.markDispatched();
     }
@@ -363,12 +365,12 @@ final class IscsiSession
   }
 
   @Override
-  public IscsiMessage refused(IscsiMessage request) {
+  public IscsiMessage rejectForShutdown(IscsiMessage request) {
     if (request instanceof IscsiTask task) {
       task.refuse(ScsiStatus.BUSY);
       task.releaseData();
     }
-    return new IscsiMessage.Last(request);
+    return new IscsiMessage.ShutdownResponse(request);
   }
 
   @Override
@@ -377,11 +379,11 @@ final class IscsiSession
       case IscsiTask task -> start(task, batch);
       case TaskManagementRequest _ -> false;
       case IscsiMessage.Logout logout when logout.endsSession() -> {
-        exchange.drain(); // A write may still receive its data, but must no longer start.
+        dispatcher.drain(); // A write may still receive its data, but must no longer start.
         yield false;
       }
-      case IscsiMessage.Answer answer -> {
-        exchange.ended(answer);
+      case IscsiMessage.DirectResponse answer -> {
+        dispatcher.complete(answer);
         yield true;
       }
       case IscsiMessage.Notice notice ->
@@ -395,37 +397,37 @@ final class IscsiSession
       task.refuse(ScsiStatus.BUSY);
     }
     if (task.hasEnded()) {
-      ended(task);
+      onTaskEnded(task);
       return true;
     }
-    int gives = task.readBufferBytes();
-    if (gives > 0 && !task.holdsMemory() && !memory.tryTake(task, gives)) {
-      memory.takeLater(task, gives, () -> exchange.executeOnThread(task));
+    int readBufferBytes = task.readBufferBytes();
+    if (readBufferBytes > 0 && !task.holdsMemory() && !memory.tryReserve(task, readBufferBytes)) {
+      memory.reserveAsync(task, readBufferBytes, () -> dispatcher.executeOnThread(task));
       return true;
     }
     // A command with several pieces waits for the initiator, so it needs its own thread while this
     // thread keeps reading.
-    if (task.isLong()) {
-      exchange.executeOnThread(task);
+    if (task.isMultiPiece()) {
+      dispatcher.executeOnThread(task);
       return true;
     }
     return task.start(batch);
   }
 
   @Override
-  public void undone(IscsiTask task) {
-    exchange.executeOnThread(task);
+  public void onWouldBlock(IscsiTask task) {
+    dispatcher.executeOnThread(task);
   }
 
   /** Queues the response of a completed task. The calling thread must not be blocked. */
   @Override
-  public void ended(IscsiTask task) {
+  public void onTaskEnded(IscsiTask task) {
     task.releaseData();
-    exchange.ended(task);
+    dispatcher.complete(task);
   }
 
   @Override
-  public IscsiMessage reply(IscsiMessage request) {
+  public IscsiMessage executeRequest(IscsiMessage request) {
     switch (request) {
       case IscsiTask task -> {
         execute(task);
@@ -433,17 +435,17 @@ final class IscsiSession
       }
       case TaskManagementRequest management -> runUntilInterrupted(() -> management.run(this));
       case IscsiMessage.Logout logout when logout.endsSession() -> {
-        endWanted = true;
-        runUntilInterrupted(this::leave);
+        closeRequested = true;
+        runUntilInterrupted(this::logOut);
       }
-      case IscsiMessage.Answer _,
+      case IscsiMessage.DirectResponse _,
           IscsiMessage.Notice
               _ -> {} // These are never sent, because the session has been terminated.
     }
     return request;
   }
 
-  private interface Waiting {
+  private interface BlockingAction {
     void run() throws InterruptedException;
   }
 
@@ -451,7 +453,7 @@ final class IscsiSession
    * Runs a blocking action and stops if the thread is interrupted. An interrupt means that the
    * connection is closing, so no outcome needs to be reported.
    */
-  private static void runUntilInterrupted(Waiting task) {
+  private static void runUntilInterrupted(BlockingAction task) {
     try {
       task.run();
     } catch (InterruptedException e) {
@@ -460,10 +462,10 @@ final class IscsiSession
   }
 
   private void execute(IscsiTask task) {
-    boolean isLong = task.isLong();
+    boolean isMultiPiece = task.isMultiPiece();
     try {
       while (!task.hasEnded()) {
-        if (exchange.isCut() || task.isAborted()) {
+        if (dispatcher.isAborted() || task.isAborted()) {
           task.endWithoutResponse();
         } else if (task.isExpired()) {
           task.refuse(ScsiStatus.BUSY);
@@ -474,7 +476,7 @@ final class IscsiSession
         }
       }
     } finally {
-      if (isLong) {
+      if (isMultiPiece) {
         runUntilInterrupted(() -> abandonRemainder(task));
       }
     }
@@ -494,14 +496,14 @@ final class IscsiSession
    */
   private void advanceToNextPiece(IscsiTask task) {
     if (task.returned() > 0) {
-      var gone = new CountDownLatch(1);
-      sendNotice(new IscsiMessage.Part(task, gone));
+      var released = new CountDownLatch(1);
+      sendNotice(new IscsiMessage.DataInPiece(task, released));
       // The buffer is in use until the data has been sent.
-      Uninterruptibles.awaitUninterruptibly(gone);
+      Uninterruptibles.awaitUninterruptibly(released);
     }
     task.nextPiece();
-    if (task.wanted() > 0) {
-      reader.ask(task);
+    if (task.neededBytes() > 0) {
+      reader.requestData(task);
       task.awaitData();
     }
   }
@@ -510,9 +512,9 @@ final class IscsiSession
    * Aborts a dispatched command, unless it completes first, and waits until it is no longer active.
    */
   void abort(IscsiTask task) throws InterruptedException, TimeoutException {
-    if (memory.forget(task)) {
+    if (memory.cancel(task)) {
       task.endWithoutResponse();
-      ended(task);
+      onTaskEnded(task);
     } else {
       task.abort();
     }
@@ -522,9 +524,9 @@ final class IscsiSession
    * Aborts all commands and frees the I_T nexus. The resources of the nexus thus become available
    * to other initiators before the logout response is sent.
    */
-  private void leave() throws InterruptedException {
+  private void logOut() throws InterruptedException {
     if (abortAll() && nexus != null) {
-      nexus.free();
+      nexus.releaseVolatileState();
       nexus.close();
     }
   }
@@ -534,7 +536,7 @@ final class IscsiSession
     boolean ended = true;
     for (IscsiTask task : tasks.all()) {
       try {
-        if (task.isComplete()) {
+        if (task.isDispatched()) {
           abort(task);
         }
       } catch (TimeoutException e) {
@@ -546,37 +548,39 @@ final class IscsiSession
   }
 
   @Override
-  public RequestDispatcher.Ended gone(IscsiMessage reply) {
+  public RequestDispatcher.ReplyTarget releaseReply(IscsiMessage reply) {
     return switch (reply) {
       case IscsiTask task -> {
         readBytes.lazySet(readBytes.getPlain() + task.returned());
         task.release();
         tasks.signal();
-        yield task.isComplete() ? RequestDispatcher.Ended.REQUEST : RequestDispatcher.Ended.NOTHING;
+        yield task.isDispatched()
+            ? RequestDispatcher.ReplyTarget.REQUEST
+            : RequestDispatcher.ReplyTarget.NOTHING;
       }
-      case IscsiMessage.Last last -> {
-        RequestDispatcher.Ended _ = gone(last.message());
-        yield RequestDispatcher.Ended.REFUSED;
+      case IscsiMessage.ShutdownResponse last -> {
+        RequestDispatcher.ReplyTarget _ = releaseReply(last.message());
+        yield RequestDispatcher.ReplyTarget.REFUSED;
       }
       case IscsiMessage.Logout logout when logout.endsSession() -> {
-        exchange.cut("logged out", Level.DEBUG);
-        yield RequestDispatcher.Ended.REQUEST;
+        dispatcher.abort("logged out", Level.DEBUG);
+        yield RequestDispatcher.ReplyTarget.REQUEST;
       }
       case TaskManagementRequest management when management.endsSessions() -> {
         lifecycleListener.resetTarget();
-        yield RequestDispatcher.Ended.REQUEST;
+        yield RequestDispatcher.ReplyTarget.REQUEST;
       }
       case IscsiMessage.Notice notice -> {
         notices.decrementAndGet();
-        if (notice instanceof IscsiMessage.Event) {
+        if (notice instanceof IscsiMessage.AsyncEvent) {
           shutdownNoticeSent.countDown();
-        } else if (notice instanceof IscsiMessage.Part part) {
+        } else if (notice instanceof IscsiMessage.DataInPiece part) {
           readBytes.lazySet(readBytes.getPlain() + part.task().returned());
-          part.gone().countDown();
+          part.released().countDown();
         }
-        yield RequestDispatcher.Ended.NOTHING;
+        yield RequestDispatcher.ReplyTarget.NOTHING;
       }
-      default -> RequestDispatcher.Ended.REQUEST;
+      default -> RequestDispatcher.ReplyTarget.REQUEST;
     };
   }
 
@@ -586,29 +590,29 @@ final class IscsiSession
   public void check(long now) {
     ping();
     if (lease.isTimedOut()) {
-      exchange.cut(
+      dispatcher.abort(
           "closed, the initiator has not answered a ping for %d s"
-              .formatted(InitiatorLivenessLease.SILENCE.toSeconds()),
+              .formatted(InitiatorLivenessLease.RESPONSE_TIMEOUT.toSeconds()),
           Level.WARNING);
     } else if (discoveryTimeout != null && discoveryTimeout.isExpired(now)) {
-      exchange.cut("closed, the discovery session timed out", Level.INFO);
+      dispatcher.abort("closed, the discovery session timed out", Level.INFO);
     } else if (now - lastDataCheck > DATA_CHECK_INTERVAL_NANOS) {
       lastDataCheck = now;
       if (tasks.all().stream().anyMatch(task -> task.isOverdue(now))) {
-        exchange.cut(
+        dispatcher.abort(
             "closed, the initiator did not send the data of a write in time", Level.WARNING);
       } else if (!lease.isValid() && tasks.all().stream().anyMatch(IscsiTask::isAwaitingData)) {
-        lease.want(); // Other commands may be waiting for that write.
+        lease.requestRenewal(); // Other commands may be waiting for that write.
       }
     }
   }
 
   @Override
-  public void wasCut(String why) {
+  public void onAborted(String reason) {
     shutdownNoticeSent.countDown();
     lease.end();
-    if (!endWanted) {
-      lifecycleListener.lost(why);
+    if (!closeRequested) {
+      lifecycleListener.onLost(reason);
     }
     server.env().ioWhenPossible(this::cancel);
   }
@@ -619,34 +623,39 @@ final class IscsiSession
     runUntilInterrupted(this::abortAll);
   }
 
-  private void over() {
-    server.watch().remove(this);
+  private void onClosed() {
+    server.watchdog().remove(this);
     memory.close();
     for (IscsiTask task : tasks.all()) {
-      forget(task); // The write data of this task never arrived.
+      discardUndispatched(task); // The write data of this task never arrived.
     }
-    CompletableFuture<Void> free = CompletableFuture.completedFuture(null);
+    CompletableFuture<Void> released = CompletableFuture.completedFuture(null);
     try {
       if (nexus != null) {
-        free = nexus.leave();
+        released = nexus.onNexusLoss();
       }
     } finally {
-      overAfter(free); // This also runs if leaving fails, for example for lack of memory.
+      notifyClosedAfter(
+          released); // This also runs if leaving fails, for example for lack of memory.
     }
   }
 
-  private void overAfter(CompletableFuture<Void> free) {
-    if (free.isDone()) {
-      lifecycleListener.over();
+  private void notifyClosedAfter(CompletableFuture<Void> released) {
+    if (released.isDone()) {
+      lifecycleListener.onClosed();
       return;
     }
-    CompletableFuture<Void> known = free.copy();
+    CompletableFuture<Void> releasedOrTimedOut = released.copy();
     CompletableFuture<Void> _ =
-        known.whenCompleteAsync((_, _) -> lifecycleListener.over(), server.env()::ioWhenPossible);
+        releasedOrTimedOut.whenCompleteAsync(
+            (_, _) -> lifecycleListener.onClosed(), server.env()::ioWhenPossible);
     Future<?> _ =
         server
             .env()
             .timer()
-            .schedule(() -> known.complete(null), RELEASE_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS);
+            .schedule(
+                () -> releasedOrTimedOut.complete(null),
+                RELEASE_TIMEOUT.toNanos(),
+                TimeUnit.NANOSECONDS);
   }
 }

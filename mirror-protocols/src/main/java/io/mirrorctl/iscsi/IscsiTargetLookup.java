@@ -21,8 +21,8 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns whether the initiator may use the target, but this node is not currently serving it. If the result is true, the initiator should retry later or at another
-   * portal.
+   * Returns whether the initiator may use the target, but this node is not currently serving it. If
+   * the result is true, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;
@@ -74,10 +74,10 @@ public interface IscsiTargetLookup {
    * Signals that a target cannot be used now, although it exists and the initiator is allowed to
    * use it.
    */
-  final class Unavailable extends Exception {
+  final class UnavailableException extends Exception {
     private static final long serialVersionUID = 1L;
 
-    public Unavailable(String message) {
+    public UnavailableException(String message) {
       super(message);
     }
   }
@@ -86,24 +86,25 @@ public interface IscsiTargetLookup {
    * Admits an initiator port that has logged in to an offered target.
    *
    * @param group the portal group through which the initiator has connected
-   * @param end a non-blocking callback to run when the initiator must no longer be served; it ends
-   *     the session as if the connection had been lost
+   * @param terminate a non-blocking callback to run when the initiator must no longer be served; it
+   *     ends the session as if the connection had been lost
    */
-  Nexus connect(String target, InitiatorPort initiator, int group, Runnable end) throws Unavailable;
+  Nexus connect(String target, InitiatorPort initiator, int group, Runnable terminate)
+      throws UnavailableException;
 
   /**
    * Reports a refused login, because an operator may have forgotten to allow the initiator.
    *
    * @param initiator the name that the initiator gave
    * @param peer the address from which it connected
-   * @param why the reason, without the initiator's name
+   * @param reason the reason, without the initiator's name
    */
-  default void refused(String initiator, String peer, String why) {}
+  default void onLoginRefused(String initiator, String peer, String reason) {}
 
   /**
    * Reports to operators that a session has ended without a logout.
    *
-   * @param why the reason, such as "the connection was reset"
+   * @param reason the reason, such as "the connection was reset"
    */
-  default void lost(String target, InitiatorPort initiator, String why) {}
+  default void onSessionLost(String target, InitiatorPort initiator, String reason) {}
 }

@@ -35,18 +35,18 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    */
   private static final long MAX_WAIT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
-  private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
+  private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
   /** The services that a session provides to its tasks. */
   interface Owner {
     /** Called when the task has its result. */
-    void ended(IscsiTask task);
+    void onTaskEnded(IscsiTask task);
 
     /**
      * Called when the task could not be completed without blocking, and must be executed on a
      * thread instead.
      */
-    void undone(IscsiTask task);
+    void onWouldBlock(IscsiTask task);
   }
 
   private final Owner owner;
@@ -57,7 +57,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private final byte[] cdb;
   private final int flags;
   private final boolean immediate;
-  private final long expected;
+  private final long expectedLength;
   private final long arrival;
 
   private volatile ScsiCommand command;
@@ -70,13 +70,13 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean begun;
 
   /** The total number of data bytes that the command receives from the initiator. */
-  private final long takes;
+  private final long dataOutBytes;
 
   /** The number of data bytes transferred before the current piece. */
-  private volatile long moved;
+  private volatile long transferredBytes;
 
   /** The number of bytes that the initiator must send for the current piece of the transfer. */
-  private volatile int wanted;
+  private volatile int neededBytes;
 
   /**
    * The state of the Data-Out sequences. The field is volatile because the thread that requests the
@@ -88,24 +88,24 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile long sequenceBegan;
 
   /** The timeout for the data that the initiator still has to send. */
-  private volatile @Nullable MessageTransferTimeout patience;
+  private volatile @Nullable MessageTransferTimeout dataTimeout;
 
   private @Nullable ByteBuffer data;
   private int received;
 
   private PayloadMemoryLimiter.@Nullable Share budget;
-  private int held;
+  private int reservedBytes;
 
   private @Nullable ScsiResult result;
 
   /** The result of an intermediate piece of a command that transfers its data in pieces. */
-  private @Nullable ScsiResult part;
+  private @Nullable ScsiResult pieceResult;
 
   /**
    * The remainder of a command that is executed in several pieces. The {@code part} field holds the
    * result of the previous piece.
    */
-  private @Nullable ScsiCommand next;
+  private @Nullable ScsiCommand remainder;
 
   /**
    * The number of data bytes that the command has for the initiator. If the command transfers its
@@ -114,9 +114,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private int available;
 
   /** The number of Data-In PDUs sent to the initiator. */
-  private int dataMessages;
+  private int dataInPdus;
 
-  private volatile boolean complete;
+  private volatile boolean dispatched;
 
   /**
    * The latch on which the task's thread waits for the next piece of data from the initiator. The
@@ -125,8 +125,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    */
   private volatile CountDownLatch dataArrived = new CountDownLatch(0);
 
-  private volatile @Nullable DualClockTimestamp askedAt;
-  private volatile boolean over;
+  private volatile @Nullable DualClockTimestamp dataRequestedAt;
+  private volatile boolean released;
 
   /** Creates a task for the command whose header has been read. */
   IscsiTask(Owner owner, Nexus nexus, PduReader pdu, InitiatorLivenessLease lease, Ticker ticker) {
@@ -139,20 +139,21 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     this.cdb = pdu.cdb();
     this.flags = pdu.flags();
     this.immediate = pdu.isImmediate();
-    this.expected = Integer.toUnsignedLong(pdu.u32(PduConstants.LENGTH_EXPECTED));
-    this.command = nexus.take(lun, cdb);
-    this.takes = command.takes();
-    boolean bothWays = has(PduConstants.WRITES) && has(PduConstants.READS);
-    boolean tooMuch = has(PduConstants.WRITES) && command.takesExactly() && expected > takes;
-    if (bothWays || tooMuch) {
+    this.expectedLength = Integer.toUnsignedLong(pdu.u32(PduConstants.EXPECTED_TRANSFER_LENGTH));
+    this.command = nexus.accept(lun, cdb);
+    this.dataOutBytes = command.dataOutLength();
+    boolean bidirectional = has(PduConstants.WRITES) && has(PduConstants.READS);
+    boolean tooMuch =
+        has(PduConstants.WRITES) && command.requiresExactLength() && expectedLength > dataOutBytes;
+    if (bidirectional || tooMuch) {
       refuse(new Sense(0x5, 0x2400));
     }
-    this.wanted = hasEnded() ? 0 : wantedNow();
+    this.neededBytes = hasEnded() ? 0 : computeNeededBytes();
   }
 
-  private int wantedNow() {
-    return has(PduConstants.WRITES) && command.takes() > 0
-        ? (int) Math.min(command.piece(), expected - moved)
+  private int computeNeededBytes() {
+    return has(PduConstants.WRITES) && command.dataOutLength() > 0
+        ? (int) Math.min(command.pieceLength(), expectedLength - transferredBytes)
         : 0;
   }
 
@@ -173,8 +174,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Returns the initiator's expected data transfer length in bytes. */
-  long expected() {
-    return expected;
+  long expectedLength() {
+    return expectedLength;
   }
 
   boolean modifies() {
@@ -183,7 +184,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   /** Returns whether the command has waited too long to be allowed to start. */
   boolean isExpired() {
-    return mayWaitFor() <= 0;
+    return maxWaitNanos() <= 0;
   }
 
   /**
@@ -191,14 +192,14 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * has transferred its first piece of data.
    */
   @Override
-  public long mayWaitFor() {
-    return moved > 0 ? Long.MAX_VALUE : arrival + MAX_WAIT_NANOS - ticker.read();
+  public long maxWaitNanos() {
+    return transferredBytes > 0 ? Long.MAX_VALUE : arrival + MAX_WAIT_NANOS - ticker.read();
   }
 
   // ---- data transfer
 
-  int wanted() {
-    return wanted;
+  int neededBytes() {
+    return neededBytes;
   }
 
   int received() {
@@ -209,12 +210,12 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * Records how much payload memory this task now holds, and returns any memory that it held before
    * to the limiter.
    */
-  void holds(PayloadMemoryLimiter.Share share, int bytes) {
+  void assignMemory(PayloadMemoryLimiter.Share share, int bytes) {
     if (budget != null) {
-      budget.give(held);
+      budget.release(reservedBytes);
     }
     budget = share;
-    held = bytes;
+    reservedBytes = bytes;
   }
 
   boolean holdsMemory() {
@@ -241,8 +242,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Returns whether the buffer is large enough for the command's current piece of data. */
-  boolean hasRoom() {
-    return data != null && data.limit() == wanted;
+  boolean hasFullBuffer() {
+    return data != null && data.limit() == neededBytes;
   }
 
   /** Returns the state of the Data-Out sequences, or null if no data is expected. */
@@ -257,53 +258,54 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   /**
    * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is
-   * recent if it is younger than {@code InitiatorLivenessLease.LENGTH}.
+   * recent if it is younger than {@code InitiatorLivenessLease.DURATION}.
    */
-  boolean isArriving() {
+  boolean isDataArriving() {
     DataOutTransfer sequences = dataOut;
     return sequences != null
-        && !sequences.isOver()
-        && ticker.read() - sequenceBegan < InitiatorLivenessLease.LENGTH.toNanos();
+        && !sequences.isSequenceComplete()
+        && ticker.read() - sequenceBegan < InitiatorLivenessLease.DURATION.toNanos();
   }
 
   /**
    * Sets the timeout for the data that the initiator must now send. Null means that no data is due.
    */
-  void setDataTimeout(@Nullable MessageTransferTimeout until) {
-    patience = until;
+  void setDataTimeout(@Nullable MessageTransferTimeout timeout) {
+    dataTimeout = timeout;
   }
 
   /** Returns whether the initiator's data is overdue at the given ticker time. */
   boolean isOverdue(long now) {
-    MessageTransferTimeout until = patience;
-    return until != null && (!complete || isAwaitingData()) && until.isExpired(now);
+    MessageTransferTimeout timeout = dataTimeout;
+    return timeout != null && (!dispatched || isAwaitingData()) && timeout.isExpired(now);
   }
 
   /** Returns an R2T that requests the missing data, up to the given number of bytes. */
-  Ready ask(int most) {
+  ReadyToTransfer nextR2t(int maxBytes) {
     DataOutTransfer sequences = dataOut == null ? DataOutTransfer.solicitedOnly() : dataOut;
-    int length = Math.min(most, wanted - received);
-    long from = moved + received;
-    Ready ready = new Ready(this, sequences.solicit(from, length), from, length);
+    int length = Math.min(maxBytes, neededBytes - received);
+    long from = transferredBytes + received;
+    ReadyToTransfer ready =
+        new ReadyToTransfer(this, sequences.solicit(from, length), from, length);
     expect(sequences);
     return ready;
   }
 
   /** Reads as much of a PDU's data as the task needs. Returns false if the data digest is wrong. */
-  boolean take(PduReader pdu) throws IOException {
-    if (!complete) {
-      return takeWanted(pdu);
+  boolean readData(PduReader pdu) throws IOException {
+    if (!dispatched) {
+      return readNeededData(pdu);
     }
     synchronized (this) {
-      return takeWanted(pdu);
+      return readNeededData(pdu);
     }
   }
 
-  private boolean takeWanted(PduReader pdu) throws IOException {
-    if (data == null || hasEnded() || (complete && !isAwaitingData())) {
-      return pdu.take(NOTHING);
+  private boolean readNeededData(PduReader pdu) throws IOException {
+    if (data == null || hasEnded() || (dispatched && !isAwaitingData())) {
+      return pdu.readData(NO_DATA);
     }
-    boolean intact = pdu.take(data.position(received));
+    boolean intact = pdu.readData(data.position(received));
     received = data.position();
     return intact;
   }
@@ -312,20 +314,20 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * Records that some of the write data was lost in transit. The command fails, unless it is
    * already executing and needs no further data.
    */
-  synchronized void lost(Sense sense) {
-    if (!complete || isAwaitingData()) {
+  synchronized void onDataLost(Sense sense) {
+    if (!dispatched || isAwaitingData()) {
       refuse(sense);
     }
   }
 
   /** Records that the task has received its data and has been dispatched for execution. */
   void markDispatched() {
-    complete = true;
+    dispatched = true;
   }
 
   /** Returns whether the reader thread has dispatched the task. */
-  boolean isComplete() {
-    return complete;
+  boolean isDispatched() {
+    return dispatched;
   }
 
   // ---- execution on the device
@@ -345,12 +347,12 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   /** Returns the size in bytes of the buffer that the command needs for one piece of read data. */
   int readBufferBytes() {
-    return command.gives() > 0 ? (int) command.piece() : 0;
+    return command.dataInLength() > 0 ? (int) command.pieceLength() : 0;
   }
 
   /** Returns whether the command is executed in several pieces. */
-  boolean isLong() {
-    return command.piece() < Math.max(command.takes(), command.gives());
+  boolean isMultiPiece() {
+    return command.pieceLength() < Math.max(command.dataOutLength(), command.dataInLength());
   }
 
   /** Starts the command; see {@link ScsiCommand#start}. */
@@ -364,7 +366,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   @Override
   public boolean mayBegin() {
-    boolean may = !command.modifies() || (countsFor() > 0 && (begun || !isExpired()));
+    boolean may = !command.modifies() || (remainingValidityNanos() > 0 && (begun || !isExpired()));
     if (may) {
       begun = true;
     }
@@ -372,20 +374,20 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   @Override
-  public long countsFor() {
+  public long remainingValidityNanos() {
     // Mark the lease as used, so that pings continue even if one long command is the session's only
     // activity.
-    lease.used();
-    return lease.left();
+    lease.onCommand();
+    return lease.remainingNanos();
   }
 
   @Override
-  public void ended(@Nullable ScsiResult of) {
-    if (of == null) {
-      owner.undone(this);
+  public void onEnded(@Nullable ScsiResult outcome) {
+    if (outcome == null) {
+      owner.onWouldBlock(this);
     } else {
-      end(of);
-      owner.ended(this);
+      end(outcome);
+      owner.onTaskEnded(this);
     }
   }
 
@@ -398,34 +400,34 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    */
   boolean execute() {
     begun = false;
-    ScsiResult of = command.execute(received(data), this);
-    if (of == null) {
+    ScsiResult outcome = command.execute(received(data), this);
+    if (outcome == null) {
       return false;
     }
     boolean hasMore =
-        of.status() == ScsiStatus.GOOD
-            && has(command.takes() > 0 ? PduConstants.WRITES : PduConstants.READS)
-            && moved + command.piece() < expected;
-    next = hasMore ? command.rest() : null;
-    if (next == null) {
-      end(of);
+        outcome.status() == ScsiStatus.GOOD
+            && has(command.dataOutLength() > 0 ? PduConstants.WRITES : PduConstants.READS)
+            && transferredBytes + command.pieceLength() < expectedLength;
+    remainder = hasMore ? command.remainder() : null;
+    if (remainder == null) {
+      end(outcome);
       return false;
     }
-    part = of;
-    available = available(of);
+    pieceResult = outcome;
+    available = available(outcome);
     return true;
   }
 
-  private static int available(ScsiResult of) {
-    return of.data() == null ? 0 : of.data().remaining();
+  private static int available(ScsiResult outcome) {
+    return outcome.data() == null ? 0 : outcome.data().remaining();
   }
 
-  private void end(ScsiResult of) {
+  private void end(ScsiResult outcome) {
     if (aborted) {
-      of.release();
+      outcome.release();
       result = ScsiResult.UNANSWERED;
     } else {
-      result = of;
+      result = outcome;
     }
     available = available(result);
   }
@@ -435,15 +437,15 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * initiator.
    */
   void nextPiece() {
-    part.release();
-    part = null;
-    long done = moved + command.piece();
-    moved = done;
-    command = next;
-    wanted = wantedNow();
+    pieceResult.release();
+    pieceResult = null;
+    long done = transferredBytes + command.pieceLength();
+    transferredBytes = done;
+    command = remainder;
+    neededBytes = computeNeededBytes();
     received = 0;
-    if (wanted > 0) {
-      data.clear().limit(wanted);
+    if (neededBytes > 0) {
+      data.clear().limit(neededBytes);
       synchronized (this) {
         dataArrived = new CountDownLatch(aborted ? 0 : 1);
       }
@@ -461,7 +463,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Signals that the data of the current piece has arrived. */
-  synchronized void arrived() {
+  synchronized void onDataArrived() {
     dataArrived.countDown();
   }
 
@@ -505,7 +507,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return result == null ? ScsiResult.UNANSWERED : result;
   }
 
-  boolean isAnswered() {
+  boolean hasResponse() {
     return result().status() != ScsiStatus.UNANSWERED;
   }
 
@@ -514,18 +516,20 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Returns the number of bytes that the command transferred before the current piece. */
-  long moved() {
-    return moved;
+  long transferredBytes() {
+    return transferredBytes;
   }
 
   /** Returns the number of data bytes to send to the initiator now. */
   int returned() {
-    return has(PduConstants.READS) ? (int) Math.min(available, expected - moved) : 0;
+    return has(PduConstants.READS)
+        ? (int) Math.min(available, expectedLength - transferredBytes)
+        : 0;
   }
 
   /** Returns a range of the data to send to the initiator. */
   ByteBuffer returned(int at, int length) {
-    ByteBuffer returned = (part == null ? result() : part).data();
+    ByteBuffer returned = (pieceResult == null ? result() : pieceResult).data();
     return length == returned.remaining()
         ? returned
         : returned.slice(returned.position() + at, length);
@@ -535,38 +539,41 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * Returns the residual count, which is the command's transfer length minus the expected length,
    * in bytes. The count is negative if the transfer is shorter than expected.
    */
-  long overflow() {
+  long residual() {
     if (has(PduConstants.WRITES)) {
-      long taken = moved + received;
-      boolean isCutShort = !isGood() && moved + command.piece() < takes && taken < expected;
-      return (isCutShort ? taken : takes) - expected;
+      long taken = transferredBytes + received;
+      boolean isCutShort =
+          !isGood()
+              && transferredBytes + command.pieceLength() < dataOutBytes
+              && taken < expectedLength;
+      return (isCutShort ? taken : dataOutBytes) - expectedLength;
     }
-    long unread = isGood() ? Math.max(0, command.gives() - command.piece()) : 0;
-    return moved + available + unread - expected;
+    long unread = isGood() ? Math.max(0, command.dataInLength() - command.pieceLength()) : 0;
+    return transferredBytes + available + unread - expectedLength;
   }
 
   /** Returns the number of R2Ts issued for this task. */
-  int asked() {
-    return dataOut == null ? 0 : dataOut.asked();
+  int r2tCount() {
+    return dataOut == null ? 0 : dataOut.r2tCount();
   }
 
   /** Counts a Data-In PDU and returns the previous count. */
-  int countDataMessage() {
-    return dataMessages++;
+  int nextDataSn() {
+    return dataInPdus++;
   }
 
   /** Returns the number of Data-In and R2T PDUs sent before the response. */
-  int messages() {
-    return dataMessages + asked();
+  int expDataSn() {
+    return dataInPdus + r2tCount();
   }
 
   /** Returns when data was last requested from the initiator, or null if none was requested. */
-  @Nullable DualClockTimestamp askedAt() {
-    return askedAt;
+  @Nullable DualClockTimestamp dataRequestedAt() {
+    return dataRequestedAt;
   }
 
-  void askedAt(DualClockTimestamp now) {
-    askedAt = now;
+  void dataRequestedAt(DualClockTimestamp now) {
+    dataRequestedAt = now;
   }
 
   /** Releases the buffer of received data. */
@@ -582,14 +589,14 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     releaseData();
     result().release();
     if (budget != null) {
-      budget.give(held);
+      budget.release(reservedBytes);
       budget = null;
     }
-    over = true;
+    released = true;
   }
 
   /** Returns whether the task has released all its resources. */
   boolean isReleased() {
-    return over;
+    return released;
   }
 }

@@ -28,18 +28,18 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
   private static final byte[] ZEROES = new byte[PduConstants.HEADER_BYTES];
 
-  private final LoginParameters agreed;
+  private final LoginParameters parameters;
   private final CommandWindow window;
   private final InitiatorLivenessLease lease;
-  private final BooleanSupplier dataArrives;
-  private final Consumer<IscsiTask> leaving;
+  private final BooleanSupplier isDataArriving;
+  private final Consumer<IscsiTask> retireTask;
   private final GatheringWriteBuffer out;
 
   /** The buffer in which {@link #out} collects headers and other short items. */
   private final ByteBuffer staging;
 
   private final Digest digest = new Digest();
-  private int status;
+  private int statSn;
 
   /** A command whose data is only partly in the batch. */
   private @Nullable IscsiTask unfinished;
@@ -48,40 +48,40 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
    * Whether the data that is being sent is the last data of the current command. If so, the
    * command's response is sent next.
    */
-  private boolean ends;
+  private boolean isLastPiece;
 
   /** The number of bytes that the batch has already taken from the command's current data. */
   private int sentBytes;
 
   /** The maximum number of data bytes that the initiator accepts in one PDU. */
-  private int segment;
+  private int maxSegmentBytes;
 
   /**
    * Creates an empty batch.
    *
-   * @param status the next status sequence number
-   * @param dataArrives returns whether solicited data is in flight, which makes the batch defer a
-   *     ping. The batch makes this check because it determines the order of pings and data
+   * @param statSn the next status sequence number
+   * @param isDataArriving returns whether solicited data is in flight, which makes the batch defer
+   *     a ping. The batch makes this check because it determines the order of pings and data
    *     requests.
-   * @param leaving notified of each command that has ended, before its response is assembled
+   * @param retireTask notified of each command that has ended, before its response is assembled
    */
   PduBatch(
-      LoginParameters agreed,
-      int status,
+      LoginParameters parameters,
+      int statSn,
       CommandWindow window,
       InitiatorLivenessLease lease,
-      BooleanSupplier dataArrives,
-      Consumer<IscsiTask> leaving,
+      BooleanSupplier isDataArriving,
+      Consumer<IscsiTask> retireTask,
       AlignedBuffers memory) {
-    this.agreed = agreed;
-    this.status = status;
+    this.parameters = parameters;
+    this.statSn = statSn;
     this.window = window;
     this.lease = lease;
-    this.dataArrives = dataArrives;
-    this.leaving = leaving;
+    this.isDataArriving = isDataArriving;
+    this.retireTask = retireTask;
     this.out = new GatheringWriteBuffer(memory);
     this.staging = out.staging();
-    this.segment = agreed.segmentToInitiator();
+    this.maxSegmentBytes = parameters.segmentToInitiator();
   }
 
   @Override
@@ -102,7 +102,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
         return true;
       }
       out.clear();
-      segments();
+      addDataInPdus();
     }
     return false;
   }
@@ -121,189 +121,192 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   @Override
   public void add(IscsiMessage message) {
     switch (message) {
-      case IscsiTask task -> command(task);
-      case IscsiMessage.Last last -> add(last.message());
-      case IscsiMessage.Ready ready -> ready(ready);
-      case IscsiMessage.Part part -> data(part.task(), false);
-      case IscsiMessage.Ping _ when dataArrives.getAsBoolean() -> lease.deferPing();
+      case IscsiTask task -> addCommandResult(task);
+      case IscsiMessage.ShutdownResponse last -> add(last.message());
+      case IscsiMessage.ReadyToTransfer ready -> addR2t(ready);
+      case IscsiMessage.DataInPiece part -> addData(part.task(), false);
+      case IscsiMessage.Ping _ when isDataArriving.getAsBoolean() -> lease.deferPing();
       case IscsiMessage.Ping ping -> {
-        int at = begin(PduConstants.NOP_IN, PduConstants.FINAL, PduConstants.NO_TAG, false);
+        int at = beginPdu(PduConstants.NOP_IN, PduConstants.FINAL, PduConstants.NO_TAG, false);
         staging
             .putLong(at + PduConstants.LUN, ping.lun())
-            .putInt(at + PduConstants.TRANSFER_TAG, lease.sending());
-        end(at, NO_DATA);
+            .putInt(at + PduConstants.TRANSFER_TAG, lease.beginPing());
+        endPdu(at, NO_DATA);
       }
       case IscsiMessage.Echo echo -> {
-        int at = begin(PduConstants.NOP_IN, PduConstants.FINAL, echo.tag(), true);
+        int at = beginPdu(PduConstants.NOP_IN, PduConstants.FINAL, echo.tag(), true);
         staging.putInt(at + PduConstants.TRANSFER_TAG, PduConstants.NO_TAG);
-        end(at, echo.data());
+        endPdu(at, echo.data());
       }
       case TaskManagementRequest management -> {
         int at =
-            begin(PduConstants.MANAGEMENT_RESPONSE, PduConstants.FINAL, management.tag(), true);
-        staging.put(at + PduConstants.ANSWER, (byte) management.response());
-        end(at, NO_DATA);
+            beginPdu(PduConstants.MANAGEMENT_RESPONSE, PduConstants.FINAL, management.tag(), true);
+        staging.put(at + PduConstants.RESPONSE_CODE, (byte) management.response());
+        endPdu(at, NO_DATA);
       }
-      case IscsiMessage.Text text -> text(text);
+      case IscsiMessage.Text text -> addTextResponse(text);
       case IscsiMessage.Logout logout -> {
-        int at = begin(PduConstants.LOGOUT_RESPONSE, PduConstants.FINAL, logout.tag(), true);
-        staging.put(at + PduConstants.ANSWER, (byte) logout.response());
-        staging.putShort(at + PduConstants.TIME2WAIT, (short) agreed.time2Wait());
-        end(at, NO_DATA);
+        int at = beginPdu(PduConstants.LOGOUT_RESPONSE, PduConstants.FINAL, logout.tag(), true);
+        staging.put(at + PduConstants.RESPONSE_CODE, (byte) logout.response());
+        staging.putShort(at + PduConstants.TIME2WAIT, (short) parameters.time2Wait());
+        endPdu(at, NO_DATA);
       }
-      case IscsiMessage.Rejection rejection -> reject(rejection.reason(), rejection.header());
-      case IscsiMessage.Damage damage -> reject(PduConstants.DATA_DIGEST, damage.header());
-      case IscsiMessage.Event event -> {
-        int at = begin(PduConstants.ASYNC, PduConstants.FINAL, PduConstants.NO_TAG, true);
+      case IscsiMessage.Rejection rejection -> addReject(rejection.reason(), rejection.header());
+      case IscsiMessage.DataDigestError damage ->
+          addReject(PduConstants.DATA_DIGEST_ERROR, damage.header());
+      case IscsiMessage.AsyncEvent event -> {
+        int at = beginPdu(PduConstants.ASYNC, PduConstants.FINAL, PduConstants.NO_TAG, true);
         staging.put(at + PduConstants.EVENT, (byte) event.code());
-        staging.putShort(at + PduConstants.TIME2WAIT, (short) agreed.time2Wait());
-        end(at, NO_DATA);
+        staging.putShort(at + PduConstants.TIME2WAIT, (short) parameters.time2Wait());
+        endPdu(at, NO_DATA);
       }
     }
   }
 
-  private void reject(int reason, ByteBuffer header) {
-    int at = begin(PduConstants.REJECT, PduConstants.FINAL, PduConstants.NO_TAG, true);
-    staging.put(at + PduConstants.ANSWER, (byte) reason);
-    end(at, header);
+  private void addReject(int reason, ByteBuffer header) {
+    int at = beginPdu(PduConstants.REJECT, PduConstants.FINAL, PduConstants.NO_TAG, true);
+    staging.put(at + PduConstants.RESPONSE_CODE, (byte) reason);
+    endPdu(at, header);
   }
 
-  private void ready(IscsiMessage.Ready ready) {
-    int at = begin(PduConstants.READY, PduConstants.FINAL, ready.task().tag(), false);
+  private void addR2t(IscsiMessage.ReadyToTransfer ready) {
+    int at = beginPdu(PduConstants.R2T, PduConstants.FINAL, ready.task().tag(), false);
     staging
         .putLong(at + PduConstants.LUN, ready.task().lun())
         .putInt(at + PduConstants.TRANSFER_TAG, ready.number())
-        .putInt(at + PduConstants.DATA_NUMBER, ready.number())
+        .putInt(at + PduConstants.DATA_SN, ready.number())
         .putInt(at + PduConstants.DATA_OFFSET, (int) ready.offset())
-        .putInt(at + PduConstants.LENGTH_WANTED, ready.length());
-    end(at, NO_DATA);
+        .putInt(at + PduConstants.DESIRED_TRANSFER_LENGTH, ready.length());
+    endPdu(at, NO_DATA);
   }
 
-  private void text(IscsiMessage.Text text) {
-    TextRequestHandler.TextAnswer answer = text.answer();
+  private void addTextResponse(IscsiMessage.Text text) {
+    TextRequestHandler.TextResponse answer = text.answer();
     int flags =
         (answer.isFinal() ? PduConstants.FINAL : 0)
             | (answer.continues() ? PduConstants.CONTINUE : 0);
-    int at = begin(PduConstants.TEXT_RESPONSE, flags, text.tag(), true);
+    int at = beginPdu(PduConstants.TEXT_RESPONSE, flags, text.tag(), true);
     staging.putInt(at + PduConstants.TRANSFER_TAG, answer.tag());
     if (answer.tag() != PduConstants.NO_TAG) {
       staging.putLong(at + PduConstants.LUN, text.lun());
     }
-    end(at, answer.text());
-    segment = text.segmentToInitiator();
+    endPdu(at, answer.text());
+    maxSegmentBytes = text.segmentToInitiator();
   }
 
-  private void command(IscsiTask task) {
-    leaving.accept(task);
-    if (!task.isAnswered()) {
+  private void addCommandResult(IscsiTask task) {
+    retireTask.accept(task);
+    if (!task.hasResponse()) {
       return;
     }
     if (task.returned() == 0) {
-      response(task);
+      addScsiResponse(task);
     } else {
-      data(task, true);
+      addData(task, true);
     }
   }
 
-  private void data(IscsiTask task, boolean isLast) {
+  private void addData(IscsiTask task, boolean isLast) {
     unfinished = task;
-    ends = isLast;
+    isLastPiece = isLast;
     sentBytes = 0;
-    segments();
+    addDataInPdus();
   }
 
   /**
    * Adds Data-In PDUs for the partly sent command, until all its data has been added or the batch
    * is full.
    */
-  private void segments() {
+  private void addDataInPdus() {
     IscsiTask task = unfinished;
     int all = task.returned();
     while (sentBytes < all && out.hasRoom(MAX_OVERHEAD_BYTES, 1)) {
-      int burst = agreed.maxBurst() - (int) ((task.moved() + sentBytes) % agreed.maxBurst());
-      int length = Math.min(Math.min(segment, burst), all - sentBytes);
-      segment(task, length, length == burst);
+      int burst =
+          parameters.maxBurst()
+              - (int) ((task.transferredBytes() + sentBytes) % parameters.maxBurst());
+      int length = Math.min(Math.min(maxSegmentBytes, burst), all - sentBytes);
+      addDataInPdu(task, length, length == burst);
       sentBytes += length;
     }
     if (sentBytes == all) {
       unfinished = null;
-      if (ends && !task.isGood()) {
-        response(task);
+      if (isLastPiece && !task.isGood()) {
+        addScsiResponse(task);
       }
     }
   }
 
-  private void segment(IscsiTask task, int length, boolean endsBurst) {
-    boolean last = ends && sentBytes + length == task.returned();
+  private void addDataInPdu(IscsiTask task, int length, boolean endsBurst) {
+    boolean last = isLastPiece && sentBytes + length == task.returned();
     boolean withStatus = last && task.isGood();
     int at =
-        begin(
+        beginPdu(
             PduConstants.DATA_IN,
             last || endsBurst ? PduConstants.FINAL : 0,
             task.tag(),
             withStatus);
     staging
         .putInt(at + PduConstants.TRANSFER_TAG, PduConstants.NO_TAG)
-        .putInt(at + PduConstants.DATA_NUMBER, task.countDataMessage())
-        .putInt(at + PduConstants.DATA_OFFSET, (int) (task.moved() + sentBytes));
+        .putInt(at + PduConstants.DATA_SN, task.nextDataSn())
+        .putInt(at + PduConstants.DATA_OFFSET, (int) (task.transferredBytes() + sentBytes));
     if (withStatus) {
       staging.put(at + PduConstants.FLAGS, (byte) (PduConstants.FINAL | PduConstants.WITH_STATUS));
-      residual(at, task);
+      putResidual(at, task);
     }
-    end(at, task.returned(sentBytes, length));
+    endPdu(at, task.returned(sentBytes, length));
   }
 
-  private void response(IscsiTask task) {
+  private void addScsiResponse(IscsiTask task) {
     ScsiResult result = task.result();
-    int at = begin(PduConstants.RESPONSE, PduConstants.FINAL, task.tag(), true);
+    int at = beginPdu(PduConstants.RESPONSE, PduConstants.FINAL, task.tag(), true);
     staging
         .put(at + PduConstants.STATUS, (byte) result.status().code())
-        .putInt(at + PduConstants.EXPECTED_DATA, task.messages());
-    residual(at, task);
+        .putInt(at + PduConstants.EXP_DATA_SN, task.expDataSn());
+    putResidual(at, task);
     ByteBuffer sense = result.sense();
     if (sense == null) {
-      end(at, NO_DATA);
+      endPdu(at, NO_DATA);
     } else {
       int length = sense.remaining();
-      end(at, ByteBuffer.allocate(2 + length).putShort((short) length).put(sense).flip());
+      endPdu(at, ByteBuffer.allocate(2 + length).putShort((short) length).put(sense).flip());
     }
   }
 
-  private void residual(int at, IscsiTask task) {
-    long over = task.overflow();
-    if (over != 0) {
-      int flag = over > 0 ? PduConstants.OVERFLOW : PduConstants.UNDERFLOW;
+  private void putResidual(int at, IscsiTask task) {
+    long residual = task.residual();
+    if (residual != 0) {
+      int flag = residual > 0 ? PduConstants.OVERFLOW : PduConstants.UNDERFLOW;
       staging
           .put(at + PduConstants.FLAGS, (byte) (staging.get(at + PduConstants.FLAGS) | flag))
-          .putInt(at + PduConstants.RESIDUAL, (int) Math.min(Math.abs(over), 0xffffffffL));
+          .putInt(at + PduConstants.RESIDUAL, (int) Math.min(Math.abs(residual), 0xffffffffL));
     }
   }
 
   /** Starts a header, and returns its position in the staging buffer. */
-  private int begin(int opcode, int flags, int tag, boolean hasStatus) {
+  private int beginPdu(int opcode, int flags, int tag, boolean hasStatus) {
     int at = staging.position();
     staging.put(ZEROES);
     staging
         .put(at, (byte) opcode)
         .put(at + PduConstants.FLAGS, (byte) flags)
         .putInt(at + PduConstants.TASK_TAG, tag)
-        .putInt(at + PduConstants.STATUS_NUMBER, hasStatus ? status++ : status)
-        .putInt(at + PduConstants.EXPECTED_COMMAND, window.expected())
-        .putInt(at + PduConstants.HIGHEST_COMMAND, window.highest());
+        .putInt(at + PduConstants.STAT_SN, hasStatus ? statSn++ : statSn)
+        .putInt(at + PduConstants.EXP_CMD_SN, window.expCmdSn())
+        .putInt(at + PduConstants.MAX_CMD_SN, window.maxCmdSn());
     return at;
   }
 
   /** Completes a PDU with its data, which must remain unchanged until it has been sent. */
-  private void end(int at, ByteBuffer data) {
+  private void endPdu(int at, ByteBuffer data) {
     int length = data.remaining();
-    staging.putInt(at + PduConstants.EXTRA_WORDS, length);
-    if (agreed.headerDigest()) {
-      staging.putInt(digest.add(staging.slice(at, PduConstants.HEADER_BYTES)).end());
+    staging.putInt(at + PduConstants.TOTAL_AHS_LENGTH, length);
+    if (parameters.headerDigest()) {
+      staging.putInt(digest.add(staging.slice(at, PduConstants.HEADER_BYTES)).finish());
     }
     if (length == 0) {
       return;
     }
-    if (agreed.dataDigest()) {
+    if (parameters.dataDigest()) {
       digest.add(data);
     }
     out.addData(data);
@@ -311,8 +314,8 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
     if (padding > 0) {
       staging.put(ZEROES, 0, padding);
     }
-    if (agreed.dataDigest()) {
-      staging.putInt(digest.add(ByteBuffer.wrap(ZEROES, 0, padding)).end());
+    if (parameters.dataDigest()) {
+      staging.putInt(digest.add(ByteBuffer.wrap(ZEROES, 0, padding)).finish());
     }
   }
 }

@@ -15,28 +15,28 @@ final class PduConstants {
 
   // Offsets of the fields that all or most headers have.
   static final int FLAGS = 1;
-  static final int EXTRA_WORDS = 4;
+  static final int TOTAL_AHS_LENGTH = 4;
   static final int LUN = 8;
   static final int TASK_TAG = 16;
   static final int TRANSFER_TAG = 20;
-  static final int COMMAND_NUMBER = 24;
-  static final int STATUS_NUMBER = 24;
-  static final int EXPECTED_COMMAND = 28;
-  static final int HIGHEST_COMMAND = 32;
+  static final int CMD_SN = 24;
+  static final int STAT_SN = 24;
+  static final int EXP_CMD_SN = 28;
+  static final int MAX_CMD_SN = 32;
 
   // Offsets of fields in specific PDU types.
-  static final int ANSWER = 2;
+  static final int RESPONSE_CODE = 2;
   static final int STATUS = 3;
-  static final int LENGTH_EXPECTED = 20;
+  static final int EXPECTED_TRANSFER_LENGTH = 20;
   static final int CDB = 32;
-  static final int CONNECTION = 20;
+  static final int CID = 20;
   static final int REFERENCED_TAG = 20;
-  static final int REFERENCED_NUMBER = 32;
-  static final int DATA_NUMBER = 36;
+  static final int REF_CMD_SN = 32;
+  static final int DATA_SN = 36;
   static final int DATA_OFFSET = 40;
-  static final int LENGTH_WANTED = 44;
+  static final int DESIRED_TRANSFER_LENGTH = 44;
   static final int RESIDUAL = 44;
-  static final int EXPECTED_DATA = 36;
+  static final int EXP_DATA_SN = 36;
   static final int EVENT = 36;
   static final int TIME2WAIT = 40;
 
@@ -60,7 +60,7 @@ final class PduConstants {
   static final int TEXT_RESPONSE = 0x24;
   static final int DATA_IN = 0x25;
   static final int LOGOUT_RESPONSE = 0x26;
-  static final int READY = 0x31;
+  static final int R2T = 0x31;
   static final int ASYNC = 0x32;
   static final int REJECT = 0x3f;
 
@@ -74,7 +74,7 @@ final class PduConstants {
   static final int WITH_STATUS = 0x01;
 
   // Reject reasons.
-  static final int DATA_DIGEST = 0x02;
+  static final int DATA_DIGEST_ERROR = 0x02;
   static final int PROTOCOL_ERROR = 0x04;
   static final int NOT_SUPPORTED = 0x05;
   static final int TOO_MANY_IMMEDIATE = 0x06;
@@ -108,7 +108,7 @@ final class PduConstants {
      * Returns the digest of all added bytes, and resets the digest. The result is ready to be
      * written to a big-endian buffer.
      */
-    int end() {
+    int finish() {
       int digest = Integer.reverseBytes((int) crc.getValue());
       crc.reset();
       return digest;

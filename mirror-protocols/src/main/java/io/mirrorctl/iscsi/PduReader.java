@@ -17,19 +17,19 @@ import org.jspecify.annotations.Nullable;
  */
 final class PduReader {
   /** The type of the additional header segment that holds the rest of a long CDB. */
-  private static final int LONG_CDB = 1;
+  private static final int EXTENDED_CDB = 1;
 
   private final ConnectionInputBuffer input;
-  private final MessageTransferTimeout patience;
+  private final MessageTransferTimeout stallTimeout;
   private final ByteBuffer header = ByteBuffer.allocate(PduConstants.HEADER_BYTES);
   private final Digest digest = new Digest();
 
   private boolean headerDigest;
   private boolean dataDigest;
-  private int maxSegmentBytes = IscsiOperationalParameters.DEFAULT_SEGMENT;
+  private int maxSegmentBytes = IscsiOperationalParameters.DEFAULT_SEGMENT_BYTES;
 
   /** The additional header segments of the current PDU. */
-  private byte[] extra = {};
+  private byte[] ahs = {};
 
   /** The data length of the current PDU. */
   private int length;
@@ -37,22 +37,22 @@ final class PduReader {
   /**
    * Creates a reader.
    *
-   * @param patience the timeout for a PDU that has started to arrive
+   * @param stallTimeout the timeout for a PDU that has started to arrive
    */
-  PduReader(ConnectionInputBuffer input, MessageTransferTimeout patience) {
+  PduReader(ConnectionInputBuffer input, MessageTransferTimeout stallTimeout) {
     this.input = input;
-    this.patience = patience;
+    this.stallTimeout = stallTimeout;
   }
 
   /** Applies the negotiated parameters to all PDUs after the login. */
-  void applyLoginParameters(LoginParameters terms) {
-    headerDigest = terms.headerDigest();
-    dataDigest = terms.dataDigest();
-    maxSegmentBytes = terms.segmentToTarget();
+  void applyLoginParameters(LoginParameters parameters) {
+    headerDigest = parameters.headerDigest();
+    dataDigest = parameters.dataDigest();
+    maxSegmentBytes = parameters.segmentToTarget();
   }
 
   /** Returns whether at least the beginning of another PDU has arrived. */
-  boolean moreArrived() {
+  boolean hasBufferedInput() {
     return input.buffered() > 0;
   }
 
@@ -66,37 +66,37 @@ final class PduReader {
       if (!input.await(1)) {
         return false;
       }
-      patience.begin(0);
+      stallTimeout.start(0);
       input.require(PduConstants.HEADER_BYTES);
     }
-    takeHeader();
-    patience.end();
+    readHeader();
+    stallTimeout.stop();
     return true;
   }
 
   /** Reads the next header if the whole PDU has arrived. */
   boolean tryNext() throws IOException {
-    if (!input.has(PduConstants.HEADER_BYTES)) {
+    if (!input.tryFill(PduConstants.HEADER_BYTES)) {
       return false;
     }
     ByteBuffer bytes = input.bytes();
     int at = bytes.position();
-    int data = bytes.getInt(at + PduConstants.EXTRA_WORDS) & 0xffffff;
+    int data = bytes.getInt(at + PduConstants.TOTAL_AHS_LENGTH) & 0xffffff;
     int whole =
         PduConstants.HEADER_BYTES
-            + extraBytes(bytes.get(at + PduConstants.EXTRA_WORDS))
+            + ahsBytes(bytes.get(at + PduConstants.TOTAL_AHS_LENGTH))
             + wireBytes(data);
     if (headerDigest) {
       whole += Digest.BYTES;
     }
-    if (whole > ConnectionInputBuffer.BUFFER_BYTES || !input.has(whole)) {
+    if (whole > ConnectionInputBuffer.BUFFER_BYTES || !input.tryFill(whole)) {
       return false;
     }
-    takeHeader();
+    readHeader();
     return true;
   }
 
-  private static int extraBytes(byte words) {
+  private static int ahsBytes(byte words) {
     return Integer.BYTES * Byte.toUnsignedInt(words);
   }
 
@@ -108,27 +108,28 @@ final class PduReader {
     return data == 0 ? 0 : data + PduConstants.padding(data) + (dataDigest ? Digest.BYTES : 0);
   }
 
-  private void takeHeader() throws IOException {
+  private void readHeader() throws IOException {
     input.bytes().get(header.array());
-    length = header.getInt(PduConstants.EXTRA_WORDS) & 0xffffff;
-    int more = extraBytes(header.get(PduConstants.EXTRA_WORDS));
-    if (more > 0) {
-      input.require(more);
-      extra = new byte[more];
-      input.bytes().get(extra);
-    } else if (extra.length > 0) {
-      extra = new byte[0];
+    length = header.getInt(PduConstants.TOTAL_AHS_LENGTH) & 0xffffff;
+    int ahsLength = ahsBytes(header.get(PduConstants.TOTAL_AHS_LENGTH));
+    if (ahsLength > 0) {
+      input.require(ahsLength);
+      ahs = new byte[ahsLength];
+      input.bytes().get(ahs);
+    } else if (ahs.length > 0) {
+      ahs = new byte[0];
     }
     if (headerDigest) {
       input.require(Digest.BYTES);
-      int right = digest.add(header).add(ByteBuffer.wrap(extra)).end();
-      if (input.bytes().getInt() != right) {
+      int expectedDigest = digest.add(header).add(ByteBuffer.wrap(ahs)).finish();
+      if (input.bytes().getInt() != expectedDigest) {
         throw new ProtocolViolation("the header digest is wrong");
       }
     }
     if (length > maxSegmentBytes) {
       throw new ProtocolViolation(
-          "received a PDU with %d bytes of data, but the negotiated limit is %d".formatted(length, maxSegmentBytes));
+          "received a PDU with %d bytes of data, but the negotiated limit is %d"
+              .formatted(length, maxSegmentBytes));
     }
   }
 
@@ -172,12 +173,12 @@ final class PduReader {
   /** Returns the CDB of a command, including any extension from an additional header segment. */
   byte[] cdb() {
     byte[] cdb = Arrays.copyOfRange(header.array(), PduConstants.CDB, PduConstants.HEADER_BYTES);
-    if (extra.length < 4 || extra[2] != LONG_CDB) {
+    if (ahs.length < 4 || ahs[2] != EXTENDED_CDB) {
       return cdb;
     }
-    int rest = Math.min((extra[0] & 0xff) << 8 | (extra[1] & 0xff), extra.length - 3) - 1;
+    int rest = Math.min((ahs[0] & 0xff) << 8 | (ahs[1] & 0xff), ahs.length - 3) - 1;
     byte[] all = Arrays.copyOf(cdb, cdb.length + Math.max(0, rest));
-    System.arraycopy(extra, 4, all, cdb.length, all.length - cdb.length);
+    System.arraycopy(ahs, 4, all, cdb.length, all.length - cdb.length);
     return all;
   }
 
@@ -198,14 +199,14 @@ final class PduReader {
    * Returns at most the given number of data bytes and discards the rest. Returns null if the data
    * digest is wrong.
    */
-  @Nullable ByteBuffer data(int most) throws IOException {
-    ByteBuffer data = ByteBuffer.allocate(Math.min(most, length));
-    return take(data) ? data.flip() : null;
+  @Nullable ByteBuffer data(int maxBytes) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(Math.min(maxBytes, length));
+    return readData(data) ? data.flip() : null;
   }
 
   /** Discards the data, and returns whether its digest is correct. */
-  boolean drop() throws IOException {
-    return take(ByteBuffer.allocate(0));
+  boolean skipData() throws IOException {
+    return readData(ByteBuffer.allocate(0));
   }
 
   /**
@@ -213,13 +214,13 @@ final class PduReader {
    *
    * @return whether the data digest is correct
    */
-  boolean take(ByteBuffer into) throws IOException {
+  boolean readData(ByteBuffer into) throws IOException {
     if (length == 0) {
       return true;
     }
-    boolean late = input.buffered() < wireBytes(length);
-    if (late) {
-      patience.begin(length);
+    boolean mayBlock = input.buffered() < wireBytes(length);
+    if (mayBlock) {
+      stallTimeout.start(length);
     }
     int begin = into.position();
     int fits = Math.min(into.remaining(), length);
@@ -233,10 +234,10 @@ final class PduReader {
     boolean intact = true;
     if (dataDigest) {
       input.require(Digest.BYTES);
-      intact = input.bytes().getInt() == digest.end();
+      intact = input.bytes().getInt() == digest.finish();
     }
-    if (late) {
-      patience.end();
+    if (mayBlock) {
+      stallTimeout.stop();
     }
     return intact;
   }

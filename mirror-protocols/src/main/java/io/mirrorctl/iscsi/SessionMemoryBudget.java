@@ -11,7 +11,8 @@ import java.util.ArrayDeque;
  * in which they request it. The reader thread never waits for memory, because it must keep reading
  * data for commands that already have buffers. Unsolicited data needs a buffer immediately, and
  * therefore has its own budget. Commands with little data never wait for memory. If small commands
- * had to wait, a SCSI reservation command could deadlock, because the commands queued behind it may hold all the memory.
+ * had to wait, a SCSI reservation command could deadlock, because the commands queued behind it may
+ * hold all the memory.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -23,57 +24,57 @@ final class SessionMemoryBudget {
   static final int SMALL_BUFFER_BYTES = 16 << 10;
 
   private final Env env;
-  private final PayloadMemoryLimiter.Share little;
-  private final PayloadMemoryLimiter.Share asked;
-  private final PayloadMemoryLimiter.Share unasked;
+  private final PayloadMemoryLimiter.Share small;
+  private final PayloadMemoryLimiter.Share solicited;
+  private final PayloadMemoryLimiter.Share unsolicited;
 
   @GuardedBy("this")
-  private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
+  private final ArrayDeque<Waiter> waiting = new ArrayDeque<>();
 
   /**
    * Whether the task at the head of the queue has already requested its memory and is waiting for
    * the grant.
    */
   @GuardedBy("this")
-  private boolean inTurn;
+  private boolean grantPending;
 
   @GuardedBy("this")
   private boolean closed;
 
-  private record Waiting(IscsiTask task, int bytes, Runnable then) {}
+  private record Waiter(IscsiTask task, int bytes, Runnable callback) {}
 
   /**
    * Creates the budget of a session.
    *
-   * @param little the unlimited share for small buffers
-   * @param asked the share for read data and solicited write data
-   * @param unasked the share for unsolicited data that initiators send with their commands
+   * @param small the unlimited share for small buffers
+   * @param solicited the share for read data and solicited write data
+   * @param unsolicited the share for unsolicited data that initiators send with their commands
    */
   SessionMemoryBudget(
       Env env,
-      PayloadMemoryLimiter.Share little,
-      PayloadMemoryLimiter.Share asked,
-      PayloadMemoryLimiter.Share unasked) {
+      PayloadMemoryLimiter.Share small,
+      PayloadMemoryLimiter.Share solicited,
+      PayloadMemoryLimiter.Share unsolicited) {
     this.env = env;
-    this.little = little;
-    this.asked = asked;
-    this.unasked = unasked;
+    this.small = small;
+    this.solicited = solicited;
+    this.unsolicited = unsolicited;
   }
 
   /**
    * Reserves a buffer of the given size for a task. Returns false if no memory is available now.
    */
-  boolean tryTake(IscsiTask task, int bytes) {
+  boolean tryReserve(IscsiTask task, int bytes) {
     int size = AlignedBuffers.sizeFor(bytes);
     if (size <= SMALL_BUFFER_BYTES) {
-      return take(task, little, size);
+      return tryReserveFrom(task, small, size);
     }
     synchronized (this) {
-      if (!waiting.isEmpty() || !asked.tryTake(size)) {
+      if (!waiting.isEmpty() || !solicited.tryAcquire(size)) {
         return false;
       }
     }
-    task.holds(asked, size);
+    task.assignMemory(solicited, size);
     return true;
   }
 
@@ -81,15 +82,15 @@ final class SessionMemoryBudget {
    * Reserves a buffer for unsolicited data that has already arrived or is in flight. Returns false
    * if no memory is available now.
    */
-  boolean tryTakeUnsolicited(IscsiTask task, int bytes) {
+  boolean tryReserveUnsolicited(IscsiTask task, int bytes) {
     int size = AlignedBuffers.sizeFor(bytes);
-    return take(task, size <= SMALL_BUFFER_BYTES ? little : unasked, size);
+    return tryReserveFrom(task, size <= SMALL_BUFFER_BYTES ? small : unsolicited, size);
   }
 
-  private static boolean take(IscsiTask task, PayloadMemoryLimiter.Share from, int size) {
-    boolean taken = from.tryTake(size);
+  private static boolean tryReserveFrom(IscsiTask task, PayloadMemoryLimiter.Share from, int size) {
+    boolean taken = from.tryAcquire(size);
     if (taken) {
-      task.holds(from, size);
+      task.assignMemory(from, size);
     }
     return taken;
   }
@@ -97,51 +98,51 @@ final class SessionMemoryBudget {
   /**
    * Reserves a buffer for a task as soon as memory is available.
    *
-   * @param then a callback that runs once the buffer is reserved or the budget is closed. The
-   *     callback does not run if {@link #forget} was called first, and {@code forget} waits for a
+   * @param callback a callback that runs once the buffer is reserved or the budget is closed. The
+   *     callback does not run if {@link #cancel} was called first, and {@code forget} waits for a
    *     callback that is already running.
    */
-  synchronized void takeLater(IscsiTask task, int bytes, Runnable then) {
+  synchronized void reserveAsync(IscsiTask task, int bytes, Runnable callback) {
     if (closed) {
-      then.run();
+      callback.run();
       return;
     }
-    waiting.addLast(new Waiting(task, AlignedBuffers.sizeFor(bytes), then));
-    takeTurn();
+    waiting.addLast(new Waiter(task, AlignedBuffers.sizeFor(bytes), callback));
+    requestNextGrant();
   }
 
   @GuardedBy("this")
-  private void takeTurn() {
-    if (!inTurn && !closed && !waiting.isEmpty()) {
-      inTurn = true;
+  private void requestNextGrant() {
+    if (!grantPending && !closed && !waiting.isEmpty()) {
+      grantPending = true;
       int bytes = waiting.getFirst().bytes();
-      asked.takeLater(bytes, () -> env.ioWhenPossible(() -> taken(bytes)));
+      solicited.acquireAsync(bytes, () -> env.ioWhenPossible(() -> onGranted(bytes)));
     }
   }
 
-  private synchronized void taken(int bytes) {
-    inTurn = false;
-    Waiting first = waiting.peekFirst();
+  private synchronized void onGranted(int bytes) {
+    grantPending = false;
+    Waiter first = waiting.peekFirst();
     // The memory was granted for a task that is no longer waiting.
     if (first == null || first.bytes() != bytes) {
-      asked.give(bytes);
+      solicited.release(bytes);
     } else {
       waiting.removeFirst();
-      first.task().holds(asked, bytes);
-      first.then().run();
+      first.task().assignMemory(solicited, bytes);
+      first.callback().run();
     }
-    takeTurn();
+    requestNextGrant();
   }
 
   /** Cancels the task's request for memory. Returns false if the task was not waiting. */
-  synchronized boolean forget(IscsiTask task) {
+  synchronized boolean cancel(IscsiTask task) {
     return waiting.removeIf(one -> one.task() == task);
   }
 
   /** Closes the budget, so that no further waiting task receives memory. */
   synchronized void close() {
     closed = true;
-    waiting.forEach(one -> one.then().run());
+    waiting.forEach(one -> one.callback().run());
     waiting.clear();
   }
 }

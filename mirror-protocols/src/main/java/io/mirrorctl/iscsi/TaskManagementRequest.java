@@ -32,13 +32,13 @@ final class TaskManagementRequest implements IscsiMessage {
   private final boolean referencesUnseen;
 
   /** The abort or reset in progress, or null if the function cannot be performed. */
-  private @Nullable PendingAbort ending;
+  private @Nullable PendingAbort pendingAbort;
 
   private boolean found;
 
   /**
-   * The already dispatched commands that this task management function aborts. The list holds command objects rather than tags, because later commands may reuse
-   * the tags.
+   * The already dispatched commands that this task management function aborts. The list holds
+   * command objects rather than tags, because later commands may reuse the tags.
    */
   private List<IscsiTask> tasks = List.of();
 
@@ -56,11 +56,11 @@ final class TaskManagementRequest implements IscsiMessage {
     tag = pdu.u32(PduConstants.TASK_TAG);
     lun = pdu.u64(PduConstants.LUN);
     referencedTag = pdu.u32(PduConstants.REFERENCED_TAG);
-    int number = pdu.u32(PduConstants.REFERENCED_NUMBER);
+    int number = pdu.u32(PduConstants.REF_CMD_SN);
     referencesUnseen =
-        number - window.expected() >= 0
-            && number - window.highest() <= 0
-            && number - pdu.u32(PduConstants.COMMAND_NUMBER) < 0;
+        number - window.expCmdSn() >= 0
+            && number - window.maxCmdSn() <= 0
+            && number - pdu.u32(PduConstants.CMD_SN) < 0;
     if (function == ABORT_TASK && referencesUnseen) {
       window.skip(number);
     }
@@ -83,7 +83,7 @@ final class TaskManagementRequest implements IscsiMessage {
    * Returns whether this task management request aborts the given command, which comes from the
    * same initiator.
    */
-  boolean concerns(IscsiTask task) {
+  boolean affects(IscsiTask task) {
     return switch (function) {
       case ABORT_TASK -> task.tag() == referencedTag;
       case ABORT_TASK_SET, CLEAR_TASK_SET, LOGICAL_UNIT_RESET -> task.lun() == lun;
@@ -102,7 +102,7 @@ final class TaskManagementRequest implements IscsiMessage {
    */
   void begin(Nexus nexus, boolean foundTask, TaskTable unanswered) {
     Optional<PendingAbort> begun = Optional.of(() -> {});
-    int otherwise = NO_UNIT;
+    int failureResponse = NO_UNIT;
     switch (function) {
       case ABORT_TASK -> found = foundTask;
       case ABORT_TASK_SET, CLEAR_TASK_SET -> begun = nexus.abortTasks(lun);
@@ -110,13 +110,13 @@ final class TaskManagementRequest implements IscsiMessage {
       case TARGET_WARM_RESET, TARGET_COLD_RESET -> begun = Optional.of(nexus.resetAll());
       default -> {
         begun = Optional.empty();
-        otherwise = NOT_SUPPORTED;
+        failureResponse = NOT_SUPPORTED;
       }
     }
-    ending = begun.orElse(null);
-    response = otherwise;
-    if (ending != null) {
-      tasks = unanswered.all().stream().filter(this::concerns).toList();
+    pendingAbort = begun.orElse(null);
+    response = failureResponse;
+    if (pendingAbort != null) {
+      tasks = unanswered.all().stream().filter(this::affects).toList();
       tasks.forEach(IscsiTask::cancel);
     }
   }
@@ -126,30 +126,30 @@ final class TaskManagementRequest implements IscsiMessage {
    * their task tags.
    */
   void run(IscsiSession session) throws InterruptedException {
-    if (ending == null) {
+    if (pendingAbort == null) {
       return;
     }
     // The response stays REJECTED as long as the affected commands may still take effect.
     response = REJECTED;
     try {
-      ending.await();
+      pendingAbort.await();
       for (IscsiTask task : tasks) {
         session.abort(task);
         // The aborted command's response, if there is one, must precede the task management
         // response.
-        session.tasks().awaitOver(task);
+        session.tasks().awaitReleased(task);
       }
-      response = function == ABORT_TASK && !found ? aborted() : DONE;
+      response = function == ABORT_TASK && !found ? abortTaskResponse() : DONE;
     } catch (TimeoutException e) {
       LOG.log(Level.WARNING, "{0}: {1}", session, e.getMessage());
     }
   }
 
   /** Returns the response code for the abort of a single command. */
-  private int aborted() {
+  private int abortTaskResponse() {
     if (tasks.isEmpty()) {
       return referencesUnseen ? DONE : NO_TASK;
     }
-    return tasks.getFirst().isAnswered() ? NO_TASK : DONE;
+    return tasks.getFirst().hasResponse() ? NO_TASK : DONE;
   }
 }

@@ -39,7 +39,7 @@ final class TaskTable {
     return tasks.remove(task.tag(), task);
   }
 
-  /** Wakes the threads in {@link #awaitOver}, because the state of a task has changed. */
+  /** Wakes the threads in {@link #awaitReleased}, because the state of a task has changed. */
   void signal() {
     if (hasWaiters) {
       synchronized (this) {
@@ -52,7 +52,7 @@ final class TaskTable {
    * Waits until a task's response has been sent, or until it is certain that no response will be
    * sent.
    */
-  synchronized void awaitOver(IscsiTask task) throws InterruptedException {
+  synchronized void awaitReleased(IscsiTask task) throws InterruptedException {
     hasWaiters = true; // The flag is never reset, because few sessions ever abort a command.
     while (!task.isReleased()) {
       wait();

@@ -28,18 +28,18 @@ final class TextKeyValueCodec {
    * Parses a decimal number, or a hexadecimal number with the prefix 0x. Returns an empty result if
    * the text is not a number in the given range.
    */
-  static OptionalInt number(String text, int least, int most) {
+  static OptionalInt parseNumber(String text, int min, int max) {
     boolean hex = isHex(text);
     String digits = hex ? text.substring(2) : text;
     if (!digits.matches(hex ? "[0-9A-Fa-f]{1,16}" : "[0-9]{1,18}")) {
       return OptionalInt.empty();
     }
     long number = Long.parseUnsignedLong(digits, hex ? 16 : 10);
-    return number >= least && number <= most ? OptionalInt.of((int) number) : OptionalInt.empty();
+    return number >= min && number <= max ? OptionalInt.of((int) number) : OptionalInt.empty();
   }
 
   /** Parses a binary value, in hexadecimal with the prefix 0x or in base64 with the prefix 0b. */
-  static Optional<byte[]> bytes(String text) {
+  static Optional<byte[]> parseBytes(String text) {
     try {
       if (isHex(text)) {
         return Optional.of(BaseEncoding.base16().decode(Ascii.toUpperCase(text.substring(2))));
@@ -59,7 +59,7 @@ final class TextKeyValueCodec {
   }
 
   /** Splits a list into its choices, most preferred first. */
-  static List<String> list(String text) {
+  static List<String> parseList(String text) {
     return Splitter.on(',').splitToList(text);
   }
 
@@ -77,14 +77,14 @@ final class TextKeyValueCodec {
 
     private static final Pattern KEY = Pattern.compile("[A-Za-z][A-Za-z0-9.+@_#-]{0,62}");
 
-    private final ByteArrayOutputStream begun = new ByteArrayOutputStream();
+    private final ByteArrayOutputStream partialText = new ByteArrayOutputStream();
     private int bytes;
 
     /** Signals that the text is not valid iSCSI text or is too long. */
-    static final class Malformed extends Exception {
+    static final class MalformedException extends Exception {
       private static final long serialVersionUID = 1L;
 
-      Malformed(String message) {
+      MalformedException(String message) {
         super(message, null, false, false);
       }
     }
@@ -96,35 +96,37 @@ final class TextKeyValueCodec {
      *     key
      * @return all keys in their order, once the text is complete
      */
-    Optional<Map<String, String>> add(ByteBuffer data, boolean continues) throws Malformed {
+    Optional<Map<String, String>> add(ByteBuffer data, boolean continues)
+        throws MalformedException {
       bytes += data.remaining();
       if (bytes > MAX_BYTES) {
-        throw new Malformed("the text has more than %d bytes of keys".formatted(MAX_BYTES));
+        throw new MalformedException(
+            "the text has more than %d bytes of keys".formatted(MAX_BYTES));
       }
       byte[] copy = new byte[data.remaining()];
       data.get(data.position(), copy);
-      begun.writeBytes(copy);
+      partialText.writeBytes(copy);
       if (continues) {
         return Optional.empty();
       }
-      String text = begun.toString(UTF_8);
-      begun.reset();
+      String text = partialText.toString(UTF_8);
+      partialText.reset();
       return Optional.of(parse(text));
     }
 
-    private static Map<String, String> parse(String text) throws Malformed {
+    private static Map<String, String> parse(String text) throws MalformedException {
       Map<String, String> keys = new LinkedHashMap<>();
       for (String pair : Splitter.on('\0').omitEmptyStrings().split(text)) {
         int equals = pair.indexOf('=');
         String key = equals < 0 ? pair : pair.substring(0, equals);
         if (equals < 0 || !KEY.matcher(key).matches()) {
-          throw new Malformed("the initiator sent text without a key");
+          throw new MalformedException("the initiator sent text without a key");
         }
         if (CharMatcher.javaIsoControl().matchesAnyOf(pair)) {
-          throw new Malformed("the initiator sent control characters in " + key);
+          throw new MalformedException("the initiator sent control characters in " + key);
         }
         if (keys.put(key, pair.substring(equals + 1)) != null) {
-          throw new Malformed(key + " was sent twice");
+          throw new MalformedException(key + " was sent twice");
         }
       }
       return keys;
@@ -147,11 +149,11 @@ final class TextKeyValueCodec {
      * Removes and returns the text for the next response. The text contains only whole key-value
      * pairs, because not every initiator reassembles split pairs.
      *
-     * @param most the maximum size in bytes, which must be enough for any pair
+     * @param max the maximum size in bytes, which must be enough for any pair
      */
-    ByteBuffer next(int most) {
+    ByteBuffer next(int max) {
       var data = new ByteArrayOutputStream();
-      while (!pairs.isEmpty() && data.size() + pairs.element().length <= most) {
+      while (!pairs.isEmpty() && data.size() + pairs.element().length <= max) {
         data.writeBytes(pairs.remove());
       }
       return ByteBuffer.wrap(data.toByteArray());

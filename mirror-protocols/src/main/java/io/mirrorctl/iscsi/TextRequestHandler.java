@@ -19,8 +19,8 @@ import java.util.Optional;
  */
 final class TextRequestHandler {
   private final IscsiTargetLookup targets;
-  private final LoginParameters agreed;
-  private final InetSocketAddress reached;
+  private final LoginParameters parameters;
+  private final InetSocketAddress localAddress;
 
   private int segmentToInitiator;
   private int tag = PduConstants.NO_TAG;
@@ -35,18 +35,19 @@ final class TextRequestHandler {
    * @param tag the target transfer tag
    * @param text the data, without padding
    */
-  record TextAnswer(boolean isFinal, boolean continues, int tag, ByteBuffer text) {}
+  record TextResponse(boolean isFinal, boolean continues, int tag, ByteBuffer text) {}
 
   /**
    * Creates the handler after a login.
    *
-   * @param reached the local address of the connection
+   * @param localAddress the local address of the connection
    */
-  TextRequestHandler(IscsiTargetLookup targets, LoginParameters agreed, InetSocketAddress reached) {
+  TextRequestHandler(
+      IscsiTargetLookup targets, LoginParameters parameters, InetSocketAddress localAddress) {
     this.targets = targets;
-    this.agreed = agreed;
-    this.reached = reached;
-    this.segmentToInitiator = agreed.segmentToInitiator();
+    this.parameters = parameters;
+    this.localAddress = localAddress;
+    this.segmentToInitiator = parameters.segmentToInitiator();
   }
 
   /**
@@ -61,25 +62,27 @@ final class TextRequestHandler {
    * Returns the response to a request.
    *
    * @param tag the target transfer tag of the request
-   * @throws TextInput.Malformed if the request must be rejected; any partial exchange is discarded
+   * @throws TextInput.MalformedException if the request must be rejected; any partial exchange is
+   *     discarded
    */
-  TextAnswer answer(boolean isFinal, boolean continues, int tag, ByteBuffer text)
-      throws TextInput.Malformed {
+  TextResponse handle(boolean isFinal, boolean continues, int tag, ByteBuffer text)
+      throws TextInput.MalformedException {
     if (tag == PduConstants.NO_TAG) { // This starts a new exchange and discards any previous one.
       input = new TextInput();
       output = new TextOutput();
     } else if (tag != this.tag) {
-      throw new TextInput.Malformed(
+      throw new TextInput.MalformedException(
           "no text exchange is in progress with target transfer tag " + tag);
     }
     this.tag = PduConstants.NO_TAG;
     if (output.isEmpty()) {
       Optional<Map<String, String>> keys = input.add(text, continues);
       for (var pair : keys.orElse(Map.of()).entrySet()) {
-        take(pair.getKey(), pair.getValue());
+        processKey(pair.getKey(), pair.getValue());
       }
     } else if (text.hasRemaining() || continues) {
-      throw new TextInput.Malformed("the initiator sent text before the response was complete");
+      throw new TextInput.MalformedException(
+          "the initiator sent text before the response was complete");
     }
     ByteBuffer next = output.next(segmentToInitiator);
     boolean more = !output.isEmpty();
@@ -87,15 +90,15 @@ final class TextRequestHandler {
     if (!ends) {
       this.tag = 1;
     }
-    return new TextAnswer(ends, more, this.tag, next);
+    return new TextResponse(ends, more, this.tag, next);
   }
 
-  private void take(String key, String value) throws TextInput.Malformed {
+  private void processKey(String key, String value) throws TextInput.MalformedException {
     switch (key) {
       case "SendTargets" -> sendTargets(value);
-      case IscsiOperationalParameters.SEGMENT ->
-          segmentToInitiator = IscsiOperationalParameters.segment(value);
-      default -> output.put(key, IscsiOperationalParameters.early(key, value));
+      case IscsiOperationalParameters.MAX_SEGMENT_KEY ->
+          segmentToInitiator = IscsiOperationalParameters.parseSegmentLength(value);
+      default -> output.put(key, IscsiOperationalParameters.outOfStageResponse(key, value));
     }
   }
 
@@ -103,16 +106,17 @@ final class TextRequestHandler {
    * Lists the targets. A discovery session may request all targets or a single target. A normal
    * session can list only its own target, and requests it with the target's name or an empty name.
    */
-  private void sendTargets(String which) {
-    boolean all = which.equals("All");
-    if (all && !agreed.isDiscovery()) {
+  private void sendTargets(String requested) {
+    boolean all = requested.equals("All");
+    if (all && !parameters.isDiscovery()) {
       output.put("SendTargets", IscsiOperationalParameters.REJECT);
       return;
     }
-    String name = which.isEmpty() ? agreed.target().orElse("") : Ascii.toLowerCase(which);
-    targets.offersFor(agreed.initiator().name()).stream()
+    String name =
+        requested.isEmpty() ? parameters.target().orElse("") : Ascii.toLowerCase(requested);
+    targets.offersFor(parameters.initiator().name()).stream()
         .filter(offer -> all || offer.target().equals(name))
-        .filter(offer -> agreed.isDiscovery() || agreed.target().equals(Optional.of(name)))
+        .filter(offer -> parameters.isDiscovery() || parameters.target().equals(Optional.of(name)))
         .forEach(this::writeTarget);
   }
 
@@ -129,7 +133,7 @@ final class TextRequestHandler {
     }
     // Remove the zone after the percent sign, which names a local interface and is meaningless to
     // other hosts.
-    String host = InetAddresses.toUriString(reached.getAddress()).replaceFirst("%[^]]*", "");
+    String host = InetAddresses.toUriString(localAddress.getAddress()).replaceFirst("%[^]]*", "");
     return host + portal.address();
   }
 }

@@ -26,15 +26,15 @@ public sealed interface DiskClientIdentity {
    *
    * @param id the client's unique ID, which is the same on all connections of the client
    * @param writes whether the client will write
-   * @param returns whether the client has opened the disk before and assumes that the contents have
-   *     not changed since
+   * @param reconnecting whether the client has opened the disk before and assumes that the contents
+   *     have not changed since
    * @param name a human-readable name
    */
-  record Single(UUID id, boolean writes, boolean returns, String name)
+  record Standalone(UUID id, boolean writes, boolean reconnecting, String name)
       implements DiskClientIdentity {
     @Override
-    public Single returning() {
-      return new Single(id, writes, true, name);
+    public Standalone asReconnecting() {
+      return new Standalone(id, writes, true, name);
     }
 
     @Override
@@ -47,12 +47,12 @@ public sealed interface DiskClientIdentity {
    * A host that has attached a node's array for its exclusive use.
    *
    * @param id unique to this client, and the same on all of its connections to all nodes
-   * @param returns whether the host has written before and relies on that data
+   * @param reconnecting whether the host has written before and relies on that data
    * @param name a human-readable name
    */
-  record Attached(UUID id, boolean returns, String name) implements DiskClientIdentity {
+  record Attached(UUID id, boolean reconnecting, String name) implements DiskClientIdentity {
     @Override
-    public Attached returning() {
+    public Attached asReconnecting() {
       return new Attached(id, true, name);
     }
 
@@ -63,7 +63,7 @@ public sealed interface DiskClientIdentity {
   }
 
   /** Returns a copy of this identity that marks the client as reconnecting. */
-  default DiskClientIdentity returning() {
+  default DiskClientIdentity asReconnecting() {
     return this;
   }
 
@@ -73,8 +73,8 @@ public sealed interface DiskClientIdentity {
    */
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {
-      case Single(UUID id, _, _, _) -> other instanceof Single its && id.equals(its.id());
-      case Attached(UUID id, _, _) -> other instanceof Attached its && id.equals(its.id());
+      case Standalone(UUID id, _, _, _) -> other instanceof Standalone that && id.equals(that.id());
+      case Attached(UUID id, _, _) -> other instanceof Attached that && id.equals(that.id());
       case Unknown _, Member _ -> equals(other);
     };
   }
@@ -84,8 +84,8 @@ public sealed interface DiskClientIdentity {
     return switch (this) {
       case Unknown _, Attached _ -> false;
       case Member(NodeIdentity node) ->
-          other instanceof Member(NodeIdentity its) && node.cluster().equals(its.cluster());
-      case Single(UUID id, _, _, _) -> other instanceof Single its && id.equals(its.id());
+          other instanceof Member(NodeIdentity that) && node.cluster().equals(that.cluster());
+      case Standalone(UUID id, _, _, _) -> other instanceof Standalone that && id.equals(that.id());
     };
   }
 }

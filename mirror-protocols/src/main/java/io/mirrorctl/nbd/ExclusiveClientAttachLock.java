@@ -8,8 +8,9 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * A lock that gives one attached client at a time access to an array. It applies across all nodes, and remembers which client held it last. A reconnecting client needs this
- * information, because its view of the data is stale if another client has written in the meantime.
+ * A lock that gives one attached client at a time access to an array. It applies across all nodes,
+ * and remembers which client held it last. A reconnecting client needs this information, because
+ * its view of the data is stale if another client has written in the meantime.
  *
  * <p>Threading: one call at a time.
  */
@@ -48,9 +49,9 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder for an array whose last client is recorded in the cluster rather
-     * than on this node. With only this claim, the node cannot rule out that another client has
-     * written to the array in the meantime.
+     * A placeholder for an array whose last client is recorded in the cluster rather than on this
+     * node. With only this claim, the node cannot rule out that another client has written to the
+     * array in the meantime.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
@@ -82,16 +83,16 @@ public interface ExclusiveClientAttachLock {
      * Checks whether a client may attach the array after the previous holder has disconnected.
      * Returns the reason for refusing the client, or empty if the client may attach the array.
      *
-     * @param returns whether the client has written before and relies on that data
-     * @param standing a function that explains why a claim still excludes other hosts; the function
-     *     returns empty if the claim excludes no host
+     * @param reconnecting whether the client has written before and relies on that data
+     * @param exclusionReason a function that explains why a claim still excludes other hosts; the
+     *     function returns empty if the claim excludes no host
      */
     public Optional<String> refusalReason(
-        Client client, boolean returns, Function<Claim, Optional<String>> standing) {
+        Client client, boolean reconnecting, Function<Claim, Optional<String>> exclusionReason) {
       if (holder.id().equals(client.id())) {
         return Optional.empty();
       }
-      if (returns) {
+      if (reconnecting) {
         return Optional.of(
             hasNoHolder()
                 ? "the cluster does not know who had it attached, because the array or ZooKeeper's data was recreated. Unwritten data will be lost, so save open files elsewhere; then "
@@ -100,7 +101,7 @@ public interface ExclusiveClientAttachLock {
                     .formatted(holder.name(), PERMANENT_REFUSAL));
       }
       return hasActiveHolder() && !holder.isOnSameHostAs(client)
-          ? standing.apply(this)
+          ? exclusionReason.apply(this)
           : Optional.empty();
     }
   }
@@ -108,21 +109,21 @@ public interface ExclusiveClientAttachLock {
   /**
    * Acquires the lock for a client.
    *
-   * @param returns whether the client has written before and relies on that data
-   * @param patience how long to wait until the current holder releases the lock or the holder's
-   *     node dies
-   * @param standing a function that explains why the claim of a disconnected host still excludes
-   *     other hosts; the function returns empty if the claim excludes no host
-   * @param wanted a callback that runs repeatedly whenever another node is waiting for the lock.
-   *     The calls stop when the lock is released. The callback may block its thread
+   * @param reconnecting whether the client has written before and relies on that data
+   * @param timeout how long to wait until the current holder releases the lock or the holder's node
+   *     dies
+   * @param exclusionReason a function that explains why the claim of a disconnected host still
+   *     excludes other hosts; the function returns empty if the claim excludes no host
+   * @param onContention a callback that runs repeatedly whenever another node is waiting for the
+   *     lock. The calls stop when the lock is released. The callback may block its thread
    * @return the reason for refusing the client, or empty if the client now holds the lock
    */
   Optional<String> acquire(
       Client client,
-      boolean returns,
-      Duration patience,
-      Function<Claim, Optional<String>> standing,
-      Runnable wanted)
+      boolean reconnecting,
+      Duration timeout,
+      Function<Claim, Optional<String>> exclusionReason,
+      Runnable onContention)
       throws InterruptedException;
 
   /**
@@ -133,62 +134,64 @@ public interface ExclusiveClientAttachLock {
   void release(boolean detached);
 
   /** Returns the claim of the last holder. May be called at any time. */
-  Claim last() throws IOException;
+  Claim lastClaim() throws IOException;
 
   /**
    * Returns a lock for a device that only this process uses. The lock forgets the last client when
    * the process exits. Other nodes have no record of the last client, so the device must be
    * detached before another node takes over.
    */
-  static ExclusiveClientAttachLock ofThisProcess() {
-    return ofThisProcess(Claim.NONE, _ -> true);
+  static ExclusiveClientAttachLock processLocal() {
+    return processLocal(Claim.NONE, _ -> true);
   }
 
   /**
-   * Returns a lock like {@link #ofThisProcess()}, but lets the caller store the record of which
+   * Returns a lock like {@link #processLocal()}, but lets the caller store the record of which
    * client last held the array (the claim).
    *
-   * @param before the most recent claim
-   * @param keep stores each new claim. The lock calls this function before it admits a client and
+   * @param initial the most recent claim
+   * @param store stores each new claim. The lock calls this function before it admits a client and
    *     when a client detaches. If the function returns false, the claim was not stored, and the
    *     lock admits only the previous client
    */
-  static ExclusiveClientAttachLock ofThisProcess(Claim before, Predicate<Claim> keep) {
+  static ExclusiveClientAttachLock processLocal(Claim initial, Predicate<Claim> store) {
     return new ExclusiveClientAttachLock() {
-      private volatile Claim last = before;
+      private volatile Claim last = initial;
 
       @Override
       public Optional<String> acquire(
           Client client,
-          boolean returns,
-          Duration patience,
-          Function<Claim, Optional<String>> standing,
-          Runnable wanted) {
+          boolean reconnecting,
+          Duration timeout,
+          Function<Claim, Optional<String>> exclusionReason,
+          Runnable onContention) {
         // A claim without a holder does not exclude the client, because the lock may simply have
         // forgotten the last holder.
-        Optional<String> obstacle =
-            last.hasNoHolder() ? Optional.empty() : last.refusalReason(client, returns, standing);
-        if (obstacle.isEmpty()) {
+        Optional<String> refusal =
+            last.hasNoHolder()
+                ? Optional.empty()
+                : last.refusalReason(client, reconnecting, exclusionReason);
+        if (refusal.isEmpty()) {
           Claim next = last.next(client);
-          if (!keep.test(next) && !last.holder().id().equals(client.id())) {
+          if (!store.test(next) && !last.holder().id().equals(client.id())) {
             return Optional.of(
                 "the node cannot record which host has the array attached; see the node's log");
           }
           last = next;
         }
-        return obstacle;
+        return refusal;
       }
 
       @Override
       public void release(boolean detached) {
         if (detached) {
           last = last.detached();
-          boolean _ = keep.test(last);
+          boolean _ = store.test(last);
         }
       }
 
       @Override
-      public Claim last() {
+      public Claim lastClaim() {
         return last;
       }
     };

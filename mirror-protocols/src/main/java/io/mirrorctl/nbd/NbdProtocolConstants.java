@@ -127,9 +127,9 @@ public final class NbdProtocolConstants {
 
   /**
    * A private option with which a client that is not a cluster node requests access. The data is a
-   * {@link DiskClientIdentity.Single}: a unique client ID of 16 bytes, a 32-bit access mode, and
-   * the client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer
-   * that has been connected before.
+   * {@link DiskClientIdentity.Standalone}: a unique client ID of 16 bytes, a 32-bit access mode,
+   * and the client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a
+   * writer that has been connected before.
    */
   public static final int OPT_CLAIM = 0x4d52_0003;
 

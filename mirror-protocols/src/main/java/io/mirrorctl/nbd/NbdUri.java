@@ -99,7 +99,7 @@ public record NbdUri(
     return text.toString();
   }
 
-  private static String encode(String text, String alsoPlain) {
+  private static String encode(String text, String extraSafeChars) {
     var encoded = new StringBuilder();
     for (byte b : text.getBytes(UTF_8)) {
       char c = (char) (b & 0xff);
@@ -108,7 +108,7 @@ public record NbdUri(
               || (c >= 'A' && c <= 'Z')
               || (c >= '0' && c <= '9')
               || "-._~".indexOf(c) >= 0
-              || alsoPlain.indexOf(c) >= 0;
+              || extraSafeChars.indexOf(c) >= 0;
       if (plain) {
         encoded.append(c);
       } else {
@@ -128,20 +128,20 @@ public record NbdUri(
       try {
         this.uri = new URI(text);
       } catch (URISyntaxException e) {
-        throw refused(e.getReason() + " at character " + (e.getIndex() + 1));
+        throw invalid(e.getReason() + " at character " + (e.getIndex() + 1));
       }
     }
 
     NbdUri uri() {
       String scheme = uri.getScheme() == null ? "" : uri.getScheme().toLowerCase(Locale.ROOT);
       if (!SCHEMES.contains(scheme)) {
-        throw refused("the scheme must be nbd, nbds, nbd+unix or nbds+unix");
+        throw invalid("the scheme must be nbd, nbds, nbd+unix or nbds+unix");
       }
       if (uri.isOpaque() || !text.startsWith("//", scheme.length() + 1)) {
-        throw refused("\"//\" must follow the scheme");
+        throw invalid("\"//\" must follow the scheme");
       }
       if (uri.getRawFragment() != null) {
-        throw refused("\"#\" has no meaning here; write %23 if it belongs to the name");
+        throw invalid("\"#\" has no meaning here; write %23 if it belongs to the name");
       }
       boolean tls = scheme.startsWith("nbds");
       Map<String, String> parameters = parameters();
@@ -153,7 +153,7 @@ public record NbdUri(
     private boolean multiConn(Map<String, String> parameters) {
       String value = parameters.get(MULTI_CONN);
       if (value != null && !value.equals("1")) {
-        throw refused(MULTI_CONN + " must be 1 or be left out");
+        throw invalid(MULTI_CONN + " must be 1 or be left out");
       }
       return value != null;
     }
@@ -171,10 +171,10 @@ public record NbdUri(
         boolean known =
             Set.of("socket", "tls-type", "tls-hostname", "tls-verify-peer").contains(key);
         if (!known && !key.startsWith("x-")) {
-          throw refused("unknown parameter \"" + key + "\"");
+          throw invalid("unknown parameter \"" + key + "\"");
         }
         if (parameters.put(key, value) != null) {
-          throw refused("parameter " + key + " is given twice");
+          throw invalid("parameter " + key + " is given twice");
         }
       }
       return parameters;
@@ -183,32 +183,32 @@ public record NbdUri(
     private Endpoint unix(Map<String, String> parameters) {
       String authority = uri.getRawAuthority();
       if (authority != null && !authority.isEmpty()) {
-        throw refused("a Unix socket has no host; write three slashes before the export's name");
+        throw invalid("a Unix socket has no host; write three slashes before the export's name");
       }
       String socket = parameters.getOrDefault("socket", "");
       if (socket.isEmpty()) {
-        throw refused("the parameter socket=PATH is missing");
+        throw invalid("the parameter socket=PATH is missing");
       }
       if (socket.startsWith("\0")) {
-        throw refused("sockets in the abstract namespace are not supported");
+        throw invalid("sockets in the abstract namespace are not supported");
       }
       try {
         return new Endpoint.Unix(Path.of(socket));
       } catch (InvalidPathException e) {
-        throw refused("the socket is not a path: " + e.getReason());
+        throw invalid("the socket is not a path: " + e.getReason());
       }
     }
 
     private Endpoint tcp(Map<String, String> parameters) {
       if (parameters.containsKey("socket")) {
-        throw refused("socket=PATH needs the scheme nbd+unix or nbds+unix");
+        throw invalid("socket=PATH needs the scheme nbd+unix or nbds+unix");
       }
       String authority = uri.getRawAuthority();
       if (authority == null || authority.isEmpty()) {
-        throw refused("the host is missing");
+        throw invalid("the host is missing");
       }
       if (authority.contains("@")) {
-        throw refused("user names are not supported");
+        throw invalid("user names are not supported");
       }
       int portColon = authority.indexOf(':', authority.lastIndexOf(']') + 1);
       String host = portColon < 0 ? authority : authority.substring(0, portColon);
@@ -222,7 +222,7 @@ public record NbdUri(
         host = decode("the host", host);
       }
       if (host.isEmpty()) {
-        throw refused("the host is missing");
+        throw invalid("the host is missing");
       }
       return new Endpoint.Tcp(host, port);
     }
@@ -234,7 +234,7 @@ public record NbdUri(
       boolean number = digits.length() <= 5 && digits.chars().allMatch(c -> c >= '0' && c <= '9');
       int port = number ? Integer.parseInt(digits) : -1;
       if (port < 1 || port > 65_535) {
-        throw refused("the port \"" + digits + "\" is not a number from 1 to 65535");
+        throw invalid("the port \"" + digits + "\" is not a number from 1 to 65535");
       }
       return port;
     }
@@ -244,10 +244,10 @@ public record NbdUri(
       String export =
           path == null || path.isEmpty() ? "" : decode("the export's name", path.substring(1));
       if (export.indexOf('\0') >= 0) {
-        throw refused("the export's name contains a NUL");
+        throw invalid("the export's name contains a NUL");
       }
       if (export.getBytes(UTF_8).length > NbdProtocolConstants.MAX_STRING) {
-        throw refused(
+        throw invalid(
             "the export's name is longer than " + NbdProtocolConstants.MAX_STRING + " bytes");
       }
       return export;
@@ -256,18 +256,18 @@ public record NbdUri(
     private Optional<String> tlsHostname(boolean tls, Map<String, String> parameters) {
       for (String key : parameters.keySet()) {
         if (key.startsWith("tls-") && !tls) {
-          throw refused(key + " needs the scheme nbds or nbds+unix");
+          throw invalid(key + " needs the scheme nbds or nbds+unix");
         }
       }
       if (!parameters.getOrDefault("tls-type", "x509").equals("x509")) {
-        throw refused("the only supported tls-type is x509");
+        throw invalid("the only supported tls-type is x509");
       }
       if (!parameters.getOrDefault("tls-verify-peer", "1").equals("1")) {
-        throw refused("the server's certificate is always verified; remove tls-verify-peer");
+        throw invalid("the server's certificate is always verified; remove tls-verify-peer");
       }
       String hostname = parameters.get("tls-hostname");
       if (hostname != null && hostname.isEmpty()) {
-        throw refused("tls-hostname is empty");
+        throw invalid("tls-hostname is empty");
       }
       return Optional.ofNullable(hostname);
     }
@@ -288,12 +288,12 @@ public record NbdUri(
       try {
         return UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes.toByteArray())).toString();
       } catch (CharacterCodingException e) {
-        throw refused(what + " is not UTF-8");
+        throw invalid(what + " is not UTF-8");
       }
     }
 
-    private IllegalArgumentException refused(String why) {
-      return new IllegalArgumentException("not an NBD disk: " + text + ": " + why);
+    private IllegalArgumentException invalid(String reason) {
+      return new IllegalArgumentException("not an NBD disk: " + text + ": " + reason);
     }
   }
 }

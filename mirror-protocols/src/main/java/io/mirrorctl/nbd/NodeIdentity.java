@@ -20,14 +20,14 @@ public record NodeIdentity(UUID cluster, int node, long incarnation) {
   /** The encoded size in bytes: cluster 16, node 4, incarnation 8. */
   public static final int BYTES = 28;
 
-  private static final int HIGHEST_NODE = 1024;
+  private static final int MAX_NODE = 1024;
 
   public NodeIdentity {
-    checkArgument(node >= 1 && node <= HIGHEST_NODE, "node %s is not in 1..1024", node);
+    checkArgument(node >= 1 && node <= MAX_NODE, "node %s is not in 1..1024", node);
     checkArgument(incarnation >= 0, "incarnation %s is negative", incarnation);
   }
 
-  public void put(ByteBuffer out) {
+  public void writeTo(ByteBuffer out) {
     out.putLong(cluster.getMostSignificantBits()).putLong(cluster.getLeastSignificantBits());
     out.putInt(node).putLong(incarnation);
   }

@@ -7,8 +7,9 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Supplier;
 
 /**
- * The ID of a session. A session is a group of connections that a client opens for one device. A disk server that supports sessions terminates a device's old sessions before it admits a new one. It cannot wait for the old connections to close, because it may never see
- * them close.
+ * The ID of a session. A session is a group of connections that a client opens for one device. A
+ * disk server that supports sessions terminates a device's old sessions before it admits a new one.
+ * It cannot wait for the old connections to close, because it may never see them close.
  *
  * @param device an ID that is unique among all devices of all clients
  * @param number the sequence number, which increases with each session

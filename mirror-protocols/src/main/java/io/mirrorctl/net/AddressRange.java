@@ -12,10 +12,10 @@ import java.net.InetAddress;
 public record AddressRange(InetAddress first, int bits) {
 
   public AddressRange {
-    int most = first.getAddress().length * Byte.SIZE;
-    if (bits < 0 || bits > most) {
+    int maxBits = first.getAddress().length * Byte.SIZE;
+    if (bits < 0 || bits > maxBits) {
       throw new IllegalArgumentException(
-          "the prefix length /%d is not between /0 and /%d".formatted(bits, most));
+          "the prefix length /%d is not between /0 and /%d".formatted(bits, maxBits));
     }
   }
 
@@ -30,8 +30,8 @@ public record AddressRange(InetAddress first, int bits) {
     int slash = text.indexOf('/');
     try {
       InetAddress address = InetAddresses.forString(slash < 0 ? text : text.substring(0, slash));
-      int all = address.getAddress().length * Byte.SIZE;
-      String bits = slash < 0 ? Integer.toString(all) : text.substring(slash + 1);
+      int maxBits = address.getAddress().length * Byte.SIZE;
+      String bits = slash < 0 ? Integer.toString(maxBits) : text.substring(slash + 1);
       if (!bits.matches("[0-9]{1,3}")) {
         throw new IllegalArgumentException("the slash must be followed by a prefix length");
       }

@@ -11,7 +11,7 @@ import org.jspecify.annotations.Nullable;
  * time. An abort never blocks, and makes a read or write in progress throw an exception.
  */
 public class BlockingByteStream {
-  private final @Nullable PeerSocket line;
+  private final @Nullable PeerSocket socket;
 
   /**
    * Creates a stream for a simulation. The simulation's subclass overrides the read and write
@@ -21,16 +21,16 @@ public class BlockingByteStream {
     this(null);
   }
 
-  BlockingByteStream(@Nullable PeerSocket line) {
-    this.line = line;
+  BlockingByteStream(@Nullable PeerSocket socket) {
+    this.socket = socket;
   }
 
-  public static BlockingByteStream plain(PeerSocket line) {
-    return new BlockingByteStream(line);
+  public static BlockingByteStream plain(PeerSocket socket) {
+    return new BlockingByteStream(socket);
   }
 
-  public PeerSocket line() {
-    return line;
+  public PeerSocket socket() {
+    return socket;
   }
 
   public boolean isTls() {
@@ -39,7 +39,7 @@ public class BlockingByteStream {
 
   /** Reads at least one byte. Returns -1 at the end of the stream. */
   public int read(ByteBuffer into) throws IOException {
-    return line.read(into);
+    return socket.read(into);
   }
 
   /**
@@ -47,12 +47,12 @@ public class BlockingByteStream {
    * transport cannot determine whether any is.
    */
   public int readNow(ByteBuffer into) throws IOException {
-    return line.readNow(into);
+    return socket.readNow(into);
   }
 
   /** Writes as much as possible without waiting, and returns whether all data was written. */
   public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
-    return line.writeNow(from, count);
+    return socket.writeNow(from, count);
   }
 
   /** Writes all remaining bytes of the buffers. */
@@ -60,7 +60,7 @@ public class BlockingByteStream {
     int first = 0;
     while (first < count) {
       if (from[first].hasRemaining()) {
-        line.write(from, first, count - first);
+        socket.write(from, first, count - first);
       } else {
         first++;
       }
@@ -70,17 +70,17 @@ public class BlockingByteStream {
   /** Writes all remaining bytes of the buffer. */
   public void write(ByteBuffer from) throws IOException {
     while (from.hasRemaining()) {
-      line.write(from);
+      socket.write(from);
     }
   }
 
   /** Closes the connection immediately. */
   public void abort() {
-    line.abort();
+    socket.abort();
   }
 
   /** Closes the stream cleanly. */
   public void close() {
-    line.abort();
+    socket.abort();
   }
 }

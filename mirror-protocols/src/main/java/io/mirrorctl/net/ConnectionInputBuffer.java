@@ -49,7 +49,7 @@ public final class ConnectionInputBuffer {
       }
       if (count < 0) {
         if (buffer.hasRemaining()) {
-          throw cutOff();
+          throw unexpectedEof();
         }
         return false;
       }
@@ -61,7 +61,7 @@ public final class ConnectionInputBuffer {
    * Reads the available data without waiting, and returns whether the given number of bytes is now
    * in the buffer.
    */
-  public boolean has(int bytes) throws IOException {
+  public boolean tryFill(int bytes) throws IOException {
     if (buffer.remaining() < bytes && bytes <= buffer.capacity()) {
       buffer.compact();
       try {
@@ -79,7 +79,7 @@ public final class ConnectionInputBuffer {
    */
   public void require(int bytes) throws IOException {
     if (!await(bytes)) {
-      throw cutOff();
+      throw unexpectedEof();
     }
   }
 
@@ -99,7 +99,7 @@ public final class ConnectionInputBuffer {
     buffer.position(buffer.position() + buffered);
     while (into.hasRemaining()) {
       if (transport.read(into) < 0) {
-        throw cutOff();
+        throw unexpectedEof();
       }
     }
   }
@@ -115,7 +115,7 @@ public final class ConnectionInputBuffer {
     }
   }
 
-  private static EOFException cutOff() {
+  private static EOFException unexpectedEof() {
     return new EOFException("the connection was closed in the middle of a message");
   }
 }

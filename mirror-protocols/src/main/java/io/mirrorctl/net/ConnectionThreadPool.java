@@ -25,12 +25,13 @@ import org.jspecify.annotations.Nullable;
  * wakes a thread later.
  *
  * <p>The pool can also let an external reader take over the socket; see {@linkplain
- * Worker#lendsRole lendsRole}. While an external reader reads the socket, no pool thread does, and
- * the pool may have no threads at all.
+ * Worker#shouldHandOffReading shouldHandOffReading}. While an external reader reads the socket, no
+ * pool thread does, and the pool may have no threads at all.
  *
  * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
- * thread has exited. The last thread to exit runs {@link Worker#over}. The pool cannot terminate
- * until {@link #lead} has been called, so that call is required even after a shutdown.
+ * thread has exited. The last thread to exit runs {@link Worker#onTerminated}. The pool cannot
+ * terminate until {@link #runFirstThread} has been called, so that call is required even after a
+ * shutdown.
  *
  * @param <T> the type of a unit of work
  */
@@ -50,9 +51,10 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether a thread outside the pool should take over reading from the socket. The pool thread that holds the reader role calls this method before each read.
+     * Returns whether a thread outside the pool should take over reading from the socket. The pool
+     * thread that holds the reader role calls this method before each read.
      */
-    default boolean lendsRole() {
+    default boolean shouldHandOffReading() {
       return false;
     }
 
@@ -61,30 +63,33 @@ public final class ConnectionThreadPool<T> {
      * The pool thread that was reading has already left the pool. A call to {@link #resumeReading}
      * must follow.
      */
-    default void lent() {}
+    default void onReadingHandedOff() {}
 
-    /** Called when the current thread has finished its work and is about to become idle or exit instead of reading the next request. */
-    default void relieved() {}
+    /**
+     * Called when the current thread has finished its work and is about to become idle or exit
+     * instead of reading the next request.
+     */
+    default void onIdle() {}
 
     /**
      * Called when the pool's last thread has exited. This callback does not wait for tasks that
-     * were started with {@link #apart}.
+     * were started with {@link #detachedThreads}.
      */
-    void over();
+    void onTerminated();
   }
 
-  private static final long IDLE_NANOS = TimeUnit.SECONDS.toNanos(20);
+  private static final long IDLE_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(20);
 
-  private final Worker<T> duty;
+  private final Worker<T> worker;
   private final String name;
   private final Executor threads;
-  private final int limit;
-  private final ResourceUsageLimiter extras;
+  private final int maxThreads;
+  private final ResourceUsageLimiter extraThreadQuota;
 
-  private final AtomicBoolean roleFree = new AtomicBoolean();
+  private final AtomicBoolean readerRoleFree = new AtomicBoolean();
 
   /** A counter that is incremented each time a thread takes over reading from the connection. */
-  private final AtomicInteger turns = new AtomicInteger();
+  private final AtomicInteger readerTurns = new AtomicInteger();
 
   private int turnsLastSeen;
 
@@ -94,55 +99,59 @@ public final class ConnectionThreadPool<T> {
   /** Guards the pool's membership. Held only briefly. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  private final ArrayDeque<Member> idle = new ArrayDeque<>();
+  private final ArrayDeque<PoolThread> idle = new ArrayDeque<>();
   private final Set<Thread> members = new LinkedHashSet<>();
   private int size;
 
   /**
-   * The number of threads that are running a task that may block forever; see {@link #apart}. The
-   * pool can terminate without waiting for these threads.
+   * The number of threads that are running a task that may block forever; see {@link
+   * #detachedThreads}. The pool can terminate without waiting for these threads.
    */
-  private int apart;
+  private int detachedThreads;
 
   /**
    * Whether the first thread has started. The pool cannot terminate before its first thread starts.
    */
-  private boolean begun;
+  private boolean started;
 
-  private boolean over;
-  private volatile boolean dismissed;
+  private boolean terminated;
+  private volatile boolean shutdownRequested;
 
   /**
    * Creates a pool.
    *
    * @param name the name that threads have while they work in this pool
    * @param threads an executor that starts a thread immediately for each task
-   * @param limit the maximum number of threads
-   * @param extras the thread quota that all pools share; the first thread of each pool does not
-   *     count against it
+   * @param maxThreads the maximum number of threads
+   * @param extraThreadQuota the thread quota that all pools share; the first thread of each pool
+   *     does not count against it
    */
   public ConnectionThreadPool(
-      Worker<T> duty, String name, Executor threads, int limit, ResourceUsageLimiter extras) {
-    this.duty = duty;
+      Worker<T> worker,
+      String name,
+      Executor threads,
+      int maxThreads,
+      ResourceUsageLimiter extraThreadQuota) {
+    this.worker = worker;
     this.name = name;
     this.threads = threads;
-    this.limit = limit;
-    this.extras = extras;
+    this.maxThreads = maxThreads;
+    this.extraThreadQuota = extraThreadQuota;
   }
 
   /**
    * Makes the calling thread the pool's first thread and its first reader. Returns when the pool no
    * longer needs the calling thread.
    */
-  public void lead() {
+  public void runFirstThread() {
     lock.lock();
     try {
       size++;
-      begun = true;
+      started = true;
     } finally {
       lock.unlock();
     }
-    work(true);
+    runWorkerLoop(true);
   }
 
   /**
@@ -150,7 +159,7 @@ public final class ConnectionThreadPool<T> {
    * thread starts reading requests, unless the pool has been shut down.
    */
   public void resumeReading() {
-    work(!dismissed);
+    runWorkerLoop(!shutdownRequested);
   }
 
   /**
@@ -159,8 +168,8 @@ public final class ConnectionThreadPool<T> {
    * method periodically.
    */
   public void wakeReaderIfStalled() {
-    int now = turns.get();
-    if (roleFree.get() && now == turnsLastSeen) {
+    int now = readerTurns.get();
+    if (readerRoleFree.get() && now == turnsLastSeen) {
       wakeOrStartThread();
     }
     turnsLastSeen = now;
@@ -172,46 +181,47 @@ public final class ConnectionThreadPool<T> {
    * execute. Otherwise, the threads finish their requests.
    */
   public void shutdown(boolean interrupt) {
-    boolean ends;
+    boolean justTerminated;
     lock.lock();
     try {
-      dismissed = true;
+      shutdownRequested = true;
       idle.forEach(member -> member.wakeUp.signal());
       if (interrupt) {
         members.stream().filter(t -> !t.equals(Thread.currentThread())).forEach(Thread::interrupt);
       }
-      ends = ends();
+      justTerminated = tryTerminate();
     } finally {
       lock.unlock();
     }
-    if (ends) {
-      duty.over();
+    if (justTerminated) {
+      worker.onTerminated();
     }
   }
 
   /**
-   * Runs a task on the calling thread, but lets the pool terminate without waiting for it. Use this method for a task that may block forever.
+   * Runs a task on the calling thread, but lets the pool terminate without waiting for it. Use this
+   * method for a task that may block forever.
    */
-  public void apart(Runnable task) {
-    stepAside(1);
+  public void runDetached(Runnable task) {
+    adjustDetachedCount(1);
     try {
       task.run();
     } finally {
-      stepAside(-1);
+      adjustDetachedCount(-1);
     }
   }
 
-  private void stepAside(int threads) {
-    boolean ends;
+  private void adjustDetachedCount(int delta) {
+    boolean justTerminated;
     lock.lock();
     try {
-      apart += threads;
-      ends = ends();
+      detachedThreads += delta;
+      justTerminated = tryTerminate();
     } finally {
       lock.unlock();
     }
-    if (ends) {
-      duty.over();
+    if (justTerminated) {
+      worker.onTerminated();
     }
   }
 
@@ -219,68 +229,68 @@ public final class ConnectionThreadPool<T> {
    * Returns true on the first call after the pool has terminated, and false on all other calls. The
    * caller must hold the lock.
    */
-  private boolean ends() {
-    boolean ends = dismissed && begun && !over && size == apart;
-    over |= ends;
-    return ends;
+  private boolean tryTerminate() {
+    boolean justTerminated = shutdownRequested && started && !terminated && size == detachedThreads;
+    terminated |= justTerminated;
+    return justTerminated;
   }
 
-  private void work(boolean asReader) {
-    Member self = join();
-    boolean lends = false;
+  private void runWorkerLoop(boolean asReader) {
+    PoolThread self = join();
+    boolean handsOff = false;
     try {
       boolean reader = asReader;
-      while (reader || takeRole(self)) {
+      while (reader || acquireReaderRole(self)) {
         reader = false;
-        lends = duty.lendsRole();
-        if (lends) {
+        handsOff = worker.shouldHandOffReading();
+        if (handsOff) {
           return;
         }
-        T work = duty.next();
+        T work = worker.next();
         if (work == null) {
           return;
         }
-        boolean more = duty.expectMore(work);
+        boolean more = worker.expectMore(work);
         // Do not free the reader role after a shutdown, because a thread that has not yet seen the
         // shutdown could take it.
-        roleFree.set(!dismissed);
+        readerRoleFree.set(!shutdownRequested);
         if (more) {
           wakeOrStartThread();
         }
-        duty.execute(work);
+        worker.execute(work);
       }
     } finally {
-      leave(self, lends);
+      leave(self, handsOff);
     }
   }
 
   /** Waits for the reader role. Returns false if this thread is no longer needed. */
-  private boolean takeRole(Member self) {
-    while (!dismissed) {
-      if (roleFree.get() && roleFree.compareAndSet(true, false)) {
-        turns.lazySet(turns.getPlain() + 1);
+  private boolean acquireReaderRole(PoolThread self) {
+    while (!shutdownRequested) {
+      if (readerRoleFree.get() && readerRoleFree.compareAndSet(true, false)) {
+        readerTurns.lazySet(readerTurns.getPlain() + 1);
         return true;
       }
-      duty.relieved();
+      worker.onIdle();
       if (!awaitWakeup(self)) {
         return false;
       }
     }
-    duty.relieved();
+    worker.onIdle();
     return false;
   }
 
   /** Waits to be woken. Returns false if the idle timeout expired, so that the thread may exit. */
-  private boolean awaitWakeup(Member self) {
+  private boolean awaitWakeup(PoolThread self) {
     lock.lock();
     try {
-      self.called = false;
+      self.woken = false;
       idle.addLast(self);
-      long left = IDLE_NANOS;
-      while (!self.called && !roleFree.get() && !dismissed && left > 0) {
+      long left = IDLE_TIMEOUT_NANOS;
+      while (!self.woken && !readerRoleFree.get() && !shutdownRequested && left > 0) {
         left = self.wakeUp.awaitNanos(left);
       }
-      if (self.called) {
+      if (self.woken) {
         pendingWakeups.decrementAndGet();
         return true;
       }
@@ -289,7 +299,7 @@ public final class ConnectionThreadPool<T> {
     } catch (InterruptedException e) {
       // The pool was shut down, or the device left the interrupt flag set. The caller handles both
       // cases.
-      if (self.called) {
+      if (self.woken) {
         pendingWakeups.decrementAndGet();
       }
       idle.remove(self);
@@ -304,17 +314,17 @@ public final class ConnectionThreadPool<T> {
     if (pendingWakeups.get() > 0) {
       return;
     }
-    Member next;
+    PoolThread next;
     lock.lock();
     try {
-      if (dismissed) {
+      if (shutdownRequested) {
         return;
       }
       next = idle.pollLast();
       if (next != null) {
-        next.called = true;
+        next.woken = true;
         next.wakeUp.signal();
-      } else if (size < limit && extras.tryTake()) {
+      } else if (size < maxThreads && extraThreadQuota.tryAcquire()) {
         size++;
       } else {
         return;
@@ -324,26 +334,26 @@ public final class ConnectionThreadPool<T> {
       lock.unlock();
     }
     if (next == null) {
-      start();
+      startThread();
     }
   }
 
-  private void start() {
+  private void startThread() {
     try {
       threads.execute(() -> {
         pendingWakeups.decrementAndGet();
-        work(false);
+        runWorkerLoop(false);
       });
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       // No more threads can be started, so the existing threads continue alone.
       pendingWakeups.decrementAndGet();
-      depart();
+      releaseThreadSlot();
     }
   }
 
-  private Member join() {
+  private PoolThread join() {
     Thread thread = Thread.currentThread();
-    Member self = new Member(thread, thread.getName(), lock.newCondition());
+    PoolThread self = new PoolThread(thread, thread.getName(), lock.newCondition());
     thread.setName(name);
     lock.lock();
     try {
@@ -357,10 +367,10 @@ public final class ConnectionThreadPool<T> {
   /**
    * Removes the current thread from the pool.
    *
-   * @param lends whether the thread lends the reader role to a reader outside the pool; if true,
+   * @param handsOff whether the thread lends the reader role to a reader outside the pool; if true,
    *     the pool reserves the thread's slot for that reader
    */
-  private void leave(Member self, boolean lends) {
+  private void leave(PoolThread self, boolean handsOff) {
     lock.lock();
     try {
       members.remove(self.thread);
@@ -369,44 +379,44 @@ public final class ConnectionThreadPool<T> {
     }
     // From here on, this pool no longer interrupts the thread.
     Thread.interrupted();
-    self.thread.setName(self.ownName);
-    if (lends) {
-      duty.lent();
+    self.thread.setName(self.originalName);
+    if (handsOff) {
+      worker.onReadingHandedOff();
     } else {
-      depart();
+      releaseThreadSlot();
     }
   }
 
-  private void depart() {
+  private void releaseThreadSlot() {
     boolean last;
-    boolean ends;
+    boolean justTerminated;
     lock.lock();
     try {
       last = --size == 0;
-      dismissed |= last;
-      ends = ends();
+      shutdownRequested |= last;
+      justTerminated = tryTerminate();
     } finally {
       lock.unlock();
     }
     if (!last) {
-      extras.give();
+      extraThreadQuota.release();
     }
-    if (ends) {
-      duty.over();
+    if (justTerminated) {
+      worker.onTerminated();
     }
   }
 
-  private static final class Member {
+  private static final class PoolThread {
     private final Thread thread;
-    private final String ownName;
+    private final String originalName;
     private final Condition wakeUp;
 
     /** Whether the pool has woken this idle thread. Guarded by the pool's lock. */
-    private boolean called;
+    private boolean woken;
 
-    Member(Thread thread, String ownName, Condition wakeUp) {
+    PoolThread(Thread thread, String originalName, Condition wakeUp) {
       this.thread = thread;
-      this.ownName = ownName;
+      this.originalName = originalName;
       this.wakeUp = wakeUp;
     }
   }

@@ -29,8 +29,8 @@ public final class ConnectionWatchdog implements Runnable {
     void check(long now);
   }
 
-  private static final long FINE_NANOS = TimeUnit.MILLISECONDS.toNanos(5);
-  private static final long COARSE_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long FAST_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(5);
+  private static final long SLOW_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   private final Ticker ticker;
   private final Set<Watched> watched = ConcurrentHashMap.newKeySet();
@@ -38,36 +38,36 @@ public final class ConnectionWatchdog implements Runnable {
   /** Guards the sleep between two checks. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  private final Condition sooner = lock.newCondition();
-  private volatile boolean attention;
-  private boolean coarse;
+  private final Condition wakeUp = lock.newCondition();
+  private volatile boolean fastCheckRequested;
+  private boolean inLongSleep;
   private boolean stopped;
 
   public ConnectionWatchdog(Env env) {
     this.ticker = env.ticker();
   }
 
-  public void add(Watched one) {
-    watched.add(one);
+  public void add(Watched connection) {
+    watched.add(connection);
   }
 
-  public void remove(Watched one) {
-    watched.remove(one);
+  public void remove(Watched connection) {
+    watched.remove(connection);
   }
 
   /**
    * Asks the watchdog to run its next check soon. The caller must repeat the request for as long as
    * it needs frequent checks.
    */
-  public void attention() {
-    if (attention) {
+  public void requestFastCheck() {
+    if (fastCheckRequested) {
       return;
     }
     lock.lock();
     try {
-      attention = true;
-      if (coarse) {
-        sooner.signal();
+      fastCheckRequested = true;
+      if (inLongSleep) {
+        wakeUp.signal();
       }
     } finally {
       lock.unlock();
@@ -78,7 +78,7 @@ public final class ConnectionWatchdog implements Runnable {
     lock.lock();
     try {
       stopped = true;
-      sooner.signal();
+      wakeUp.signal();
     } finally {
       lock.unlock();
     }
@@ -87,37 +87,39 @@ public final class ConnectionWatchdog implements Runnable {
   @Override
   public void run() {
     try {
-      while (sleep()) {
+      while (awaitNextCheck()) {
         long now = ticker.read();
-        watched.forEach(one -> checkSafely(one, now));
+        watched.forEach(connection -> checkSafely(connection, now));
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private static void checkSafely(Watched one, long now) {
+  private static void checkSafely(Watched connection, long now) {
     try {
-      one.check(now);
+      connection.check(now);
     } catch (RuntimeException | Error e) {
       // The other connections still have to be checked.
       LOG.log(
-          Level.ERROR, "the periodic check of connection " + one + " failed because of a bug", e);
+          Level.ERROR,
+          "the periodic check of connection " + connection + " failed because of a bug",
+          e);
     }
   }
 
   /** Waits for the next check. Returns false if the watchdog has been stopped. */
-  private boolean sleep() throws InterruptedException {
+  private boolean awaitNextCheck() throws InterruptedException {
     lock.lock();
     try {
-      boolean fine = attention;
-      attention = false;
-      long left = fine ? FINE_NANOS : COARSE_NANOS;
-      while (left > 0 && !stopped && (fine || !attention)) {
-        coarse = !fine;
-        left = sooner.awaitNanos(left);
+      boolean fast = fastCheckRequested;
+      fastCheckRequested = false;
+      long left = fast ? FAST_INTERVAL_NANOS : SLOW_INTERVAL_NANOS;
+      while (left > 0 && !stopped && (fast || !fastCheckRequested)) {
+        inLongSleep = !fast;
+        left = wakeUp.awaitNanos(left);
       }
-      coarse = false;
+      inLongSleep = false;
       return !stopped;
     } finally {
       lock.unlock();

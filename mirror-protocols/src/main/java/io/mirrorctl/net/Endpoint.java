@@ -67,12 +67,13 @@ public sealed interface Endpoint {
         return new Tcp(parsed.getHost(), parsed.getPort());
       }
     } catch (IllegalArgumentException | IllegalStateException e) {
-      throw new IllegalArgumentException(expected(text), e);
+      throw new IllegalArgumentException(invalidAddressMessage(text), e);
     }
-    throw new IllegalArgumentException(expected(text));
+    throw new IllegalArgumentException(invalidAddressMessage(text));
   }
 
-  private static String expected(String text) {
-    return "address \"%s\" must have the form host:port, [ipv6]:port, :port or unix:PATH".formatted(text);
+  private static String invalidAddressMessage(String text) {
+    return "address \"%s\" must have the form host:port, [ipv6]:port, :port or unix:PATH"
+        .formatted(text);
   }
 }

@@ -20,31 +20,32 @@ public final class GatheringWriteBuffer implements Closeable {
   private static final int MAX_PARTS = 192;
 
   /**
-   * The number of data bytes at which the buffer stops accepting messages. The limit bounds the latency that batching adds to a message.
+   * The number of data bytes at which the buffer stops accepting messages. The limit bounds the
+   * latency that batching adds to a message.
    */
   private static final long TARGET_DATA_BYTES = 1 << 20;
 
-  private final AlignedBuffers memory;
+  private final AlignedBuffers buffers;
   private final ByteBuffer staging;
   private final ByteBuffer[] parts = new ByteBuffer[MAX_PARTS];
   private int count;
   private int stagedUpTo;
   private long dataBytes;
 
-  public GatheringWriteBuffer(AlignedBuffers memory) {
-    this.memory = memory;
-    this.staging = memory.acquire(STAGING_BYTES);
+  public GatheringWriteBuffer(AlignedBuffers buffers) {
+    this.buffers = buffers;
+    this.staging = buffers.acquire(STAGING_BYTES);
   }
 
   /**
    * Returns whether another message should be added.
    *
    * @param bytes the maximum number of bytes that the message encodes
-   * @param data the maximum number of data buffers in the message
+   * @param dataBuffers the maximum number of data buffers in the message
    */
-  public boolean hasRoom(int bytes, int data) {
+  public boolean hasRoom(int bytes, int dataBuffers) {
     return staging.remaining() >= bytes
-        && count + 2 * data < MAX_PARTS
+        && count + 2 * dataBuffers < MAX_PARTS
         && dataBytes < TARGET_DATA_BYTES;
   }
 
@@ -58,7 +59,7 @@ public final class GatheringWriteBuffer implements Closeable {
 
   /** Adds the remaining bytes of a buffer, which must not change until it has been sent. */
   public void addData(ByteBuffer part) {
-    closeStaged();
+    appendStagedBytes();
     parts[count++] = part;
     dataBytes += part.remaining();
   }
@@ -74,7 +75,7 @@ public final class GatheringWriteBuffer implements Closeable {
    * @return whether everything was sent; always true if the call may wait
    */
   public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
-    closeStaged();
+    appendStagedBytes();
     if (!mayWait) {
       return transport.writeNow(parts, count);
     }
@@ -98,7 +99,7 @@ public final class GatheringWriteBuffer implements Closeable {
   /**
    * Adds the bytes staged since the previous call to the next gathering write, as a single buffer.
    */
-  private void closeStaged() {
+  private void appendStagedBytes() {
     int end = staging.position();
     if (end > stagedUpTo) {
       parts[count++] = staging.duplicate().position(stagedUpTo).limit(end);
@@ -108,6 +109,6 @@ public final class GatheringWriteBuffer implements Closeable {
 
   @Override
   public void close() {
-    memory.release(staging);
+    buffers.release(staging);
   }
 }

@@ -11,7 +11,7 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: thread-safe.
  */
 final class InFlightRequestCounter {
-  private final int limit;
+  private final int maxInFlight;
 
   /** Requests read and not yet answered. */
   private final AtomicInteger inFlight = new AtomicInteger();
@@ -24,22 +24,22 @@ final class InFlightRequestCounter {
   private final AtomicInteger executing = new AtomicInteger();
 
   /** The number of in-flight requests that arrived before the connection began draining. */
-  private final AtomicInteger due = new AtomicInteger();
+  private final AtomicInteger accepted = new AtomicInteger();
 
   /** The lock that threads use to wait until the request counts fall or the connection ends. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition progress = lock.newCondition();
   private volatile boolean hasWaiters;
-  private boolean over;
+  private boolean terminated;
 
   /**
    * Creates a counter.
    *
-   * @param most the maximum number of requests in flight
+   * @param maxInFlight the maximum number of requests in flight
    */
-  InFlightRequestCounter(int most) {
-    this.limit = most;
+  InFlightRequestCounter(int maxInFlight) {
+    this.maxInFlight = maxInFlight;
   }
 
   boolean isEmpty() {
@@ -47,7 +47,7 @@ final class InFlightRequestCounter {
   }
 
   boolean isFull() {
-    return inFlight.get() >= limit;
+    return inFlight.get() >= maxInFlight;
   }
 
   /** Returns the number of requests that have no reply yet. */
@@ -55,46 +55,46 @@ final class InFlightRequestCounter {
     return executing.get();
   }
 
-  void begun() {
+  void onReceived() {
     inFlight.incrementAndGet();
     executing.incrementAndGet();
-    due.incrementAndGet();
+    accepted.incrementAndGet();
   }
 
   /** Records that the reply to a request is ready, or that the request will never get a reply. */
-  void done() {
+  void onExecuted() {
     executing.decrementAndGet();
   }
 
   /**
-   * Records that a counted request was rejected or answered, so that {@link #awaitAnswered} does not wait for
-   * it.
+   * Records that a counted request was rejected or answered, so that {@link #awaitAnswered} does
+   * not wait for it.
    */
-  void notDue() {
-    due.decrementAndGet();
+  void excludeFromDrain() {
+    accepted.decrementAndGet();
     signalIfAwaited();
   }
 
   /**
    * Records that the reply to a request has been sent or can never be sent.
    *
-   * @param refused whether {@link #notDue} has already recorded the request as rejected
+   * @param refused whether {@link #excludeFromDrain} has already recorded the request as rejected
    */
-  void gone(boolean refused) {
+  void onReplyFinished(boolean refused) {
     inFlight.decrementAndGet();
     if (refused) {
       signalIfAwaited();
     } else {
-      notDue();
+      excludeFromDrain();
     }
   }
 
   /** Waits until another request may start, or the connection is aborted. */
-  void awaitRoom(BooleanSupplier isCut) throws InterruptedException {
+  void awaitCapacity(BooleanSupplier isAborted) throws InterruptedException {
     lock.lock();
     try {
       hasWaiters = true;
-      while (isFull() && !isCut.getAsBoolean()) {
+      while (isFull() && !isAborted.getAsBoolean()) {
         progress.await();
         hasWaiters = true;
       }
@@ -111,18 +111,18 @@ final class InFlightRequestCounter {
     return await(nanos, false);
   }
 
-  /** Waits until {@link #over} is called. Returns false on timeout. */
-  boolean awaitOver(long nanos) throws InterruptedException {
+  /** Waits until {@link #terminated} is called. Returns false on timeout. */
+  boolean awaitTermination(long nanos) throws InterruptedException {
     return await(nanos, true);
   }
 
-  private boolean await(long nanos, boolean untilOver) throws InterruptedException {
+  private boolean await(long nanos, boolean untilTerminated) throws InterruptedException {
     lock.lock();
     try {
       long left = nanos;
       while (true) {
         hasWaiters = true;
-        if (over || (!untilOver && due.get() == 0)) {
+        if (terminated || (!untilTerminated && accepted.get() == 0)) {
           return true;
         }
         if (left <= 0) {
@@ -136,10 +136,10 @@ final class InFlightRequestCounter {
   }
 
   /** Records that no more requests will arrive. */
-  void over() {
+  void markTerminated() {
     lock.lock();
     try {
-      over = true;
+      terminated = true;
       progress.signalAll();
     } finally {
       lock.unlock();

@@ -24,18 +24,20 @@ import java.util.Optional;
  */
 public final class InheritedSocket {
   private static final System.Logger LOG = System.getLogger(InheritedSocket.class.getName());
-  private static final int FIRST = 3;
-  private static final int INPUT = 0;
-  private static final int OUTPUT = 1;
-  private static final int ERRORS = 2;
+  private static final int LISTEN_FDS_START = 3;
+  private static final int STDIN = 0;
+  private static final int STDOUT = 1;
+  private static final int STDERR = 2;
   private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
   private static final Optional<ServerSocketChannel> SOCKET =
-      isOurs(System.getenv(), ProcessHandle.current().pid()) ? take() : Optional.empty();
+      hasInheritedSocket(System.getenv(), ProcessHandle.current().pid())
+          ? adopt()
+          : Optional.empty();
 
   private InheritedSocket() {}
 
   /** Returns whether the environment indicates that the process inherited exactly one socket. */
-  static boolean isOurs(Map<String, String> environment, long pid) {
+  static boolean hasInheritedSocket(Map<String, String> environment, long pid) {
     if (!Long.toString(pid).equals(environment.get("LISTEN_PID"))) {
       return false;
     }
@@ -49,9 +51,9 @@ public final class InheritedSocket {
     return count.equals("1");
   }
 
-  private static Optional<ServerSocketChannel> take() {
+  private static Optional<ServerSocketChannel> adopt() {
     try {
-      copy(FIRST, INPUT);
+      dup2(LISTEN_FDS_START, STDIN);
       if (System.inheritedChannel() instanceof ServerSocketChannel socket) {
         return Optional.of(socket);
       }
@@ -65,10 +67,12 @@ public final class InheritedSocket {
 
   /** Returns the address of the inherited socket, if there is one. */
   public static Optional<Endpoint> address() throws IOException {
-    return SOCKET.isEmpty() ? Optional.empty() : Optional.of(of(SOCKET.get().getLocalAddress()));
+    return SOCKET.isEmpty()
+        ? Optional.empty()
+        : Optional.of(toEndpoint(SOCKET.get().getLocalAddress()));
   }
 
-  private static Endpoint of(SocketAddress address) throws IOException {
+  private static Endpoint toEndpoint(SocketAddress address) throws IOException {
     return switch (address) {
       case UnixDomainSocketAddress unix -> new Endpoint.Unix(unix.getPath());
       case InetSocketAddress tcp -> {
@@ -81,7 +85,7 @@ public final class InheritedSocket {
   }
 
   /** Returns the inherited socket if it listens at the given address. */
-  static Optional<ServerSocketChannel> at(Endpoint wanted) throws IOException {
+  static Optional<ServerSocketChannel> boundTo(Endpoint wanted) throws IOException {
     Optional<Endpoint> address = address();
     return address.isPresent() && isSame(address.get(), wanted) ? SOCKET : Optional.empty();
   }
@@ -105,17 +109,17 @@ public final class InheritedSocket {
    */
   static void close(ServerSocketChannel socket) throws IOException {
     if (SOCKET.equals(Optional.of(socket)) && socket.isOpen()) {
-      int output = duplicate(OUTPUT);
-      int errors = duplicate(ERRORS);
+      int output = dup(STDOUT);
+      int errors = dup(STDERR);
       socket.close();
-      copy(output, OUTPUT);
-      copy(errors, ERRORS);
+      dup2(output, STDOUT);
+      dup2(errors, STDERR);
     } else {
       socket.close();
     }
   }
 
-  private static int duplicate(int descriptor) {
+  private static int dup(int descriptor) {
     try {
       return (int) C.DUP.invokeExact(descriptor);
     } catch (Throwable e) {
@@ -124,7 +128,7 @@ public final class InheritedSocket {
     }
   }
 
-  private static void copy(int from, int to) {
+  private static void dup2(int from, int to) {
     try {
       int _ = (int) C.DUP2.invokeExact(from, to);
     } catch (Throwable e) {
@@ -136,10 +140,10 @@ public final class InheritedSocket {
   /** C library functions, which are looked up only in processes that inherited a socket. */
   @SuppressWarnings("restricted") // Calls native functions.
   private static final class C {
-    static final MethodHandle DUP = call("dup", FunctionDescriptor.of(INT, INT));
-    static final MethodHandle DUP2 = call("dup2", FunctionDescriptor.of(INT, INT, INT));
+    static final MethodHandle DUP = downcall("dup", FunctionDescriptor.of(INT, INT));
+    static final MethodHandle DUP2 = downcall("dup2", FunctionDescriptor.of(INT, INT, INT));
 
-    private static MethodHandle call(String name, FunctionDescriptor type) {
+    private static MethodHandle downcall(String name, FunctionDescriptor type) {
       Linker linker = Linker.nativeLinker();
       return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), type);
     }

@@ -75,9 +75,9 @@ public final class ListeningSocket implements Closeable {
   private static ListeningSocket open(Endpoint address, List<AddressRange> allowed)
       throws IOException {
     try {
-      Optional<ServerSocketChannel> handed = InheritedSocket.at(address);
-      if (handed.isPresent()) {
-        return new ListeningSocket(handed.get(), address, allowed, null);
+      Optional<ServerSocketChannel> inherited = InheritedSocket.boundTo(address);
+      if (inherited.isPresent()) {
+        return new ListeningSocket(inherited.get(), address, allowed, null);
       }
       return switch (address) {
         case Endpoint.Tcp tcp -> openTcp(tcp, allowed);
@@ -182,7 +182,7 @@ public final class ListeningSocket implements Closeable {
   }
 
   /** A handler for accepted connections. */
-  public interface Admission {
+  public interface ConnectionHandler {
     /** Takes ownership of the socket, even if this method fails. */
     void admit(SocketChannel socket) throws IOException;
   }
@@ -193,13 +193,13 @@ public final class ListeningSocket implements Closeable {
    *
    * @param protocol the protocol name for log messages
    */
-  public void acceptAll(String protocol, Env env, Admission admission) {
+  public void acceptAll(String protocol, Env env, ConnectionHandler handler) {
     Duration delay = Duration.ZERO;
     while (socket.isOpen()) {
       try {
         SocketChannel accepted = accept();
         if (isAllowed(accepted)) {
-          admission.admit(accepted);
+          handler.admit(accepted);
         } else {
           LOG.log(
               Level.WARNING,

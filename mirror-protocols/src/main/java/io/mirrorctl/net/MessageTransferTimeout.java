@@ -12,28 +12,29 @@ import java.time.Duration;
  * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
  */
 public final class MessageTransferTimeout {
-  private static final long KIBIBYTES_PER_TIME = 8 << 10;
+  private static final long KIB_PER_TIMEOUT = 8 << 10;
 
   private final Ticker ticker;
-  private final long nanos;
+  private final long baseTimeoutNanos;
 
   /** The deadline, or 0 while no transfer is expected. */
-  private volatile long end;
+  private volatile long deadlineNanos;
 
-  public MessageTransferTimeout(Ticker ticker, Duration time) {
+  public MessageTransferTimeout(Ticker ticker, Duration baseTimeout) {
     this.ticker = ticker;
-    this.nanos = time.toNanos();
+    this.baseTimeoutNanos = baseTimeout.toNanos();
   }
 
   /** Starts the timer for a transfer of the given number of bytes. */
-  public void begin(long bytes) {
-    long until = ticker.read() + nanos + nanos / KIBIBYTES_PER_TIME * (bytes >> 10);
-    end = until == 0 ? 1 : until;
+  public void start(long bytes) {
+    long until =
+        ticker.read() + baseTimeoutNanos + baseTimeoutNanos / KIB_PER_TIMEOUT * (bytes >> 10);
+    deadlineNanos = until == 0 ? 1 : until;
   }
 
   /** Stops the timer because the transfer is complete. */
-  public void end() {
-    end = 0;
+  public void stop() {
+    deadlineNanos = 0;
   }
 
   /**
@@ -42,7 +43,7 @@ public final class MessageTransferTimeout {
    * @param now the ticker time in nanoseconds
    */
   public boolean isExpired(long now) {
-    long until = end;
+    long until = deadlineNanos;
     return until != 0 && now - until > 0;
   }
 }

@@ -51,7 +51,7 @@ public final class MultiConnectionReader
    * The duration above which a submission counts as blocked. Submitting to a disk normally takes
    * microseconds, but on a busy host the caller may also wait several milliseconds for a processor.
    */
-  private static final long BLOCKED_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+  private static final long BLOCKED_THRESHOLD_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
    * The maximum time that the reader waits for I/O completions before it checks for new requests.
@@ -59,43 +59,46 @@ public final class MultiConnectionReader
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
-   * The interval at which the watchdog delivers I/O completions on behalf of threads that are blocked on a disk.
+   * The interval at which the watchdog delivers I/O completions on behalf of threads that are
+   * blocked on a disk.
    */
-  private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long ASSIST_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The period after a blocked submission in which further submissions are expected to block too. During this period, a thread that is about to submit a batch first wakes another
-   * thread to take over reading.
+   * The period after a blocked submission in which further submissions are expected to block too.
+   * During this period, a thread that is about to submit a batch first wakes another thread to take
+   * over reading.
    */
-  private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long BLOCKED_COOLDOWN_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /** A connection that this reader serves. */
-  interface Guest {
+  interface ServedConnection {
     /**
      * Starts the request that has already arrived, if any. Returns false if the connection must
      * continue on its own thread.
      */
-    boolean beginNext(Batch batch);
+    boolean startNextRequest(Batch batch);
 
     /** Continues reading on the connection's own thread. Must not block. */
-    void readAlone();
+    void resumeOnOwnThread();
   }
 
   private enum State {
     /** The connection's own thread reads. */
-    AWAY,
+    DEDICATED,
     /** The connection is waiting for data, and no thread is reading from it. */
     WAITING,
     /** A thread of the shared reader is reading. */
     READING,
     /**
-     * The shared reader is still reading from the connection, and will then hand it back to its dedicated thread.
+     * The shared reader is still reading from the connection, and will then hand it back to its
+     * dedicated thread.
      */
     RECALLED
   }
 
   private final Selector selector;
-  private final ConnectionWatchdog watch;
+  private final ConnectionWatchdog watchdog;
   private final Ticker ticker;
   private final ConnectionThreadPool<Batch> pool;
   private final int threshold;
@@ -109,7 +112,7 @@ public final class MultiConnectionReader
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
   /** The connections whose peers may have disconnected. */
-  private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
+  private final Queue<Registration> checkRequests = new ConcurrentLinkedQueue<>();
 
   /**
    * The connections on which data has arrived. For fairness, all these connections are read before
@@ -121,13 +124,13 @@ public final class MultiConnectionReader
    * The device whose requests are in the current batch; null before the first request. Used by the
    * reading thread.
    */
-  private @Nullable BlockDevice reading;
+  private @Nullable BlockDevice batchDevice;
 
   /**
    * The time at which the watchdog last delivered I/O completions on behalf of blocked threads.
    * Only the watchdog uses this field.
    */
-  private long helped;
+  private long lastAssistNanos;
 
   /**
    * The ticker time when submitting a request to a disk last blocked. If one submission has
@@ -137,21 +140,21 @@ public final class MultiConnectionReader
 
   private final AtomicBoolean closed = new AtomicBoolean();
 
-  private final AtomicInteger guests = new AtomicInteger();
+  private final AtomicInteger servedCount = new AtomicInteger();
   private final BusyConnectionCounter busy = new BusyConnectionCounter();
 
   /**
    * Creates a shared reader.
    *
    * @param connections the maximum number of connections
-   * @param many the number of busy connections at which this reader takes over
+   * @param threshold the number of busy connections at which this reader takes over
    */
-  public MultiConnectionReader(Env env, ConnectionWatchdog watch, int connections, int many)
+  public MultiConnectionReader(Env env, ConnectionWatchdog watchdog, int connections, int threshold)
       throws IOException {
-    this.watch = watch;
+    this.watchdog = watchdog;
     this.ticker = env.ticker();
-    this.lastBlockedNanos = ticker.read() - CAUTION_NANOS;
-    this.threshold = many;
+    this.lastBlockedNanos = ticker.read() - BLOCKED_COOLDOWN_NANOS;
+    this.threshold = threshold;
     this.selector = Selector.open();
     // Each blocked thread holds the request of a different connection.
     this.pool =
@@ -161,7 +164,7 @@ public final class MultiConnectionReader
             env.io(),
             connections + 1,
             new ResourceUsageLimiter(connections));
-    watch.add(this);
+    watchdog.add(this);
   }
 
   /**
@@ -173,19 +176,19 @@ public final class MultiConnectionReader
   }
 
   /** Returns the number of connections that this reader currently serves. */
-  public int guests() {
-    return guests.get();
+  public int servedCount() {
+    return servedCount.get();
   }
 
   /**
    * Makes the calling thread the first thread of this reader, and runs until this reader is closed.
    */
   public void run() {
-    pool.lead();
+    pool.runFirstThread();
   }
 
   /** Returns the group for connections to the given device. */
-  public Group of(BlockDevice device) {
+  public Group groupFor(BlockDevice device) {
     return new Group(device);
   }
 
@@ -198,17 +201,17 @@ public final class MultiConnectionReader
     }
 
     /** Registers a connection, which initially reads on its own thread. */
-    Registration register(Guest guest, PeerSocket line) {
-      return new Registration(guest, line, device);
+    Registration register(ServedConnection connection, PeerSocket socket) {
+      return new Registration(connection, socket, device);
     }
   }
 
   /** The state that this reader keeps for a connection. */
   final class Registration {
-    private final Guest guest;
-    private final PeerSocket line;
+    private final ServedConnection connection;
+    private final PeerSocket socket;
     private final BlockDevice device;
-    private final AtomicReference<State> state = new AtomicReference<>(State.AWAY);
+    private final AtomicReference<State> state = new AtomicReference<>(State.DEDICATED);
 
     /**
      * The connection's key in the selector. Only the connection's own reading thread writes this
@@ -220,11 +223,11 @@ public final class MultiConnectionReader
      * The most recent interval in which this connection was counted as busy; see {@link
      * BusyConnectionCounter}. Only the reading thread uses this field.
      */
-    private int counted;
+    private int lastBusyInterval;
 
-    private Registration(Guest guest, PeerSocket line, BlockDevice device) {
-      this.guest = guest;
-      this.line = line;
+    private Registration(ServedConnection connection, PeerSocket socket, BlockDevice device) {
+      this.connection = connection;
+      this.socket = socket;
       this.device = device;
     }
 
@@ -232,8 +235,8 @@ public final class MultiConnectionReader
      * Records a request of the connection, and returns whether enough connections are busy for the
      * shared reader to be faster.
      */
-    boolean isOneOfMany() {
-      counted = busy.count(counted);
+    boolean shouldShareReader() {
+      lastBusyInterval = busy.count(lastBusyInterval);
       return busy.size() >= threshold && !closed.get();
     }
 
@@ -241,20 +244,23 @@ public final class MultiConnectionReader
      * Returns whether the host has at least two processors for each busy connection. A busy
      * connection needs one processor for the server's thread and one for the client.
      */
-    boolean isOneOfFew() {
+    boolean hasSpareProcessors() {
       return 2 * busy.size() <= PROCESSORS;
     }
 
-    /** Makes the shared reader serve the connection, until {@link Guest#readAlone} is called. */
-    void take() {
-      guests.incrementAndGet();
+    /**
+     * Makes the shared reader serve the connection, until {@link
+     * ServedConnection#resumeOnOwnThread} is called.
+     */
+    void takeOver() {
+      servedCount.incrementAndGet();
       state.set(State.WAITING);
       try {
-        SelectionKey known = key;
-        if (known == null) {
-          key = line.register(selector, this);
+        SelectionKey currentKey = key;
+        if (currentKey == null) {
+          key = socket.register(selector, this);
         } else {
-          known.interestOps(SelectionKey.OP_READ);
+          currentKey.interestOps(SelectionKey.OP_READ);
         }
         selector.wakeup();
       } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
@@ -262,29 +268,27 @@ public final class MultiConnectionReader
       }
       // A thread that closed the reader or the connection concurrently may have missed this
       // registration.
-      if (closed.get() || !line.isOpen()) {
+      if (closed.get() || !socket.isOpen()) {
         recall();
       }
     }
 
-    /**
-     * Hands the connection back to its own thread, if the shared reader is serving it.
-     */
+    /** Hands the connection back to its own thread, if the shared reader is serving it. */
     void recall() {
       State before =
           state.getAndUpdate(now ->
               switch (now) {
-                case AWAY, WAITING -> State.AWAY;
+                case DEDICATED, WAITING -> State.DEDICATED;
                 case READING, RECALLED -> State.RECALLED;
               });
       if (before == State.WAITING) {
-        leave();
+        handBack();
       }
     }
 
     /** Makes the reading thread check the connection, whether or not data has arrived. */
     void requestCheck() {
-      asked.add(this);
+      checkRequests.add(this);
       selector.wakeup();
     }
 
@@ -293,43 +297,43 @@ public final class MultiConnectionReader
      * to another device, this method returns false and the connection is read later.
      */
     private boolean read(Batch batch) {
-      if (reading != null && !(reading.equals(device) && batch.hasRoom())) {
+      if (batchDevice != null && !(batchDevice.equals(device) && batch.hasRoom())) {
         return false;
       }
       if (!state.compareAndSet(State.WAITING, State.READING)) {
-        listen(0);
+        setInterestOps(0);
         if (state.get() == State.WAITING) { // The state has just changed.
-          listen(SelectionKey.OP_READ);
+          setInterestOps(SelectionKey.OP_READ);
         }
         return true;
       }
-      reading = device;
-      boolean stays = false;
+      batchDevice = device;
+      boolean staysShared = false;
       try {
-        counted = busy.count(counted);
-        stays = guest.beginNext(batch) && busy.size() >= threshold / 2;
+        lastBusyInterval = busy.count(lastBusyInterval);
+        staysShared = connection.startNextRequest(batch) && busy.size() >= threshold / 2;
       } catch (RuntimeException | Error e) { // The other connections still have to be read.
-        LOG.log(Level.ERROR, "failed to handle a request of " + guest, e);
+        LOG.log(Level.ERROR, "failed to handle a request of " + connection, e);
       }
-      if (!stays || !state.compareAndSet(State.READING, State.WAITING)) {
-        listen(0);
-        state.set(State.AWAY);
-        leave();
+      if (!staysShared || !state.compareAndSet(State.READING, State.WAITING)) {
+        setInterestOps(0);
+        state.set(State.DEDICATED);
+        handBack();
       }
       return true;
     }
 
-    private void leave() {
-      guests.decrementAndGet();
-      guest.readAlone();
+    private void handBack() {
+      servedCount.decrementAndGet();
+      connection.resumeOnOwnThread();
     }
 
-    private void listen(int operations) {
-      SelectionKey known = key;
+    private void setInterestOps(int operations) {
+      SelectionKey currentKey = key;
       try {
         // If the key is not stored yet, the next selector event will update the interest set.
-        if (known != null) {
-          known.interestOps(operations);
+        if (currentKey != null) {
+          currentKey.interestOps(operations);
         }
       } catch (CancelledKeyException e) {
         // The connection is closed.
@@ -343,27 +347,29 @@ public final class MultiConnectionReader
    */
   @Override
   public @Nullable Batch next() {
-    Batch left = incompleteBatch.getAndSet(null);
-    boolean ends = left != null;
-    Batch batch = ends ? left : batches.take();
-    reading = null;
+    Batch incomplete = incompleteBatch.getAndSet(null);
+    boolean awaitsCompletions = incomplete != null;
+    Batch batch = awaitsCompletions ? incomplete : batches.acquire();
+    batchDevice = null;
     try {
-      while (reading == null && !closed.get()) {
+      while (batchDevice == null && !closed.get()) {
         if (ready.isEmpty()) {
-          selectReadyConnections(!ends);
+          selectReadyConnections(!awaitsCompletions);
         }
         ready.removeIf(registration -> registration.read(batch));
-        ends = ends && (reading != null || batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS));
+        awaitsCompletions =
+            awaitsCompletions
+                && (batchDevice != null || batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS));
       }
     } catch (IOException | RuntimeException | Error e) {
       LOG.log(
           Level.ERROR, "the shared reader failed; each connection will now use its own thread", e);
       close();
     }
-    if (reading != null) {
+    if (batchDevice != null) {
       return batch;
     }
-    if (ends) {
+    if (awaitsCompletions) {
       deliverAllCompletions(batch);
     }
     return null;
@@ -375,32 +381,32 @@ public final class MultiConnectionReader
     } else {
       selector.selectNow(key -> ready.add((Registration) key.attachment()));
     }
-    for (Registration registration = asked.poll();
+    for (Registration registration = checkRequests.poll();
         registration != null;
-        registration = asked.poll()) {
+        registration = checkRequests.poll()) {
       ready.add(registration);
     }
   }
 
   @Override
   public boolean expectMore(Batch batch) {
-    watch.attention(); // The thread returns soon, unless a disk blocks it.
-    return ticker.read() - lastBlockedNanos < CAUTION_NANOS;
+    watchdog.requestFastCheck(); // The thread returns soon, unless a disk blocks it.
+    return ticker.read() - lastBlockedNanos < BLOCKED_COOLDOWN_NANOS;
   }
 
   @Override
   public void execute(Batch batch) {
-    long began = ticker.read();
-    pool.apart(() -> submit(batch));
+    long startNanos = ticker.read();
+    pool.runDetached(() -> submit(batch));
     long now = ticker.read();
-    if (now - began > BLOCKED_NANOS) {
+    if (now - startNanos > BLOCKED_THRESHOLD_NANOS) {
       lastBlockedNanos = now;
     }
   }
 
   private void submit(Batch batch) {
     if (!batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS)) {
-      batches.give(batch);
+      batches.release(batch);
       return;
     }
     Batch other = incompleteBatch.getAndSet(batch);
@@ -410,10 +416,10 @@ public final class MultiConnectionReader
   }
 
   @Override
-  public void relieved() {
-    Batch left = incompleteBatch.getAndSet(null);
-    if (left != null) {
-      deliverAllCompletions(left);
+  public void onIdle() {
+    Batch incomplete = incompleteBatch.getAndSet(null);
+    if (incomplete != null) {
+      deliverAllCompletions(incomplete);
     }
   }
 
@@ -423,15 +429,15 @@ public final class MultiConnectionReader
     while (more) {
       more = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
     }
-    batches.give(batch);
+    batches.release(batch);
   }
 
   @Override
   public void check(long now) {
     busy.tick(now);
     pool.wakeReaderIfStalled();
-    if (now - helped >= HELP_NANOS) {
-      helped = now;
+    if (now - lastAssistNanos >= ASSIST_INTERVAL_NANOS) {
+      lastAssistNanos = now;
       AioEngine.assistBlockedThreadsOfProcess();
     }
   }
@@ -442,7 +448,7 @@ public final class MultiConnectionReader
     if (closed.getAndSet(true)) {
       return;
     }
-    watch.remove(this);
+    watchdog.remove(this);
     for (SelectionKey key : selector.keys()) {
       ((Registration) key.attachment()).recall();
     }
@@ -451,7 +457,7 @@ public final class MultiConnectionReader
   }
 
   @Override
-  public void over() {
+  public void onTerminated() {
     close(); // Whatever caused the last thread to exit, no thread serves the connections any more.
     try {
       selector.close();
@@ -475,7 +481,7 @@ public final class MultiConnectionReader
     private final AtomicInteger interval = new AtomicInteger(1);
     private final AtomicInteger busy = new AtomicInteger();
     private volatile int size;
-    private long began;
+    private long startNanos;
 
     /**
      * Counts a connection as busy in the current interval, because it has received a request.
@@ -501,8 +507,8 @@ public final class MultiConnectionReader
      * Called periodically by a single thread, with the ticker time in nanoseconds.
      */
     void tick(long now) {
-      if (now - began >= INTERVAL_NANOS) {
-        began = now;
+      if (now - startNanos >= INTERVAL_NANOS) {
+        startNanos = now;
         size = busy.getAndSet(0);
         interval.incrementAndGet();
       }

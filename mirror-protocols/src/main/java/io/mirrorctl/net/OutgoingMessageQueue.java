@@ -54,16 +54,16 @@ public final class OutgoingMessageQueue<R> {
      * Called when a reply has been sent or can never be sent. The listener may release the reply's
      * memory.
      */
-    void gone(R reply);
+    void onSendFinished(R reply);
 
     /**
      * Called before and after each write. The argument is the number of bytes about to be sent, or
      * 0 once the write has ended.
      */
-    void writing(long bytes);
+    void onWriteProgress(long bytes);
 
     /** Called when the peer no longer accepts replies. */
-    void broken(IOException cause);
+    void onSendFailed(IOException cause);
   }
 
   /**
@@ -86,22 +86,26 @@ public final class OutgoingMessageQueue<R> {
   private boolean closed;
 
   // The remaining fields are used only by the writer.
-  private ArrayDeque<R> taken = new ArrayDeque<>();
+  private ArrayDeque<R> writerQueue = new ArrayDeque<>();
   private final BatchEncoder<R> batch;
   private final ArrayDeque<R> inBatch = new ArrayDeque<>();
-  private boolean dead;
+  private boolean failed;
 
   /**
    * Creates an empty queue.
    *
-   * @param patient the executor that provides a separate thread when the writer has to block
+   * @param blockingExecutor the executor that provides a separate thread when the writer has to
+   *     block
    */
   public OutgoingMessageQueue(
-      BlockingByteStream transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
+      BlockingByteStream transport,
+      BatchEncoder<R> batch,
+      Executor blockingExecutor,
+      SendListener<R> listener) {
     this.transport = transport;
     this.batch = batch;
-    this.blockingExecutor = patient;
-    this.listener = fate;
+    this.blockingExecutor = blockingExecutor;
+    this.listener = listener;
   }
 
   /**
@@ -110,7 +114,7 @@ public final class OutgoingMessageQueue<R> {
    */
   public void send(R reply) {
     add(reply);
-    if (becomesWriter()) {
+    if (tryBecomeWriter()) {
       write(true);
     }
   }
@@ -129,7 +133,7 @@ public final class OutgoingMessageQueue<R> {
 
   /** Starts to send all queued replies, but does not wait until they have been sent. */
   public void sendWithoutWaiting() {
-    if (becomesWriter()) {
+    if (tryBecomeWriter()) {
       write(false);
     }
   }
@@ -154,12 +158,12 @@ public final class OutgoingMessageQueue<R> {
     }
   }
 
-  private boolean becomesWriter() {
+  private boolean tryBecomeWriter() {
     lock.lock();
     try {
-      boolean becomes = !writerActive && !queue.isEmpty();
-      writerActive |= becomes;
-      return becomes;
+      boolean acquired = !writerActive && !queue.isEmpty();
+      writerActive |= acquired;
+      return acquired;
     } finally {
       lock.unlock();
     }
@@ -167,9 +171,9 @@ public final class OutgoingMessageQueue<R> {
 
   private void write(boolean mayWait) {
     int batches = 0;
-    while (!inBatch.isEmpty() || !taken.isEmpty() || takeQueue()) {
-      boolean kept = !mayWait && batches++ == MAX_INLINE_BATCHES;
-      if (kept || !writeBatch(mayWait)) {
+    while (!inBatch.isEmpty() || !writerQueue.isEmpty() || swapQueues()) {
+      boolean inlineLimitReached = !mayWait && batches++ == MAX_INLINE_BATCHES;
+      if (inlineLimitReached || !writeBatch(mayWait)) {
         blockingExecutor.execute(() -> write(true));
         return;
       }
@@ -180,13 +184,13 @@ public final class OutgoingMessageQueue<R> {
    * Hands the queued replies to the writer. If the queue is empty, this method releases the writer
    * role and returns false.
    */
-  private boolean takeQueue() {
+  private boolean swapQueues() {
     lock.lock();
     try {
-      ArrayDeque<R> emptied = taken;
-      taken = queue;
+      ArrayDeque<R> emptied = writerQueue;
+      writerQueue = queue;
       queue = emptied;
-      writerActive = !taken.isEmpty();
+      writerActive = !writerQueue.isEmpty();
       if (writerActive || !closed) {
         return writerActive;
       }
@@ -206,26 +210,26 @@ public final class OutgoingMessageQueue<R> {
     try {
       if (inBatch.isEmpty()) {
         fillBatch();
-        if (!dead) {
-          listener.writing(batch.bytes());
+        if (!failed) {
+          listener.onWriteProgress(batch.bytes());
         }
       }
-      boolean handsOver = !mayWait && batch.bytes() > MAX_INLINE_BYTES;
-      done = dead || (!handsOver && batch.writeTo(transport, mayWait));
+      boolean tooLargeForInline = !mayWait && batch.bytes() > MAX_INLINE_BYTES;
+      done = failed || (!tooLargeForInline && batch.writeTo(transport, mayWait));
     } catch (IOException e) {
-      dead = true;
-      listener.broken(e);
+      failed = true;
+      listener.onSendFailed(e);
     } catch (RuntimeException | Error e) {
       // The cause may be exhausted memory. Report the connection as broken, or the client would
       // wait forever.
-      dead = true;
-      listener.broken(new IOException("a reply cannot be sent: " + e, e));
+      failed = true;
+      listener.onSendFailed(new IOException("a reply cannot be sent: " + e, e));
     } finally {
       if (done) {
-        listener.writing(0);
+        listener.onWriteProgress(0);
         batch.clear();
         while (!inBatch.isEmpty()) {
-          listener.gone(inBatch.pollFirst());
+          listener.onSendFinished(inBatch.pollFirst());
         }
       }
     }
@@ -233,8 +237,8 @@ public final class OutgoingMessageQueue<R> {
   }
 
   private void fillBatch() {
-    while (!taken.isEmpty() && batch.hasRoom()) {
-      R reply = taken.pollFirst();
+    while (!writerQueue.isEmpty() && batch.hasRoom()) {
+      R reply = writerQueue.pollFirst();
       inBatch.addLast(reply);
       batch.add(reply);
     }

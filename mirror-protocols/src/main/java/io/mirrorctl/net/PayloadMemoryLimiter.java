@@ -12,10 +12,11 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>Contract: each connection stays within the per-connection limit, except that a single request
  * is always allowed. All connections together stay within the total limit, with one exception: a
- * connection that holds no memory can always acquire up to {@link #FLOOR} bytes. This guaranteed
- * minimum ensures that a client is not starved when other clients stop reading. Connections that
- * wait for memory are served in order of arrival. Bytes granted under the guaranteed minimum do not
- * count toward the total limit, so they do not delay a waiting connection.
+ * connection that holds no memory can always acquire up to {@link #GUARANTEED_BYTES} bytes. This
+ * guaranteed minimum ensures that a client is not starved when other clients stop reading.
+ * Connections that wait for memory are served in order of arrival. Bytes granted under the
+ * guaranteed minimum do not count toward the total limit, so they do not delay a waiting
+ * connection.
  *
  * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
  * number of threads may release them.
@@ -25,7 +26,7 @@ public final class PayloadMemoryLimiter {
    * The guaranteed minimum: a connection that holds no memory can acquire this many bytes even when
    * the budget is exhausted.
    */
-  static final int FLOOR = 1 << 20;
+  static final int GUARANTEED_BYTES = 1 << 20;
 
   private final long limit;
   private final long share;
@@ -34,10 +35,10 @@ public final class PayloadMemoryLimiter {
   private final AtomicLong used = new AtomicLong();
 
   /**
-   * Bytes that were granted under the guaranteed minimum ({@link #FLOOR}) and do not count towards
-   * the limit.
+   * Bytes that were granted under the guaranteed minimum ({@link #GUARANTEED_BYTES}) and do not
+   * count towards the limit.
    */
-  private final AtomicLong floorBytes = new AtomicLong();
+  private final AtomicLong guaranteedUsed = new AtomicLong();
 
   /**
    * The shares of the connections that are waiting for memory, in order of arrival. Access is
@@ -53,31 +54,31 @@ public final class PayloadMemoryLimiter {
   }
 
   /** Creates the object that tracks a new connection's share of the memory budget. */
-  public Share share() {
+  public Share newShare() {
     return new Share();
   }
 
   /** Returns the number of bytes held by all connections together. */
   public long used() {
-    return used.get() + floorBytes.get();
+    return used.get() + guaranteedUsed.get();
   }
 
   /**
    * Grants memory to the waiting connections whose requests now fit within the limits. Connections
    * are served in order of arrival.
    */
-  private void serve() {
-    List<Runnable> served = new ArrayList<>();
+  private void grantToWaiters() {
+    List<Runnable> callbacks = new ArrayList<>();
     synchronized (waiting) {
       for (Share share : List.copyOf(waiting)) {
-        if (share.takeInTurn()) {
+        if (share.tryGrant()) {
           waiting.remove(share);
-          served.add(share.taken);
+          callbacks.add(share.onAcquired);
         }
       }
       hasWaiters = !waiting.isEmpty();
     }
-    served.forEach(Runnable::run);
+    callbacks.forEach(Runnable::run);
   }
 
   /** One connection's share of the budget. */
@@ -86,29 +87,29 @@ public final class PayloadMemoryLimiter {
 
     /**
      * The number of bytes that this connection holds under its guaranteed minimum allowance ({@link
-     * #FLOOR}).
+     * #GUARANTEED_BYTES}).
      */
-    private final AtomicLong floorHeld = new AtomicLong();
+    private final AtomicLong guaranteedHeld = new AtomicLong();
 
     /** The number of bytes for which this share is waiting; guarded by {@link #waiting}. */
-    private int wanted;
+    private int requestedBytes;
 
-    private Runnable taken = () -> {};
+    private Runnable onAcquired = () -> {};
 
     /** Acquires bytes if that is possible without waiting. */
-    public boolean tryTake(int bytes) {
-      return fits(bytes) && (hasWaiters ? claimFloor(bytes) : claim(bytes));
+    public boolean tryAcquire(int bytes) {
+      return fits(bytes) && (hasWaiters ? claimGuaranteed(bytes) : claim(bytes));
     }
 
     /** Acquires bytes, waiting until enough have been released. */
-    public void take(int bytes) throws InterruptedException {
+    public void acquire(int bytes) throws InterruptedException {
       var done = new CountDownLatch(1);
-      takeLater(bytes, done::countDown);
+      acquireAsync(bytes, done::countDown);
       try {
         done.await();
       } catch (InterruptedException e) {
         if (!cancelWait()) {
-          give(bytes);
+          release(bytes);
         }
         throw e;
       }
@@ -117,17 +118,17 @@ public final class PayloadMemoryLimiter {
     /**
      * Acquires bytes asynchronously, as soon as enough have been released.
      *
-     * @param whenTaken runs once the bytes are acquired, on this thread or on a thread that
-     *     releases bytes; must neither block nor throw
+     * @param callback runs once the bytes are acquired, on this thread or on a thread that releases
+     *     bytes; must neither block nor throw
      */
-    public void takeLater(int bytes, Runnable whenTaken) {
+    public void acquireAsync(int bytes, Runnable callback) {
       synchronized (waiting) {
-        wanted = bytes;
-        taken = whenTaken;
+        requestedBytes = bytes;
+        onAcquired = callback;
         waiting.addLast(this);
         hasWaiters = true;
       }
-      serve();
+      grantToWaiters();
     }
 
     /** Cancels a pending acquisition. Returns false if the bytes have already been acquired. */
@@ -136,18 +137,18 @@ public final class PayloadMemoryLimiter {
       synchronized (waiting) {
         waited = waiting.remove(this);
       }
-      serve(); // Other shares may have been queued behind this share.
+      grantToWaiters(); // Other shares may have been queued behind this share.
       return waited;
     }
 
     /** Releases bytes. */
-    public void give(int bytes) {
-      long floor = Math.min(bytes, floorHeld.getAndUpdate(all -> Math.max(0, all - bytes)));
-      floorBytes.addAndGet(-floor);
+    public void release(int bytes) {
+      long floor = Math.min(bytes, guaranteedHeld.getAndUpdate(all -> Math.max(0, all - bytes)));
+      guaranteedUsed.addAndGet(-floor);
       used.addAndGet(floor - bytes);
       held.addAndGet(-bytes);
       if (hasWaiters) {
-        serve();
+        grantToWaiters();
       }
     }
 
@@ -156,33 +157,34 @@ public final class PayloadMemoryLimiter {
       return held.get();
     }
 
-    private boolean takeInTurn() {
-      return fits(wanted) && (first() ? claim(wanted) : claimFloor(wanted));
+    private boolean tryGrant() {
+      return fits(requestedBytes)
+          && (isNextInQueue() ? claim(requestedBytes) : claimGuaranteed(requestedBytes));
     }
 
     private boolean fits(int bytes) {
-      long mine = held.get();
-      return mine == 0 || mine + bytes <= share;
+      long heldBytes = held.get();
+      return heldBytes == 0 || heldBytes + bytes <= share;
     }
 
-    private boolean claimFloor(int bytes) {
-      if (bytes > FLOOR || held.get() > 0) {
+    private boolean claimGuaranteed(int bytes) {
+      if (bytes > GUARANTEED_BYTES || held.get() > 0) {
         return false;
       }
-      floorBytes.addAndGet(bytes);
-      floorHeld.addAndGet(bytes);
+      guaranteedUsed.addAndGet(bytes);
+      guaranteedHeld.addAndGet(bytes);
       held.addAndGet(bytes);
       return true;
     }
 
-    private boolean first() {
+    private boolean isNextInQueue() {
       // A connection that waits only because it has used up its own share must not block other
       // connections.
       for (Share other : waiting) {
         if (other == this) {
           return true;
         }
-        if (other.fits(other.wanted)) {
+        if (other.fits(other.requestedBytes)) {
           return false;
         }
       }
@@ -193,7 +195,7 @@ public final class PayloadMemoryLimiter {
       while (true) {
         long before = used.get();
         if (before + bytes > limit && before != 0) {
-          return claimFloor(bytes);
+          return claimGuaranteed(bytes);
         }
         if (used.compareAndSet(before, before + bytes)) {
           held.addAndGet(bytes);

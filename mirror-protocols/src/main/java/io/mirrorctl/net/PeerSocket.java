@@ -39,7 +39,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    * the client first waits for a reply or a timeout, so this limit has passed by the time it
    * reconnects.
    */
-  private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
+  private static final long MAX_SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
    * The default keepalive settings, in seconds. A silent peer is probed after a minute and dropped
@@ -61,30 +61,29 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * The interval, in reads, at which the reader ignores {@link #setWaitBeforeRead} and tries the socket without first waiting for data.
+   * The interval, in reads, at which the reader ignores {@link #setWaitBeforeRead} and tries the
+   * socket without first waiting for data.
    */
-  private static final int TRY_EVERY = 8;
+  private static final int EAGER_READ_INTERVAL = 8;
 
   /**
-   * A wait shorter than this is taken to mean that the data had already arrived. A
-   * thread that really goes to sleep takes longer than this to wake up.
+   * A wait shorter than this is taken to mean that the data had already arrived. A thread that
+   * really goes to sleep takes longer than this to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
   private final SocketChannel socket;
   private final Ticker ticker;
-  private final Selector readable;
+  private final Selector readSelector;
 
-  /**
-   * The selector on which the writing thread waits. It is created on first use.
-   */
-  private volatile @Nullable Selector writable;
+  /** The selector on which the writing thread waits. It is created on first use. */
+  private volatile @Nullable Selector writeSelector;
 
   /**
    * The last time at which the peer was known to still have the connection open, as a ticker
    * reading.
    */
-  private volatile long knownOpen;
+  private volatile long knownOpenNanos;
 
   /** The time at which data was last read. */
   private volatile long lastReceivedNanos;
@@ -99,13 +98,13 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private volatile MultiConnectionReader.@Nullable Registration registration;
 
   // State of the reading thread.
-  private boolean emptied;
-  private boolean foundNothing;
-  private boolean ended;
-  private long lastReadBegan;
-  private final Polling polling = new Polling();
+  private boolean drained;
+  private boolean lastReadEmpty;
+  private boolean endOfStream;
+  private long lastReadStartNanos;
+  private final BusyPollPolicy polling = new BusyPollPolicy();
   private boolean waitsBeforeRead;
-  private boolean polls;
+  private boolean busyPollEnabled;
   private int reads;
   private boolean dataWasReady;
 
@@ -117,14 +116,14 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   public PeerSocket(SocketChannel socket, Ticker ticker) throws IOException {
     this.socket = socket;
     this.ticker = ticker;
-    this.knownOpen = ticker.read();
-    this.lastReceivedNanos = knownOpen;
+    this.knownOpenNanos = ticker.read();
+    this.lastReceivedNanos = knownOpenNanos;
     try {
       this.local = isLocal(socket.getRemoteAddress());
-      DEFAULT_KEEPALIVE.startOn(socket);
+      DEFAULT_KEEPALIVE.applyTo(socket);
       socket.configureBlocking(false);
-      this.readable = Selector.open();
-      socket.register(readable, SelectionKey.OP_READ);
+      this.readSelector = Selector.open();
+      socket.register(readSelector, SelectionKey.OP_READ);
     } catch (IOException e) {
       socket.close();
       throw e;
@@ -139,8 +138,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    * Switches between urgent and default keepalive settings, which determine how quickly the kernel
    * detects a dead peer.
    */
-  public void probe(boolean urgently) {
-    (urgently ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).startOn(socket);
+  public void setUrgentKeepalive(boolean urgent) {
+    (urgent ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).applyTo(socket);
   }
 
   /** Returns whether the peer's host has left data unacknowledged for several seconds. */
@@ -166,10 +165,11 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reading thread busy-polls the socket before it sleeps. It skips polling for a while after unsuccessful polls.
+   * Sets whether the reading thread busy-polls the socket before it sleeps. It skips polling for a
+   * while after unsuccessful polls.
    */
-  void poll(boolean value) {
-    polls = value;
+  void busyPoll(boolean value) {
+    busyPollEnabled = value;
   }
 
   /**
@@ -184,7 +184,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /** Wakes a waiting reader so that it checks whether the end of the stream has arrived. */
   public void requestOpenCheck() {
-    readable.wakeup();
+    readSelector.wakeup();
     MultiConnectionReader.Registration other = registration;
     if (other != null) {
       other.requestCheck();
@@ -192,13 +192,13 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /** Returns whether the last read found neither data nor the end of the stream. */
-  boolean isEmpty() {
-    return foundNothing;
+  boolean wasLastReadEmpty() {
+    return lastReadEmpty;
   }
 
   /** Returns whether the last read found the end of the stream. */
-  boolean hasEnded() {
-    return ended;
+  boolean isAtEndOfStream() {
+    return endOfStream;
   }
 
   /**
@@ -209,7 +209,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
-    return knownOpen - time > 0;
+    return knownOpenNanos - time > 0;
   }
 
   /**
@@ -218,7 +218,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    * its host or the network may have failed silently.
    */
   public boolean wasAliveAfter(long time) {
-    return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < SILENCE_NANOS);
+    return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < MAX_SILENCE_NANOS);
   }
 
   @Override
@@ -226,18 +226,18 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     if (!into.hasRemaining()) {
       return 0;
     }
-    if (polls && polling.isWorthwhile()) {
-      int count = poll(into);
+    if (busyPollEnabled && polling.isWorthwhile()) {
+      int count = busyPoll(into);
       if (count != 0) {
         return count;
       }
     }
-    boolean expectsNothing = waitsBeforeRead && emptied && ++reads % TRY_EVERY != 0;
+    boolean expectsNothing = waitsBeforeRead && drained && ++reads % EAGER_READ_INTERVAL != 0;
     dataWasReady = true;
-    if (foundNothing || expectsNothing) {
-      long began = ticker.read();
-      await(readable);
-      dataWasReady = ticker.read() - began < IMMEDIATE_NANOS;
+    if (lastReadEmpty || expectsNothing) {
+      long startNanos = ticker.read();
+      await(readSelector);
+      dataWasReady = ticker.read() - startNanos < IMMEDIATE_NANOS;
     }
     while (true) {
       int count = readNow(into);
@@ -245,19 +245,19 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
         return count;
       }
       dataWasReady = false;
-      await(readable);
+      await(readSelector);
     }
   }
 
-  private int poll(ByteBuffer into) throws IOException {
-    long began = ticker.read();
+  private int busyPoll(ByteBuffer into) throws IOException {
+    long startNanos = ticker.read();
     int count = readNow(into);
     dataWasReady = count != 0;
-    while (count == 0 && ticker.read() - began < Polling.NANOS) {
+    while (count == 0 && ticker.read() - startNanos < BusyPollPolicy.MAX_POLL_NANOS) {
       Thread.onSpinWait();
       count = readNow(into);
     }
-    polling.ended(count != 0);
+    polling.recordResult(count != 0);
     return count;
   }
 
@@ -266,20 +266,20 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    */
   public int readNow(ByteBuffer into) throws IOException {
     int room = into.remaining();
-    long began = ticker.read();
+    long startNanos = ticker.read();
     int count = socket.read(into);
-    foundNothing = count == 0;
-    ended = count < 0;
-    if (foundNothing) {
-      knownOpen = began;
-      emptied = false;
+    lastReadEmpty = count == 0;
+    endOfStream = count < 0;
+    if (lastReadEmpty) {
+      knownOpenNanos = startNanos;
+      drained = false;
     } else if (count > 0) {
-      if (emptied) {
-        knownOpen = lastReadBegan;
+      if (drained) {
+        knownOpenNanos = lastReadStartNanos;
       }
-      emptied = count < room;
-      lastReadBegan = began;
-      lastReceivedNanos = began;
+      drained = count < room;
+      lastReadStartNanos = startNanos;
+      lastReceivedNanos = startNanos;
     }
     return count;
   }
@@ -330,12 +330,12 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   private void awaitWritable() throws IOException {
-    Selector selector = writable;
+    Selector selector = writeSelector;
     if (selector == null) {
       selector = Selector.open();
       // Publish the selector before registering it, so that a thread that closes the socket later
       // sees it.
-      writable = selector;
+      writeSelector = selector;
       try {
         socket.register(selector, SelectionKey.OP_WRITE);
       } catch (IOException e) {
@@ -384,8 +384,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     try {
       socket.close();
     } finally {
-      readable.close();
-      Selector selector = writable;
+      readSelector.close();
+      Selector selector = writeSelector;
       if (selector != null) {
         selector.close();
       }
@@ -398,36 +398,37 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * A heuristic that decides whether a reader briefly busy-polls its socket before it sleeps. Polling helps with a local client that waits for each reply, because the client's next
-   * request often arrives faster than a thread can wake up. Polling costs processor time, so after
-   * each unsuccessful poll the reader skips polling for an increasing number of reads.
+   * A heuristic that decides whether a reader briefly busy-polls its socket before it sleeps.
+   * Polling helps with a local client that waits for each reply, because the client's next request
+   * often arrives faster than a thread can wake up. Polling costs processor time, so after each
+   * unsuccessful poll the reader skips polling for an increasing number of reads.
    *
    * <p>Threading: used by the reading thread.
    */
-  static final class Polling {
+  static final class BusyPollPolicy {
     /**
      * How long to poll. A client needs 20 to 40 µs to process a reply and send its next request.
      */
-    static final long NANOS = 50_000;
+    static final long MAX_POLL_NANOS = 50_000;
 
     private static final int MAX_SKIPPED_READS = 1023;
 
-    private int pause;
-    private int left;
+    private int backoffReads;
+    private int readsToSkip;
 
     /** Returns whether the next read should busy-poll the socket. */
     boolean isWorthwhile() {
-      if (left > 0) {
-        left--;
+      if (readsToSkip > 0) {
+        readsToSkip--;
         return false;
       }
       return true;
     }
 
     /** Records whether data arrived while polling. */
-    void ended(boolean found) {
-      pause = found ? 0 : Math.min(2 * pause + 1, MAX_SKIPPED_READS);
-      left = pause;
+    void recordResult(boolean found) {
+      backoffReads = found ? 0 : Math.min(2 * backoffReads + 1, MAX_SKIPPED_READS);
+      readsToSkip = backoffReads;
     }
   }
 
@@ -441,7 +442,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   public record Keepalive(int idle, int interval, int count) {
 
     /** Applies these settings to a socket. Has no effect on a Unix socket or a closed socket. */
-    public void startOn(SocketChannel socket) {
+    public void applyTo(SocketChannel socket) {
       if (!socket.supportedOptions().contains(ExtendedSocketOptions.TCP_KEEPIDLE)) {
         return;
       }

@@ -72,19 +72,19 @@ final class Pem {
    *     another format, explains how to convert it
    */
   static PrivateKey privateKey(Path file) throws IOException {
-    String other = "nothing";
+    String foundInstead = "nothing";
     for (Block block : blocks(file)) {
       if (block.label.equals("PRIVATE KEY")) {
         return privateKey(file, block.content.read());
       }
       if (block.label.endsWith("PRIVATE KEY")) {
-        other = "\"BEGIN " + block.label + "\"";
+        foundInstead = "\"BEGIN " + block.label + "\"";
       }
     }
     throw new IOException(
         ("%s: no \"BEGIN PRIVATE KEY\" block was found (found %s); an unencrypted PKCS#8"
                 + " key is needed: openssl pkcs8 -topk8 -nocrypt -in %s -out NEW")
-            .formatted(file, other, file));
+            .formatted(file, foundInstead, file));
   }
 
   private static PrivateKey privateKey(Path file, byte[] bytes) throws IOException {
@@ -117,7 +117,7 @@ final class Pem {
           case "EC" -> "SHA256withECDSA";
           default -> key.getAlgorithm();
         };
-    boolean pair;
+    boolean matches;
     try {
       byte[] probe = "which key is it".getBytes(StandardCharsets.UTF_8);
       Signature signature = Signature.getInstance(algorithm);
@@ -126,11 +126,11 @@ final class Pem {
       byte[] signed = signature.sign();
       signature.initVerify(certificate.getPublicKey());
       signature.update(probe);
-      pair = signature.verify(signed);
+      matches = signature.verify(signed);
     } catch (GeneralSecurityException e) {
-      pair = false;
+      matches = false;
     }
-    if (!pair) {
+    if (!matches) {
       throw new IOException(
           "%s is not the private key of the first certificate in %s"
               .formatted(keyFile, certificateFile));

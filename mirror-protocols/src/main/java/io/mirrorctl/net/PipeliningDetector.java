@@ -1,8 +1,9 @@
 package io.mirrorctl.net;
 
 /**
- * A heuristic that detects whether a client keeps several requests in flight, based on how they arrive. A client that waits for each reply is best served by a single
- * thread. Waking a second reader thread costs more than all the other work for a small request.
+ * A heuristic that detects whether a client keeps several requests in flight, based on how they
+ * arrive. A client that waits for each reply is best served by a single thread. Waking a second
+ * reader thread costs more than all the other work for a small request.
  *
  * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
  * until the {@link ConnectionWatchdog} notices it.
@@ -22,25 +23,25 @@ public final class PipeliningDetector {
    */
   private static final int READY_THRESHOLD = 8;
 
-  private int lone;
-  private int ready;
+  private int consecutiveSingles;
+  private int consecutiveReady;
 
   /**
    * Records a request that was read.
    *
    * @param othersInFlight the number of other unanswered requests
-   * @param moreArrived whether the next request has already arrived
-   * @param layReady whether the request was available without waiting
+   * @param hasBufferedInput whether the next request has already arrived
+   * @param wasReady whether the request was available without waiting
    * @return whether another thread should continue reading while this request is executed
    */
-  public boolean expectMore(int othersInFlight, boolean moreArrived, boolean layReady) {
-    ready = layReady ? ready + 1 : 0;
-    if (othersInFlight > 0 || moreArrived || ready >= READY_THRESHOLD) {
-      lone = 0;
+  public boolean expectMore(int othersInFlight, boolean hasBufferedInput, boolean wasReady) {
+    consecutiveReady = wasReady ? consecutiveReady + 1 : 0;
+    if (othersInFlight > 0 || hasBufferedInput || consecutiveReady >= READY_THRESHOLD) {
+      consecutiveSingles = 0;
       return true;
     }
-    if (lone < SINGLE_REQUEST_THRESHOLD) {
-      lone++;
+    if (consecutiveSingles < SINGLE_REQUEST_THRESHOLD) {
+      consecutiveSingles++;
       return true;
     }
     return false;

@@ -16,15 +16,15 @@ import org.jspecify.annotations.Nullable;
  * any order. Requests that have already arrived are started together in one {@link Batch}. A
  * request that has to block is executed by a thread of the {@link ConnectionThreadPool}.
  *
- * <p>A dispatcher ends by being either aborted or drained. The dispatcher is <em>aborted</em> if the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
+ * <p>A dispatcher ends by being either aborted or drained. The dispatcher is <em>aborted</em> if
+ * the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
  * closes the socket, abandons the requests that have not started, and waits for the requests in
  * flight on a device. The dispatcher is <em>drained</em> if the peer asks to disconnect, or if the
  * resource that the peer uses is removed. Before a draining dispatcher ends, it completes and
  * answers every request that it has read.
  *
- * <p>Threading: {@link #serve} is called once. It returns as soon as the
- * dispatcher no longer needs the calling thread, which may be before the dispatcher ends. The other
- * methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once. It returns as soon as the dispatcher no longer needs
+ * the calling thread, which may be before the dispatcher ends. The other methods are thread-safe.
  *
  * @param <Q> the type of a request
  * @param <R> the type of a reply or other message to the peer
@@ -33,7 +33,7 @@ public final class RequestDispatcher<Q, R>
     implements ConnectionThreadPool.Worker<RequestDispatcher.Work<Q>>,
         OutgoingMessageQueue.SendListener<R>,
         ConnectionWatchdog.Watched,
-        MultiConnectionReader.Guest {
+        MultiConnectionReader.ServedConnection {
   private static final System.Logger LOG = System.getLogger(RequestDispatcher.class.getName());
 
   /**
@@ -55,19 +55,20 @@ public final class RequestDispatcher<Q, R>
     @Nullable Q tryNext() throws IOException, InterruptedException;
 
     /** Returns whether at least the beginning of another request has arrived. */
-    boolean moreArrived();
+    boolean hasBufferedInput();
 
     /**
      * Returns whether only part of a request has arrived, so that a later call to {@link #tryNext}
      * can read the rest. The rest of a partly received request must arrive within the time limit
      * for one message.
      */
-    default boolean awaitsRest() {
+    default boolean awaitsRemainder() {
       return false;
     }
 
     /**
-     * Returns whether a partly received message is overdue at the given ticker time. The time limit is the stall timeout, plus extra time for a large message.
+     * Returns whether a partly received message is overdue at the given ticker time. The time limit
+     * is the stall timeout, plus extra time for a large message.
      */
     boolean isStalled(long now);
 
@@ -78,43 +79,43 @@ public final class RequestDispatcher<Q, R>
     boolean isDisconnect(Q request);
 
     /**
-     * Called when a request has been read and counted as in flight. A call to {@link #reply},
-     * {@link #start} or {@link #discard} follows.
+     * Called when a request has been read and counted as in flight. A call to {@link
+     * #executeRequest}, {@link #start} or {@link #discard} follows.
      */
-    void taken(Q request);
+    void onReceived(Q request);
 
     /** Releases the resources of a request that will not be executed. */
     void discard(Q request);
 
     /** Discards a request, and returns a copy that will be answered with a shutdown error. */
-    Q refused(Q request);
+    Q rejectForShutdown(Q request);
 
     /**
      * Adds a request to the batch, so that the request starts when the batch is submitted. The
-     * protocol later reports the outcome by calling {@link RequestDispatcher#ended} or {@link
+     * protocol later reports the outcome by calling {@link RequestDispatcher#terminated} or {@link
      * RequestDispatcher#executeOnThread}. If the request needs a thread that can block, this method
      * does nothing and returns false.
      */
     boolean start(Q request, Batch batch);
 
     /** Executes a request, blocking for as long as necessary. */
-    R reply(Q request);
+    R executeRequest(Q request);
 
     /**
      * Called when a reply has been sent or can never be sent. Returns the kind of request, if any,
      * that the reply answered.
      */
-    Ended gone(R reply);
+    ReplyTarget releaseReply(R reply);
 
     /**
      * Called when the dispatcher is aborted and starts no more requests. Operations that are
      * waiting should end soon afterwards. This method must not block.
      */
-    default void wasCut(String why) {}
+    default void onAborted(String reason) {}
   }
 
   /** The kind of request, if any, that an outgoing message answers. */
-  public enum Ended {
+  public enum ReplyTarget {
     REQUEST,
     /** A request that was rejected because the dispatcher was about to end. */
     REFUSED,
@@ -128,32 +129,32 @@ public final class RequestDispatcher<Q, R>
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
-   * @param lone whether the peer is likely to wait for the work to complete before sending more
-   *     requests
+   * @param unpipelined whether the peer is likely to wait for the work to complete before sending
+   *     more requests
    */
-  public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
+  public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean unpipelined) {}
 
   /**
    * The minimum number of requests that a connection reads on its own thread before it returns to
    * the shared reader thread. The minimum exists because one switch between threads costs more than
    * handling several requests.
    */
-  private static final int REQUESTS_BEFORE_LENDING = 32;
+  private static final int REQUESTS_BEFORE_HANDOFF = 32;
 
   private enum State {
     OPEN,
     /** The dispatcher completes the requests that it has already read, and rejects new requests. */
     DRAINING,
     /** No more requests are started. */
-    CUT
+    ABORTED
   }
 
   private final String name;
   private final BlockingByteStream transport;
   private final Protocol<Q, R> protocol;
-  private final MessageTransferTimeout leaving;
+  private final MessageTransferTimeout sendTimeout;
   private final OutgoingMessageQueue<R> outbox;
-  private final Runnable sending;
+  private final Runnable flushOutbox;
   private final ConnectionThreadPool<Work<Q>> pool;
   private final Env env;
 
@@ -175,61 +176,61 @@ public final class RequestDispatcher<Q, R>
    * Whether the last request was the only one in flight. Only the thread that is currently reading
    * accesses this field.
    */
-  private boolean lone;
+  private boolean unpipelined;
 
   /**
    * The number of requests that this connection must still read on its own thread. Only when the
    * count reaches zero may the shared reader thread take the connection over again. Only the thread
    * that is currently reading accesses this field.
    */
-  private int stay;
+  private int requestsUntilHandoff;
 
-  private final PipeliningDetector pace = new PipeliningDetector();
-  private final ConnectionWatchdog watch;
-  private final Runnable whenOver;
+  private final PipeliningDetector pipelining = new PipeliningDetector();
+  private final ConnectionWatchdog watchdog;
+  private final Runnable onClosed;
 
   private final AtomicReference<State> state = new AtomicReference<>(State.OPEN);
 
-  private final InFlightRequestCounter tally;
+  private final InFlightRequestCounter inFlight;
 
   /** Whether all threads have exited. Replies may still be in transit. */
-  private volatile boolean left;
+  private volatile boolean threadsExited;
 
-  private final AtomicBoolean ended = new AtomicBoolean();
+  private final AtomicBoolean terminated = new AtomicBoolean();
 
   /**
    * Creates a dispatcher.
    *
    * @param name a human-readable name of the connection
-   * @param packing the reply encoder, which is closed when the dispatcher ends
-   * @param whenOver runs when the last thread has exited and the socket is closed
+   * @param encoder the reply encoder, which is closed when the dispatcher ends
+   * @param onClosed runs when the last thread has exited and the socket is closed
    */
   public RequestDispatcher(
       String name,
       BlockingByteStream transport,
       Protocol<Q, R> protocol,
-      OutgoingMessageQueue.BatchEncoder<R> packing,
-      ServerConnectionSettings terms,
-      Runnable whenOver) {
+      OutgoingMessageQueue.BatchEncoder<R> encoder,
+      ServerConnectionSettings settings,
+      Runnable onClosed) {
     this.name = protocol.protocolName().toLowerCase(Locale.ROOT) + " " + name;
     this.transport = transport;
     this.protocol = protocol;
-    this.watch = terms.watch();
-    this.tally = new InFlightRequestCounter(terms.requests());
-    this.whenOver = whenOver;
-    this.env = terms.env();
-    this.leaving = new MessageTransferTimeout(env.ticker(), terms.stallLimit());
-    this.outbox = new OutgoingMessageQueue<>(transport, packing, env::ioWhenPossible, this);
-    this.sending = outbox::sendWithoutWaiting;
+    this.watchdog = settings.watchdog();
+    this.inFlight = new InFlightRequestCounter(settings.maxRequests());
+    this.onClosed = onClosed;
+    this.env = settings.env();
+    this.sendTimeout = new MessageTransferTimeout(env.ticker(), settings.stallTimeout());
+    this.outbox = new OutgoingMessageQueue<>(transport, encoder, env::ioWhenPossible, this);
+    this.flushOutbox = outbox::sendWithoutWaiting;
     this.registration =
-        terms
-            .reader()
+        settings
+            .sharedReader()
             .filter(_ -> !transport.isTls()) // TLS can buffer bytes that a selector does not see.
-            .map(reader -> reader.register(this, transport.line()))
+            .map(reader -> reader.register(this, transport.socket()))
             .orElse(null);
     this.pool =
         new ConnectionThreadPool<>(
-            this, this.name, env.io(), terms.requests(), terms.extraThreads());
+            this, this.name, env.io(), settings.maxRequests(), settings.extraThreads());
   }
 
   @Override
@@ -239,8 +240,8 @@ public final class RequestDispatcher<Q, R>
 
   /** Serves requests on the calling thread, and adds threads when more concurrency is useful. */
   public void serve() {
-    watch.add(this);
-    pool.lead();
+    watchdog.add(this);
+    pool.runFirstThread();
   }
 
   /**
@@ -249,7 +250,7 @@ public final class RequestDispatcher<Q, R>
    */
   public void abandon() {
     outbox.close();
-    tally.over();
+    inFlight.markTerminated();
   }
 
   /** Returns whether no further requests are accepted. */
@@ -258,12 +259,12 @@ public final class RequestDispatcher<Q, R>
   }
 
   /** Returns whether no more requests may be started. */
-  public boolean isCut() {
-    return state.get() == State.CUT;
+  public boolean isAborted() {
+    return state.get() == State.ABORTED;
   }
 
-  public PeerSocket line() {
-    return transport.line();
+  public PeerSocket socket() {
+    return transport.socket();
   }
 
   public Ticker ticker() {
@@ -276,33 +277,33 @@ public final class RequestDispatcher<Q, R>
   }
 
   /** Ends the dispatcher immediately. No further request is started, and the socket is closed. */
-  public void cut(String why, Level level) {
-    if (state.getAndSet(State.CUT) == State.CUT) {
+  public void abort(String reason, Level level) {
+    if (state.getAndSet(State.ABORTED) == State.ABORTED) {
       return;
     }
-    LOG.log(level, "{0}: {1}", name, why);
+    LOG.log(level, "{0}: {1}", name, reason);
     transport.abort();
-    protocol.wasCut(why);
+    protocol.onAborted(reason);
     pool.shutdown(true);
     if (registration != null) {
       registration.recall();
     }
-    tally.signal();
+    inFlight.signal();
   }
 
   /** Waits until every request read so far has been answered. Returns false on timeout. */
   public boolean awaitAnswered(long nanos) throws InterruptedException {
-    return tally.awaitAnswered(nanos);
+    return inFlight.awaitAnswered(nanos);
   }
 
   /** Waits until the last thread has exited and the owner has been notified. */
-  public void awaitOver() throws InterruptedException {
-    var _ = tally.awaitOver(Long.MAX_VALUE);
+  public void awaitTermination() throws InterruptedException {
+    var _ = inFlight.awaitTermination(Long.MAX_VALUE);
   }
 
   /** Waits until the last thread has exited. Returns false on timeout. */
-  public boolean awaitOver(long nanos) throws InterruptedException {
-    return tally.awaitOver(nanos);
+  public boolean awaitTermination(long nanos) throws InterruptedException {
+    return inFlight.awaitTermination(nanos);
   }
 
   /** Reads and starts requests until a request needs to block. */
@@ -313,66 +314,66 @@ public final class RequestDispatcher<Q, R>
     if (request == null) {
       return null;
     }
-    lone = isLone();
-    Batch batch = batches.take();
+    unpipelined = isUnpipelined();
+    Batch batch = batches.acquire();
     if (!start(request, batch)) {
-      batches.give(batch);
-      return new Work<>(null, request, lone);
+      batches.release(batch);
+      return new Work<>(null, request, unpipelined);
     }
-    if (!lone) {
+    if (!unpipelined) {
       startMore(batch);
     }
-    return new Work<>(batch, null, lone);
+    return new Work<>(batch, null, unpipelined);
   }
 
   @Override
-  public boolean lendsRole() {
-    stay = Math.max(0, stay - 1);
+  public boolean shouldHandOffReading() {
+    requestsUntilHandoff = Math.max(0, requestsUntilHandoff - 1);
     return registration != null
-        && registration.isOneOfMany()
-        && lone
-        && stay == 0
+        && registration.shouldShareReader()
+        && unpipelined
+        && requestsUntilHandoff == 0
         && postponed == null
-        && !protocol.moreArrived()
+        && !protocol.hasBufferedInput()
         && !isEnding();
   }
 
   @Override
-  public void lent() {
-    registration.take();
+  public void onReadingHandedOff() {
+    registration.takeOver();
   }
 
   @Override
-  public boolean beginNext(Batch batch) {
-    lone = !tally.isFull() && beginLone(batch);
-    return lone;
+  public boolean startNextRequest(Batch batch) {
+    unpipelined = !inFlight.isFull() && tryStartSingle(batch);
+    return unpipelined;
   }
 
   /**
    * Starts the next request if it has already arrived. Returns false if serving the connection may
    * now block, so that another thread has to take over.
    */
-  private boolean beginLone(Batch batch) {
+  private boolean tryStartSingle(Batch batch) {
     Q request = read(true);
     if (request == null) {
-      if (protocol.awaitsRest() && !isEnding() && !transport.line().hasEnded()) {
+      if (protocol.awaitsRemainder() && !isEnding() && !transport.socket().isAtEndOfStream()) {
         return true;
       }
       // This request needs a thread that can block, and the next request may too.
-      if (protocol.moreArrived()) {
-        stay = REQUESTS_BEFORE_LENDING;
+      if (protocol.hasBufferedInput()) {
+        requestsUntilHandoff = REQUESTS_BEFORE_HANDOFF;
         return false;
       }
-      return transport.line().isEmpty();
+      return transport.socket().wasLastReadEmpty();
     }
     if (!start(request, batch)) {
       executeOnThread(request);
     }
-    return !protocol.moreArrived();
+    return !protocol.hasBufferedInput();
   }
 
   @Override
-  public void readAlone() {
+  public void resumeOnOwnThread() {
     env.ioWhenPossible(pool::resumeReading);
   }
 
@@ -392,19 +393,19 @@ public final class RequestDispatcher<Q, R>
    * Returns whether the reply to the current request will probably be sent before the next request
    * arrives.
    */
-  private boolean isLone() {
-    PeerSocket line = transport.line();
-    boolean lone =
-        !pace.expectMore(
-            tally.executing() - 1, protocol.moreArrived(), line.wasLastReadImmediate());
-    line.setWaitBeforeRead(lone);
-    line.poll(lone && registration != null && registration.isOneOfFew());
-    return lone;
+  private boolean isUnpipelined() {
+    PeerSocket socket = transport.socket();
+    boolean unpipelined =
+        !pipelining.expectMore(
+            inFlight.executing() - 1, protocol.hasBufferedInput(), socket.wasLastReadImmediate());
+    socket.setWaitBeforeRead(unpipelined);
+    socket.busyPoll(unpipelined && registration != null && registration.hasSpareProcessors());
+    return unpipelined;
   }
 
   private boolean start(Q request, Batch batch) {
     try {
-      return !isCut() && protocol.start(request, batch);
+      return !isAborted() && protocol.start(request, batch);
     } catch (RuntimeException
         // For example, memory is exhausted. The thread that executes the request will report the
         // error.
@@ -417,24 +418,24 @@ public final class RequestDispatcher<Q, R>
   /**
    * Reads and counts the next request.
    *
-   * @param atOnce whether to return immediately instead of waiting
+   * @param nonBlocking whether to return immediately instead of waiting
    * @return the request, or null if none is available or none will follow
    */
-  private @Nullable Q read(boolean atOnce) {
+  private @Nullable Q read(boolean nonBlocking) {
     try {
-      if (tally.isFull()) {
-        if (atOnce) {
+      if (inFlight.isFull()) {
+        if (nonBlocking) {
           return null;
         }
-        tally.awaitRoom(this::isCut);
+        inFlight.awaitCapacity(this::isAborted);
       }
-      if (isCut()) {
+      if (isAborted()) {
         return null;
       }
-      Q request = atOnce ? protocol.tryNext() : protocol.next();
+      Q request = nonBlocking ? protocol.tryNext() : protocol.next();
       if (request == null) {
-        if (!atOnce) {
-          cut("client closed the connection", Level.DEBUG);
+        if (!nonBlocking) {
+          abort("client closed the connection", Level.DEBUG);
         }
         return null;
       }
@@ -444,19 +445,20 @@ public final class RequestDispatcher<Q, R>
         pool.shutdown(false);
         return null;
       }
-      return begin(request);
+      return admit(request);
     } catch (ProtocolViolation e) {
-      cut(
-          "closed because the peer violated the %s protocol: %s".formatted(protocol.protocolName(), e.getMessage()),
+      abort(
+          "closed because the peer violated the %s protocol: %s"
+              .formatted(protocol.protocolName(), e.getMessage()),
           Level.WARNING);
     } catch (IOException e) {
-      cut("connection lost: " + e, Level.DEBUG);
+      abort("connection lost: " + e, Level.DEBUG);
     } catch (InterruptedException e) {
       // This thread is interrupted only when the dispatcher ends.
-      cut("interrupted", Level.DEBUG);
+      abort("interrupted", Level.DEBUG);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, name, e);
-      cut("internal error", Level.ERROR);
+      abort("internal error", Level.ERROR);
     }
     return null;
   }
@@ -466,19 +468,19 @@ public final class RequestDispatcher<Q, R>
    * request is counted first to prevent a race with a concurrent shutdown. Either the thread that
    * shuts the dispatcher down sees the request, or this method sees the shutdown.
    */
-  private @Nullable Q begin(Q request) {
-    tally.begun();
-    protocol.taken(request);
+  private @Nullable Q admit(Q request) {
+    inFlight.onReceived();
+    protocol.onReceived(request);
     return switch (state.get()) {
       case OPEN -> request;
       case DRAINING -> {
-        tally.notDue();
-        yield protocol.refused(request);
+        inFlight.excludeFromDrain();
+        yield protocol.rejectForShutdown(request);
       }
-      case CUT -> {
+      case ABORTED -> {
         protocol.discard(request);
-        tally.done();
-        tally.gone(false);
+        inFlight.onExecuted();
+        inFlight.onReplyFinished(false);
         yield null;
       }
     };
@@ -486,9 +488,9 @@ public final class RequestDispatcher<Q, R>
 
   @Override
   public boolean expectMore(Work<Q> work) {
-    boolean more = work.request != null && !work.lone;
+    boolean more = work.request != null && !work.unpipelined;
     if (!more) {
-      watch.attention(); // The thread returns soon, unless a disk blocks it.
+      watchdog.requestFastCheck(); // The thread returns soon, unless a disk blocks it.
     }
     return more;
   }
@@ -496,10 +498,10 @@ public final class RequestDispatcher<Q, R>
   @Override
   public void execute(Work<Q> work) {
     if (work.batch != null) {
-      pool.apart(work.lone ? work.batch::submitAndDeliver : work.batch::submit);
-      batches.give(work.batch);
+      pool.runDetached(work.unpipelined ? work.batch::submitAndDeliver : work.batch::submit);
+      batches.release(work.batch);
     } else {
-      answer(work.request);
+      executeAndReply(work.request);
     }
   }
 
@@ -507,76 +509,76 @@ public final class RequestDispatcher<Q, R>
    * Reports that a started request has completed with the given reply. Called on a thread that must
    * not be blocked.
    */
-  public void ended(R reply) {
-    tally.done();
+  public void complete(R reply) {
+    inFlight.onExecuted();
     send(reply);
   }
 
   /**
    * Sends a message that is not a reply to a request. This method does not block. Because the
-   * message answers no request, its outcome is {@link Ended#NOTHING}.
+   * message answers no request, its outcome is {@link ReplyTarget#NOTHING}.
    */
   public void send(R message) {
     outbox.add(message);
-    IoCompletionGroup.afterwards(sending);
+    IoCompletionGroup.defer(flushOutbox);
   }
 
   /** Reports that a started request must be executed on a thread after all. */
   public void executeOnThread(Q request) {
-    env.ioWhenPossible(() -> answer(request));
+    env.ioWhenPossible(() -> executeAndReply(request));
   }
 
-  private void answer(Q request) {
+  private void executeAndReply(Q request) {
     R reply;
     try {
-      reply = protocol.reply(request);
+      reply = protocol.executeRequest(request);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, name, e);
-      cut("internal error", Level.ERROR);
-      tally.done();
-      countOut(Ended.REQUEST);
+      abort("internal error", Level.ERROR);
+      inFlight.onExecuted();
+      retireRequest(ReplyTarget.REQUEST);
       return;
     }
-    tally.done();
+    inFlight.onExecuted();
     outbox.send(reply);
   }
 
   @Override
-  public void gone(R reply) {
-    countOut(protocol.gone(reply));
+  public void onSendFinished(R reply) {
+    retireRequest(protocol.releaseReply(reply));
   }
 
-  private void countOut(Ended what) {
-    if (what == Ended.NOTHING) {
+  private void retireRequest(ReplyTarget target) {
+    if (target == ReplyTarget.NOTHING) {
       return;
     }
-    tally.gone(what == Ended.REFUSED);
+    inFlight.onReplyFinished(target == ReplyTarget.REFUSED);
     // Read the count last, because new requests can start until the last thread has left.
-    if (left && tally.isEmpty()) {
-      env.ioWhenPossible(this::end);
+    if (threadsExited && inFlight.isEmpty()) {
+      env.ioWhenPossible(this::terminate);
     }
   }
 
   @Override
-  public void writing(long bytes) {
+  public void onWriteProgress(long bytes) {
     if (bytes > 0) {
-      leaving.begin(bytes);
+      sendTimeout.start(bytes);
     } else {
-      leaving.end();
+      sendTimeout.stop();
     }
   }
 
   @Override
-  public void broken(IOException cause) {
-    cut("cannot send a reply: " + cause, Level.DEBUG);
+  public void onSendFailed(IOException cause) {
+    abort("cannot send a reply: " + cause, Level.DEBUG);
   }
 
   @Override
   public void check(long now) {
     if (protocol.isStalled(now)) {
-      cut("closed because the client stopped in the middle of a request", Level.WARNING);
-    } else if (leaving.isExpired(now)) {
-      cut("closed because the client is not reading its replies", Level.WARNING);
+      abort("closed because the client stopped in the middle of a request", Level.WARNING);
+    } else if (sendTimeout.isExpired(now)) {
+      abort("closed because the client is not reading its replies", Level.WARNING);
     } else {
       pool.wakeReaderIfStalled();
     }
@@ -584,34 +586,34 @@ public final class RequestDispatcher<Q, R>
 
   /** Called when the last thread has exited. */
   @Override
-  public void over() {
-    Q unbegun = postponed;
-    if (unbegun != null) {
-      executeOnThread(unbegun);
+  public void onTerminated() {
+    Q unstarted = postponed;
+    if (unstarted != null) {
+      executeOnThread(unstarted);
     }
-    left = true;
-    if (tally.isEmpty()) {
-      end();
+    threadsExited = true;
+    if (inFlight.isEmpty()) {
+      terminate();
     }
   }
 
-  private void end() {
-    if (!ended.compareAndSet(false, true)) {
+  private void terminate() {
+    if (!terminated.compareAndSet(false, true)) {
       return;
     }
     try {
       outbox.close();
       if (state.get() == State.DRAINING) {
-        leaving.begin(0);
+        sendTimeout.start(0);
         transport.close();
       }
     } finally {
       transport.abort();
-      watch.remove(this);
+      watchdog.remove(this);
       try {
-        whenOver.run();
+        onClosed.run();
       } finally {
-        tally.over();
+        inFlight.markTerminated();
       }
     }
   }

@@ -12,7 +12,7 @@ public final class ResourceUsageLimiter {
   }
 
   /** Acquires one unit if any is available. */
-  public boolean tryTake() {
+  public boolean tryAcquire() {
     if (used.incrementAndGet() <= limit) {
       return true;
     }
@@ -20,7 +20,7 @@ public final class ResourceUsageLimiter {
     return false;
   }
 
-  public void give() {
+  public void release() {
     used.decrementAndGet();
   }
 

@@ -14,19 +14,19 @@ import org.jspecify.annotations.Nullable;
 final class ReusableIoBatchPool {
   private final AtomicReference<@Nullable Batch> spare = new AtomicReference<>();
 
-  Batch take() {
+  Batch acquire() {
     Batch batch = spare.getAndSet(null);
     try {
       return batch != null
           ? batch
-          : AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
+          : AioEngine.ofProcess().map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles);
     } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
       return Batch.withoutFiles();
     }
   }
 
   /** Returns an empty batch to the cache. */
-  void give(Batch batch) {
+  void release(Batch batch) {
     spare.set(batch);
   }
 }

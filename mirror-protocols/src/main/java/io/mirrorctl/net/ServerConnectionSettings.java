@@ -7,29 +7,30 @@ import java.util.Optional;
 /**
  * The resources and limits that a server gives each of its connections.
  *
- * @param watch the watchdog that monitors all connections
- * @param reader the shared reader, if there is one, for connections that send one request at a time
+ * @param watchdog the watchdog that monitors all connections
+ * @param sharedReader the shared reader, if there is one, for connections that send one request at
+ *     a time
  * @param extraThreads the limit on additional threads, which all connections share; the first
  *     thread of each connection does not count
- * @param requests the maximum number of requests in flight on one connection
- * @param stallLimit how long a peer may take to transfer a message; see {@link
+ * @param maxRequests the maximum number of requests in flight on one connection
+ * @param stallTimeout how long a peer may take to transfer a message; see {@link
  *     MessageTransferTimeout}
  */
 public record ServerConnectionSettings(
     Env env,
-    ConnectionWatchdog watch,
-    Optional<MultiConnectionReader.Group> reader,
+    ConnectionWatchdog watchdog,
+    Optional<MultiConnectionReader.Group> sharedReader,
     ResourceUsageLimiter extraThreads,
-    int requests,
-    Duration stallLimit) {
+    int maxRequests,
+    Duration stallTimeout) {
 
   /** Creates settings in which connections do not share a reader. */
   public ServerConnectionSettings(
       Env env,
-      ConnectionWatchdog watch,
+      ConnectionWatchdog watchdog,
       ResourceUsageLimiter extraThreads,
-      int requests,
-      Duration stallLimit) {
-    this(env, watch, Optional.empty(), extraThreads, requests, stallLimit);
+      int maxRequests,
+      Duration stallTimeout) {
+    this(env, watchdog, Optional.empty(), extraThreads, maxRequests, stallTimeout);
   }
 }

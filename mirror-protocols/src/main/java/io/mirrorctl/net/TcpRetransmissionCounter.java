@@ -20,9 +20,9 @@ public final class TcpRetransmissionCounter {
       List.of(Path.of("/proc/self/net/tcp6"), Path.of("/proc/self/net/tcp"));
 
   // Columns of these tables; see proc_net_tcp in the kernel documentation.
-  private static final int LOCAL = 1;
-  private static final int REMOTE = 2;
-  private static final int COUNT = 6;
+  private static final int LOCAL_COLUMN = 1;
+  private static final int REMOTE_COLUMN = 2;
+  private static final int RETRANSMITS_COLUMN = 6;
 
   private TcpRetransmissionCounter() {}
 
@@ -42,16 +42,16 @@ public final class TcpRetransmissionCounter {
   }
 
   private static int of(InetSocketAddress local, InetSocketAddress remote) {
-    String localEnd = end(local);
-    String remoteEnd = end(remote);
+    String localEnd = formatAddress(local);
+    String remoteEnd = formatAddress(remote);
     for (Path table : TABLES) {
       try {
         for (String line : Files.readAllLines(table)) {
           String[] columns = line.strip().split(" +", -1);
-          if (columns.length > COUNT
-              && columns[LOCAL].endsWith(localEnd)
-              && columns[REMOTE].endsWith(remoteEnd)) {
-            return Integer.parseInt(columns[COUNT], 16);
+          if (columns.length > RETRANSMITS_COLUMN
+              && columns[LOCAL_COLUMN].endsWith(localEnd)
+              && columns[REMOTE_COLUMN].endsWith(remoteEnd)) {
+            return Integer.parseInt(columns[RETRANSMITS_COLUMN], 16);
           }
         }
       } catch (NoSuchFileException e) {
@@ -67,7 +67,7 @@ public final class TcpRetransmissionCounter {
    * Formats an address as it appears in the kernel's TCP tables, {@code /proc/self/net/tcp} and
    * {@code tcp6}. The IPv6 table puts a prefix before an IPv4 address.
    */
-  private static String end(InetSocketAddress address) {
+  private static String formatAddress(InetSocketAddress address) {
     ByteBuffer bytes = ByteBuffer.wrap(address.getAddress().getAddress());
     var text = new StringBuilder();
     while (bytes.hasRemaining()) {

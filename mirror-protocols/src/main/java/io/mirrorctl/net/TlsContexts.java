@@ -39,10 +39,10 @@ public final class TlsContexts {
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)
       throws IOException {
     try {
-      KeyManager[] identity = identity(certificates, key);
+      KeyManager[] identity = keyManagers(certificates, key);
       TrustManager[] trust =
           clientAuthority.isPresent()
-              ? ClientTrust.wrap(authorities(clientAuthority.get()))
+              ? ClientTrust.wrap(trustManagers(clientAuthority.get()))
               : new TrustManager[0];
       return of(identity, trust);
     } catch (GeneralSecurityException e) {
@@ -66,9 +66,9 @@ public final class TlsContexts {
     try {
       return of(
           certificates.isPresent()
-              ? identity(certificates.get(), key.orElseThrow())
+              ? keyManagers(certificates.get(), key.orElseThrow())
               : new KeyManager[0],
-          authorities.isPresent() ? authorities(authorities.get()) : null);
+          authorities.isPresent() ? trustManagers(authorities.get()) : null);
     } catch (GeneralSecurityException e) {
       throw new IOException("TLS cannot be set up: " + e.getMessage(), e);
     }
@@ -84,7 +84,7 @@ public final class TlsContexts {
     TlsKeys.keep();
     SSLContext context = SSLContext.getInstance("TLSv1.3");
     context.init(identity, trust, null);
-    TlsWarmUp.once(context);
+    TlsWarmUp.runOnce(context);
     return context;
   }
 
@@ -104,12 +104,13 @@ public final class TlsContexts {
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);
-    List<Instant> ends = all.stream().map(one -> one.getNotAfter().toInstant()).sorted().toList();
-    return all.getFirst().getBasicConstraints() < 0 ? ends.getFirst() : ends.getLast();
+    List<Instant> expiries =
+        all.stream().map(one -> one.getNotAfter().toInstant()).sorted().toList();
+    return all.getFirst().getBasicConstraints() < 0 ? expiries.getFirst() : expiries.getLast();
   }
 
   /** Returns key managers that present the given certificate chain to the peer. */
-  public static KeyManager[] identity(Path certificates, Path key)
+  public static KeyManager[] keyManagers(Path certificates, Path key)
       throws IOException, GeneralSecurityException {
     List<X509Certificate> chain = Pem.certificates(certificates);
     PrivateKey privateKey = Pem.privateKey(key);
@@ -129,7 +130,8 @@ public final class TlsContexts {
    * Returns trust managers that accept peers whose certificates are signed by the authorities in
    * the file.
    */
-  public static TrustManager[] authorities(Path file) throws IOException, GeneralSecurityException {
+  public static TrustManager[] trustManagers(Path file)
+      throws IOException, GeneralSecurityException {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
     int index = 0;
@@ -154,13 +156,13 @@ public final class TlsContexts {
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager delegate;
 
-    private ClientTrust(X509ExtendedTrustManager rules) {
-      this.delegate = rules;
+    private ClientTrust(X509ExtendedTrustManager wrapped) {
+      this.delegate = wrapped;
     }
 
     /** Wraps the given trust managers, which perform the actual checks. */
-    static TrustManager[] wrap(TrustManager[] rules) {
-      return Arrays.stream(rules)
+    static TrustManager[] wrap(TrustManager[] wrapped) {
+      return Arrays.stream(wrapped)
           .map(one -> new ClientTrust((X509ExtendedTrustManager) one))
           .toArray(TrustManager[]::new);
     }

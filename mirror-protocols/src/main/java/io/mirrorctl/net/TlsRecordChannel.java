@@ -27,36 +27,36 @@ final class TlsRecordChannel implements ByteChannel {
   private static final int HANDSHAKE = 22;
 
   /** What a reader does when no complete record is buffered. */
-  enum Reading {
+  enum ReadMode {
     /** Waits for a record. */
     WAIT,
     /** Checks once, without waiting, whether more data has arrived. */
-    LOOK,
+    POLL_ONCE,
     /** Returns without a record. */
-    LEAVE
+    BUFFERED_ONLY
   }
 
-  private final PeerSocket line;
+  private final PeerSocket socket;
   private volatile boolean handshakeComplete;
 
   // State of the reading thread.
-  private ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
-  private Reading reading = Reading.WAIT;
+  private ByteBuffer receiveBuffer = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+  private ReadMode readMode = ReadMode.WAIT;
 
   /** The number of bytes in the current TLS record that the caller has not read yet. */
-  private int left;
+  private int recordRemaining;
 
   // State of the flushing thread.
-  private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+  private ByteBuffer sendBuffer = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
 
-  /** Guards {@link #leaving}. No thread holds this lock when it waits for the peer. */
+  /** Guards {@link #pendingOutput}. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
   /** The outgoing data that is waiting until the previous buffer has been sent. */
-  private ByteBuffer leaving = ByteBuffer.allocateDirect(BUFFER_BYTES);
+  private ByteBuffer pendingOutput = ByteBuffer.allocateDirect(BUFFER_BYTES);
 
-  TlsRecordChannel(PeerSocket line) {
-    this.line = line;
+  TlsRecordChannel(PeerSocket socket) {
+    this.socket = socket;
   }
 
   /**
@@ -64,18 +64,18 @@ final class TlsRecordChannel implements ByteChannel {
    * handshake.
    */
   void enlargeBuffers(int bytes) {
-    arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
-    sending = ByteBuffer.allocateDirect(bytes).limit(0);
-    leaving = ByteBuffer.allocateDirect(bytes);
+    receiveBuffer = ByteBuffer.allocateDirect(bytes).put(receiveBuffer).flip();
+    sendBuffer = ByteBuffer.allocateDirect(bytes).limit(0);
+    pendingOutput = ByteBuffer.allocateDirect(bytes);
   }
 
-  void setReading(Reading value) {
-    reading = value;
+  void setReadMode(ReadMode value) {
+    readMode = value;
   }
 
   /** Returns whether {@link #read} has data to return. */
   boolean hasRecord() throws IOException {
-    return left > 0 || nextRecord() > 0;
+    return recordRemaining > 0 || nextRecord() > 0;
   }
 
   /**
@@ -84,14 +84,15 @@ final class TlsRecordChannel implements ByteChannel {
    */
   @Override
   public int read(ByteBuffer into) throws IOException {
-    int found = left > 0 ? left : nextRecord();
+    int found = recordRemaining > 0 ? recordRemaining : nextRecord();
     if (found <= 0) {
       return found;
     }
-    int count = Math.min(left, into.remaining());
-    into.put(into.position(), arrived, arrived.position(), count).position(into.position() + count);
-    arrived.position(arrived.position() + count);
-    left -= count;
+    int count = Math.min(recordRemaining, into.remaining());
+    into.put(into.position(), receiveBuffer, receiveBuffer.position(), count)
+        .position(into.position() + count);
+    receiveBuffer.position(receiveBuffer.position() + count);
+    recordRemaining -= count;
     return count;
   }
 
@@ -100,44 +101,47 @@ final class TlsRecordChannel implements ByteChannel {
    * -1 at the end of the stream.
    */
   private int nextRecord() throws IOException {
-    for (left = wholeRecord(); left == 0; left = wholeRecord()) {
+    for (recordRemaining = completeRecordLength();
+        recordRemaining == 0;
+        recordRemaining = completeRecordLength()) {
       int count = fill();
       if (count <= 0) {
         return count;
       }
     }
-    return left;
+    return recordRemaining;
   }
 
   /** Returns the length of the next record, or 0 if it has not fully arrived. */
-  private int wholeRecord() throws ProtocolViolation {
-    if (arrived.remaining() < HEADER_BYTES) {
+  private int completeRecordLength() throws ProtocolViolation {
+    if (receiveBuffer.remaining() < HEADER_BYTES) {
       return 0;
     }
-    if (handshakeComplete && arrived.get(arrived.position()) == HANDSHAKE) {
+    if (handshakeComplete && receiveBuffer.get(receiveBuffer.position()) == HANDSHAKE) {
       // The TLS layer would block in a read until the handshake finished, and would block all
       // writers meanwhile.
       throw new ProtocolViolation("TLS: the peer started a second handshake");
     }
-    int length = Short.toUnsignedInt(arrived.getShort(arrived.position() + HEADER_BYTES - 2));
+    int length =
+        Short.toUnsignedInt(receiveBuffer.getShort(receiveBuffer.position() + HEADER_BYTES - 2));
     // A record that is too long for the buffer is invalid, which TLS will report.
     int record = Math.min(HEADER_BYTES + length, BUFFER_BYTES);
-    return arrived.remaining() < record ? 0 : record;
+    return receiveBuffer.remaining() < record ? 0 : record;
   }
 
   private int fill() throws IOException {
-    if (reading == Reading.LEAVE) {
+    if (readMode == ReadMode.BUFFERED_ONLY) {
       return 0;
     }
-    arrived.compact();
+    receiveBuffer.compact();
     try {
-      if (reading == Reading.WAIT) {
-        return line.read(arrived);
+      if (readMode == ReadMode.WAIT) {
+        return socket.read(receiveBuffer);
       }
-      reading = Reading.LEAVE;
-      return line.readNow(arrived);
+      readMode = ReadMode.BUFFERED_ONLY;
+      return socket.readNow(receiveBuffer);
     } finally {
-      arrived.flip();
+      receiveBuffer.flip();
     }
   }
 
@@ -145,7 +149,7 @@ final class TlsRecordChannel implements ByteChannel {
    * Records that the handshake is complete. After this call, the channel buffers written data until
    * {@link #flush} is called, and rejects any further handshake.
    */
-  void handshakeComplete() {
+  void markHandshakeComplete() {
     handshakeComplete = true;
   }
 
@@ -157,16 +161,16 @@ final class TlsRecordChannel implements ByteChannel {
   @Override
   public int write(ByteBuffer from) throws IOException {
     if (!handshakeComplete) {
-      return line.write(from);
+      return socket.write(from);
     }
     lock.lock();
     try {
       int count = from.remaining();
-      if (count > leaving.remaining()) {
+      if (count > pendingOutput.remaining()) {
         throw new ProtocolViolation(
             "TLS: the peer requests new keys but does not read the responses");
       }
-      leaving.put(from);
+      pendingOutput.put(from);
       return count;
     } finally {
       lock.unlock();
@@ -175,30 +179,31 @@ final class TlsRecordChannel implements ByteChannel {
 
   /** Sends all written data. */
   void flush() throws IOException {
-    while (sending.hasRemaining() || swapBuffers()) {
-      line.write(sending);
+    while (sendBuffer.hasRemaining() || swapBuffers()) {
+      socket.write(sendBuffer);
     }
   }
 
   /** Sends as much as possible without waiting, and returns whether all data was sent. */
   boolean flushNow() throws IOException {
-    boolean taken = true;
-    while (taken && (sending.hasRemaining() || swapBuffers())) {
-      taken = line.writeNow(new ByteBuffer[] {sending}, 1);
+    boolean allSent = true;
+    while (allSent && (sendBuffer.hasRemaining() || swapBuffers())) {
+      allSent = socket.writeNow(new ByteBuffer[] {sendBuffer}, 1);
     }
-    return taken;
+    return allSent;
   }
 
   /**
-   * Moves the data written since the previous call into the send buffer, and returns whether there is any.
+   * Moves the data written since the previous call into the send buffer, and returns whether there
+   * is any.
    */
   private boolean swapBuffers() {
     lock.lock();
     try {
-      ByteBuffer sent = sending;
-      sending = leaving.flip();
-      leaving = sent.clear();
-      return sending.hasRemaining();
+      ByteBuffer sent = sendBuffer;
+      sendBuffer = pendingOutput.flip();
+      pendingOutput = sent.clear();
+      return sendBuffer.hasRemaining();
     } finally {
       lock.unlock();
     }
@@ -206,7 +211,7 @@ final class TlsRecordChannel implements ByteChannel {
 
   @Override
   public boolean isOpen() {
-    return line.isOpen();
+    return socket.isOpen();
   }
 
   @Override
@@ -214,7 +219,7 @@ final class TlsRecordChannel implements ByteChannel {
     try {
       flush();
     } finally {
-      line.close();
+      socket.close();
     }
   }
 }

@@ -1,6 +1,6 @@
 package io.mirrorctl.net;
 
-import io.mirrorctl.net.TlsRecordChannel.Reading;
+import io.mirrorctl.net.TlsRecordChannel.ReadMode;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.ClosedChannelException;
@@ -33,13 +33,13 @@ public final class TlsStream extends BlockingByteStream {
    * Whether the last read filled its destination buffer. Only after a read that filled the buffer
    * can the TLS layer still hold unread data from a record.
    */
-  private boolean wasFull;
+  private boolean lastReadFilledBuffer;
 
-  private TlsStream(PeerSocket line, TlsRecordChannel records, TlsChannel tls) {
-    super(line);
+  private TlsStream(PeerSocket socket, TlsRecordChannel records, TlsChannel tls) {
+    super(socket);
     this.records = records;
     this.tls = tls;
-    records.handshakeComplete();
+    records.markHandshakeComplete();
   }
 
   /**
@@ -49,26 +49,26 @@ public final class TlsStream extends BlockingByteStream {
    * @throws SSLException if the handshake fails; the peer has been sent the reason, as far as TLS
    *     can express it
    */
-  public static TlsStream accept(PeerSocket line, SSLContext context, SSLEngine engine)
+  public static TlsStream accept(PeerSocket socket, SSLContext context, SSLEngine engine)
       throws IOException {
-    var records = new TlsRecordChannel(line);
+    var records = new TlsRecordChannel(socket);
     ServerTlsChannel.Builder builder =
         ServerTlsChannel.newBuilder(records, context).withEngineFactory(_ -> engine);
-    return handshake(line, engine, records, onHeap(builder).build());
+    return handshake(socket, engine, records, withHeapBuffers(builder).build());
   }
 
   /** Performs the handshake as the client; see {@link #accept}. */
-  public static TlsStream connect(PeerSocket line, SSLEngine engine) throws IOException {
-    var records = new TlsRecordChannel(line);
+  public static TlsStream connect(PeerSocket socket, SSLEngine engine) throws IOException {
+    var records = new TlsRecordChannel(socket);
     ClientTlsChannel.Builder builder = ClientTlsChannel.newBuilder(records, engine);
-    return handshake(line, engine, records, onHeap(builder).build());
+    return handshake(socket, engine, records, withHeapBuffers(builder).build());
   }
 
   /**
    * Configures the TLS library to use heap buffers. Direct buffers would be unsafe, because the
    * library frees them automatically, even if other code still uses them.
    */
-  private static <T extends TlsChannelBuilder<T>> T onHeap(T builder) {
+  private static <T extends TlsChannelBuilder<T>> T withHeapBuffers(T builder) {
     return builder
         .withEncryptedBufferAllocator(new HeapBufferAllocator())
         .withPlainBufferAllocator(new HeapBufferAllocator())
@@ -76,24 +76,24 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   private static TlsStream handshake(
-      PeerSocket line, SSLEngine engine, TlsRecordChannel records, TlsChannel channel)
+      PeerSocket socket, SSLEngine engine, TlsRecordChannel records, TlsChannel channel)
       throws IOException {
     try {
       channel.handshake();
     } catch (SSLException e) {
-      sendAlert(line, engine);
+      sendAlert(socket, engine);
       throw e;
     }
-    return new TlsStream(line, records, channel);
+    return new TlsStream(socket, records, channel);
   }
 
-  private static void sendAlert(PeerSocket line, SSLEngine engine) {
+  private static void sendAlert(PeerSocket socket, SSLEngine engine) {
     try {
       ByteBuffer alert = ByteBuffer.allocate(engine.getSession().getPacketBufferSize());
       engine.wrap(ByteBuffer.allocate(0), alert);
       alert.flip();
       while (alert.hasRemaining()) {
-        line.write(alert);
+        socket.write(alert);
       }
     } catch (IOException e) {
       // The peer will see the connection close instead.
@@ -118,33 +118,35 @@ public final class TlsStream extends BlockingByteStream {
   @Override
   public int read(ByteBuffer into) throws IOException {
     int count = readRecord(into);
-    return count < 0 ? count : count + readAs(Reading.LEAVE, into);
+    return count < 0 ? count : count + readInMode(ReadMode.BUFFERED_ONLY, into);
   }
 
   @Override
   public int readNow(ByteBuffer into) throws IOException {
-    return readAs(Reading.LOOK, into);
+    return readInMode(ReadMode.POLL_ONCE, into);
   }
 
-  private int readAs(Reading reading, ByteBuffer into) throws IOException {
+  private int readInMode(ReadMode mode, ByteBuffer into) throws IOException {
     int start = into.position();
-    records.setReading(reading);
+    records.setReadMode(mode);
     try {
-      while (into.hasRemaining() && (wasFull || records.hasRecord()) && readRecord(into) >= 0) {
+      while (into.hasRemaining()
+          && (lastReadFilledBuffer || records.hasRecord())
+          && readRecord(into) >= 0) {
         // Continue with the next record. Asking TLS for a record that has not arrived would cost an
         // exception.
       }
     } catch (NeedsReadException e) {
-      wasFull = false;
+      lastReadFilledBuffer = false;
     } finally {
-      records.setReading(Reading.WAIT);
+      records.setReadMode(ReadMode.WAIT);
     }
     return into.position() - start;
   }
 
   private int readRecord(ByteBuffer into) throws IOException {
     int count = tls.read(into);
-    wasFull = !into.hasRemaining();
+    lastReadFilledBuffer = !into.hasRemaining();
     return count;
   }
 

@@ -25,7 +25,7 @@ final class TlsWarmUp {
    * call has an effect. The handshake may stop early if the context's certificates do not allow it
    * to complete.
    */
-  static void once(SSLContext context) {
+  static void runOnce(SSLContext context) {
     if (STARTED.getAndSet(true)) {
       return;
     }

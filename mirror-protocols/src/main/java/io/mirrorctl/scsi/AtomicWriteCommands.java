@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.exactly;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.TransferLength.exactly;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLivenessCheck;
@@ -32,36 +32,36 @@ final class AtomicWriteCommands {
                   "89 18 ffffffffffffffff 000000 ff 1f 00",
                   WRITE,
                   AtomicWriteCommands::compareAndWrite)
-              .at(CdbLayout.SIXTEEN_BYTE)
-              .taking(exactly(AtomicWriteCommands::comparedAndWritten))
-              .once(),
+              .withLayout(CdbLayout.COMPARE_AND_WRITE)
+              .withDataOut(exactly(AtomicWriteCommands::compareAndWriteLength))
+              .nonIdempotent(),
           ScsiCommandDefinition.of(
                   "ORWRITE(16)",
                   "8b 18 ffffffffffffffff ffffffff 1f 00",
                   WRITE,
                   AtomicWriteCommands::orWrite)
-              .at(CdbLayout.SIXTEEN)
-              .taking(AtomicWriteCommands::written),
+              .withLayout(CdbLayout.SIXTEEN)
+              .withDataOut(AtomicWriteCommands::writeLength),
           ScsiCommandDefinition.of(
                   "WRITE ATOMIC(16)",
                   "9c 18 ffffffffffffffff 0000 ffff 1f 00",
                   WRITE,
                   AtomicWriteCommands::writeAtomically)
-              .where(LogicalUnitProperties::atomic)
-              .at(CdbLayout.SIXTEEN_SHORT)
-              .taking(AtomicWriteCommands::writtenAtomically));
+              .onlyIf(LogicalUnitProperties::atomic)
+              .withLayout(CdbLayout.WRITE_ATOMIC)
+              .withDataOut(AtomicWriteCommands::atomicWriteLength));
 
   private static final int FUA = 0x08;
 
   private AtomicWriteCommands() {}
 
-  private static long comparedAndWritten(ScsiTask task) throws CheckCondition {
-    return 2 * written(task);
+  private static long compareAndWriteLength(ScsiTask task) throws CheckCondition {
+    return 2 * writeLength(task);
   }
 
-  private static long written(ScsiTask task) throws CheckCondition {
-    if (task.bytes() > BlockLimits.TRANSFER_BYTES) {
-      throw task.wrongLength();
+  private static long writeLength(ScsiTask task) throws CheckCondition {
+    if (task.bytes() > BlockLimits.MAX_TRANSFER_BYTES) {
+      throw task.invalidLengthError();
     }
     return task.bytes();
   }
@@ -69,30 +69,30 @@ final class AtomicWriteCommands {
   private static ScsiResult compareAndWrite(ScsiTask task) throws ScsiStatusException, IOException {
     int length = (int) task.bytes();
     checkLength(task, 2 * length);
-    ByteBuffer compared = task.data().slice(0, length);
-    ByteBuffer written = task.data().slice(length, length);
-    int[] difference = new int[1];
+    ByteBuffer expected = task.data().slice(0, length);
+    ByteBuffer replacement = task.data().slice(length, length);
+    int[] mismatchOffset = new int[1];
     try {
       boolean same =
           update(
               task,
-              held -> {
-                difference[0] = held.mismatch(compared);
-                if (difference[0] < 0) {
-                  held.put(written);
+              current -> {
+                mismatchOffset[0] = current.mismatch(expected);
+                if (mismatchOffset[0] < 0) {
+                  current.put(replacement);
                 }
-                return difference[0] < 0;
+                return mismatchOffset[0] < 0;
               });
       if (!same) {
-        throw new CheckCondition(Sense.MISCOMPARE.withInformation(difference[0]));
+        throw new CheckCondition(Sense.MISCOMPARE.withInformation(mismatchOffset[0]));
       }
       return ScsiResult.GOOD;
     } catch (ClientLivenessCheck.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
       // The data may have been written, in which case a retry would report a false miscompare.
-      if (difference[0] < 0) {
-        throw new CheckCondition(DeviceErrorToSenseMapper.FINAL);
+      if (mismatchOffset[0] < 0) {
+        throw new CheckCondition(DeviceErrorToSenseMapper.NON_RETRYABLE);
       }
       throw e;
     }
@@ -101,13 +101,13 @@ final class AtomicWriteCommands {
   private static ScsiResult orWrite(ScsiTask task) throws ScsiStatusException, IOException {
     int length = (int) task.bytes();
     checkLength(task, length);
-    ByteBuffer given = task.data().slice();
+    ByteBuffer operand = task.data().slice();
     boolean _ =
         update(
             task,
-            held -> {
+            current -> {
               for (int at = 0; at < length; at += Long.BYTES) {
-                held.putLong(at, held.getLong(at) | given.getLong(at));
+                current.putLong(at, current.getLong(at) | operand.getLong(at));
               }
               return true;
             });
@@ -116,7 +116,7 @@ final class AtomicWriteCommands {
 
   private static void checkLength(ScsiTask task, int length) throws CheckCondition {
     if (task.data().limit() != length) {
-      throw task.wrongLength();
+      throw task.invalidLengthError();
     }
   }
 
@@ -136,9 +136,9 @@ final class AtomicWriteCommands {
                 task.cdb().has(1, FUA) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
   }
 
-  private static long writtenAtomically(ScsiTask task) throws CheckCondition {
+  private static long atomicWriteLength(ScsiTask task) throws CheckCondition {
     if (task.blocks() > BlockLimits.MAX_ATOMIC_BLOCKS) {
-      throw task.wrongLength();
+      throw task.invalidLengthError();
     }
     return task.bytes();
   }

@@ -14,22 +14,22 @@ final class CacheCommands {
       List.of(
           ScsiCommandDefinition.of(
                   "SYNCHRONIZE CACHE(10)", "35 06 ffffffff 1f ffff 00", FLUSH, CacheCommands::flush)
-              .at(CdbLayout.TEN),
+              .withLayout(CdbLayout.TEN),
           ScsiCommandDefinition.of(
                   "SYNCHRONIZE CACHE(16)",
                   "91 06 ffffffffffffffff ffffffff 1f 00",
                   FLUSH,
                   CacheCommands::flush)
-              .at(CdbLayout.SIXTEEN),
+              .withLayout(CdbLayout.SIXTEEN),
           ScsiCommandDefinition.of(
-                  "PRE-FETCH(10)", "34 02 ffffffff 1f ffff 00", READ, CacheCommands::fetch)
-              .at(CdbLayout.TEN),
+                  "PRE-FETCH(10)", "34 02 ffffffff 1f ffff 00", READ, CacheCommands::prefetch)
+              .withLayout(CdbLayout.TEN),
           ScsiCommandDefinition.of(
                   "PRE-FETCH(16)",
                   "90 02 ffffffffffffffff ffffffff 1f 00",
                   READ,
-                  CacheCommands::fetch)
-              .at(CdbLayout.SIXTEEN));
+                  CacheCommands::prefetch)
+              .withLayout(CdbLayout.SIXTEEN));
 
   private CacheCommands() {}
 
@@ -40,9 +40,10 @@ final class CacheCommands {
   }
 
   /**
-   * Handles PRE-FETCH by returning the status GOOD. For this command, GOOD means that the blocks did not fit into the cache, which is accurate because a mirror has no cache.
+   * Handles PRE-FETCH by returning the status GOOD. For this command, GOOD means that the blocks
+   * did not fit into the cache, which is accurate because a mirror has no cache.
    */
-  private static ScsiResult fetch(ScsiTask task) {
+  private static ScsiResult prefetch(ScsiTask task) {
     return ScsiResult.GOOD;
   }
 }

@@ -45,7 +45,7 @@ enum CommandAccessType {
    * Returns the most restrictive ALUA state in which a port group still accepts commands of this
    * type. An entry in the command table can override this state for a single command.
    */
-  AccessState lastAllowedState() {
+  AccessState strictestAllowedState() {
     return switch (this) {
       case IDENTITY -> AccessState.TRANSITIONING;
       case READ_SETTINGS, WRITE_SETTINGS, REGISTRATION -> AccessState.STANDBY;
@@ -54,7 +54,7 @@ enum CommandAccessType {
   }
 
   /** Returns whether the command makes a lasting change to data or state. */
-  boolean changes() {
+  boolean changesState() {
     return writes()
         || this == REMOVAL
         || this == WRITE_SETTINGS
@@ -80,7 +80,7 @@ enum CommandAccessType {
   }
 
   /** Returns whether the command is allowed under every persistent reservation. */
-  boolean passesReservations() {
+  boolean bypassesReservations() {
     return this == IDENTITY
         || this == NONE
         || this == REMOVAL

@@ -8,9 +8,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A command that this head forwards to another head, because the other head holds the locks on the
- * command's block ranges. If the other head
- * does not complete the command, this head executes the command itself. The range locks ensure that
- * the local execution starts only after any unfinished work on the other head.
+ * command's block ranges. If the other head does not complete the command, this head executes the
+ * command itself. The range locks ensure that the local execution starts only after any unfinished
+ * work on the other head.
  */
 final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
   private final ScsiTask task;
@@ -28,12 +28,12 @@ final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
   }
 
   @Override
-  public boolean isVisit() {
+  public boolean targetsRangeOwner() {
     return true;
   }
 
   @Override
-  public void takeNext() {
+  public void acquireRangeNextTime() {
     ranges.takeNext(task.offset(), task.bytes());
   }
 
@@ -49,13 +49,13 @@ final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
    * unflushed, because the initiator will send its flush here.
    */
   @Override
-  public void ended(@Nullable ScsiResult result) {
+  public void onEnded(@Nullable ScsiResult result) {
     boolean needsFlush = result != null && modifies() && !ReadWriteCommands.isDurable(task);
-    super.ended(needsFlush && !ranges.adoptWrite() ? null : result);
+    super.onEnded(needsFlush && !ranges.adoptWrite() ? null : result);
   }
 
   @Override
-  public void failed(DeviceException cause) {
-    task.ended(Transfer.Outcome.UNFINISHED);
+  public void onFailed(DeviceException cause) {
+    task.complete(Transfer.Outcome.UNFINISHED);
   }
 }

@@ -24,22 +24,21 @@ final class DefaultNexus implements Nexus {
   private final Kind kind;
 
   /** The per-unit state of this nexus, for each unit that it has used. */
-  private final Map<LogicalUnit, LunNexusState> used = new ConcurrentHashMap<>();
+  private final Map<LogicalUnit, LunNexusState> unitStates = new ConcurrentHashMap<>();
 
   /** The tasks for commands that address a nonexistent logical unit. */
-  private final TaskSet strays = new TaskSet();
+  private final TaskSet unmappedLunTasks = new TaskSet();
 
   /** Indicates whether a session belongs to this head or to another one. */
   enum Kind {
-    OWN,
+    LOCAL,
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
-    GUEST,
+    FORWARDED,
     /**
-     * A session of another head that has forwarded writes to this head before. Those
-     * earlier writes arrived through a previous {@link ForwardedInitiatorSession}, which no longer
-     * exists.
+     * A session of another head that has forwarded writes to this head before. Those earlier writes
+     * arrived through a previous {@link ForwardedInitiatorSession}, which no longer exists.
      */
-    KNOWN_GUEST
+    FORWARDED_RESUMED
   }
 
   DefaultNexus(ScsiTarget target, NexusSession session, Kind kind) {
@@ -53,8 +52,8 @@ final class DefaultNexus implements Nexus {
   }
 
   /** Returns whether the session belongs to another head. */
-  boolean isGuest() {
-    return kind != Kind.OWN;
+  boolean isForwarded() {
+    return kind != Kind.LOCAL;
   }
 
   @Override
@@ -70,40 +69,42 @@ final class DefaultNexus implements Nexus {
     return target;
   }
 
-  TaskSet strays() {
-    return strays;
+  TaskSet unmappedLunTasks() {
+    return unmappedLunTasks;
   }
 
   @Override
-  public ScsiCommand take(long lun, byte[] cdb) {
+  public ScsiCommand accept(long lun, byte[] cdb) {
     var task = new ScsiTask(this, unit(lun), new Cdb(cdb));
-    return task.isLong() ? new OversizedCommandSplitter(task) : new ScsiTaskDispatcher(task);
+    return task.isOversized() ? new OversizedCommandSplitter(task) : new ScsiTaskDispatcher(task);
   }
 
   private @Nullable LunNexusState unit(long lun) {
     LogicalUnit unit = target.units().get(LunNumberCodec.decode(lun));
-    return unit == null ? null : used(unit);
+    return unit == null ? null : stateFor(unit);
   }
 
-  /** See {@link ForwardedInitiatorSession#take}. */
+  /** See {@link ForwardedInitiatorSession#accept}. */
   ScsiCommand take(UUID identity, byte[] cdb, long version) {
-    var task = new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
-    task.sentAt(version);
+    var task = new ScsiTask(this, unit(identity).map(this::stateFor).orElse(null), new Cdb(cdb));
+    task.setForwardedVersion(version);
     return new ScsiTaskDispatcher(task);
   }
 
   Optional<LogicalUnit> unit(UUID identity) {
     for (LogicalUnit unit : target.units().values()) {
-      if (unit.shape().identity().equals(identity)) {
+      if (unit.properties().identity().equals(identity)) {
         return Optional.of(unit);
       }
     }
     return Optional.empty();
   }
 
-  private LunNexusState used(LogicalUnit unit) {
-    LunNexusState known = used.get(unit);
-    return known != null ? known : used.computeIfAbsent(unit, u -> new LunNexusState(u, this));
+  private LunNexusState stateFor(LogicalUnit unit) {
+    LunNexusState known = unitStates.get(unit);
+    return known != null
+        ? known
+        : unitStates.computeIfAbsent(unit, u -> new LunNexusState(u, this));
   }
 
   @Override
@@ -122,29 +123,29 @@ final class DefaultNexus implements Nexus {
     List<PendingAbort> all =
         target.units().values().stream().map(unit -> unit.reset(this)).toList();
     return () -> {
-      for (PendingAbort one : all) {
-        one.await();
+      for (PendingAbort pending : all) {
+        pending.await();
       }
     };
   }
 
   @Override
-  public void free() throws InterruptedException {
-    for (LunNexusState one : used.values()) {
-      one.free();
+  public void releaseVolatileState() throws InterruptedException {
+    for (LunNexusState unitState : unitStates.values()) {
+      unitState.releaseVolatileState();
     }
   }
 
   @Override
-  public CompletableFuture<Void> leave() {
+  public CompletableFuture<Void> onNexusLoss() {
     var all = new ArrayList<CompletableFuture<Void>>();
     Throwable failure = null;
-    for (LogicalUnit unit : List.copyOf(used.keySet())) {
-      LunNexusState one = used.remove(unit);
+    for (LogicalUnit unit : List.copyOf(unitStates.keySet())) {
+      LunNexusState unitState = unitStates.remove(unit);
       // A null value means that another thread is already closing this unit's nexus.
-      if (one != null) {
+      if (unitState != null) {
         try {
-          all.add(one.leave());
+          all.add(unitState.onNexusLoss());
         } catch (RuntimeException | Error e) {
           // Continue, so that whatever the session holds on the other units is still released.
           failure = e;

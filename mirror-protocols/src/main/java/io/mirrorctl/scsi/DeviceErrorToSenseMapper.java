@@ -15,27 +15,27 @@ final class DeviceErrorToSenseMapper {
    * path. A flush that has reported data loss must not be retried, because the retry would return
    * GOOD.
    */
-  static final Sense FINAL = Sense.INTERNAL_FAILURE;
+  static final Sense NON_RETRYABLE = Sense.INTERNAL_FAILURE;
 
   private static final int UNRECOVERED_READ = 0x1100;
   private static final int WRITE_ERROR = 0x0c00;
 
   private DeviceErrorToSenseMapper() {}
 
-  static ScsiStatusException refusal(IOException e, ScsiTask task) {
-    if (e instanceof RetryOnAnyNodeException && task.unit().hasHeads()) {
+  static ScsiStatusException toStatusException(IOException e, ScsiTask task) {
+    if (e instanceof RetryOnAnyNodeException && task.unit().isMultiHead()) {
       // Initiators can use another head instead of waiting for this one.
       return task.unit().notReady();
     }
     return switch (DeviceException.kindOf(e)) {
-      case MEDIUM -> medium(task, -1);
+      case MEDIUM -> mediumError(task, -1);
       case NO_SPACE -> new CheckCondition(new Sense(0x7, 0x2707));
       case READ_ONLY -> new CheckCondition(Sense.WRITE_PROTECTED);
       // This node is not using the device now. Another path may work, or this path may work again
       // soon.
       case CLOSED, BUSY -> new ScsiStatusException(ScsiStatus.BUSY);
       case GONE, TIMEOUT -> task.unit().notReady();
-      case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, OTHER -> new CheckCondition(FINAL);
+      case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, OTHER -> new CheckCondition(NON_RETRYABLE);
     };
   }
 
@@ -49,7 +49,7 @@ final class DeviceErrorToSenseMapper {
       return new ScsiStatusException(
           ScsiStatus.BUSY); // The device has become available in the meantime.
     } catch (IOException e) {
-      return refusal(e, task);
+      return toStatusException(e, task);
     }
   }
 
@@ -58,8 +58,8 @@ final class DeviceErrorToSenseMapper {
    *
    * @param block the first bad block, or -1 if it is unknown
    */
-  static CheckCondition medium(ScsiTask task, long block) {
-    boolean write = task.opcode().access() == CommandAccessType.WRITE;
+  static CheckCondition mediumError(ScsiTask task, long block) {
+    boolean write = task.definition().access() == CommandAccessType.WRITE;
     return new CheckCondition(
         new Sense(0x3, write ? WRITE_ERROR : UNRECOVERED_READ).withInformation(block));
   }

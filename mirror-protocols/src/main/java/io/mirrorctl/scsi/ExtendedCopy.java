@@ -33,23 +33,23 @@ final class ExtendedCopy {
                   "83/00 0000000000000000 ffffffff 00 00",
                   COPY,
                   ExtendedCopy::copy)
-              .taking(ExtendedCopy::listLength)
-              .once()
-              .atMaster(),
+              .withDataOut(ExtendedCopy::listLength)
+              .nonIdempotent()
+              .masterOnly(),
           ScsiCommandDefinition.of(
                   "RECEIVE COPY STATUS(LID1)",
                   "84/00 ff 00000000000000 ffffffff 00 00",
                   NONE,
                   ExtendedCopy::status)
-              .atMaster(),
+              .masterOnly(),
           ScsiCommandDefinition.of(
               "RECEIVE COPY OPERATING PARAMETERS",
               "84/03 ff 00000000000000 ffffffff 00 00",
               NONE,
-              ExtendedCopy::parameters));
+              ExtendedCopy::operatingParameters));
 
-  private static final int LENGTH_AT = 10;
-  private static final int LIST_ID_AT = 2;
+  private static final int LENGTH_OFFSET = 10;
+  private static final int LIST_ID_OFFSET = 2;
 
   /**
    * The maximum length of a parameter list. Longer lists are rejected regardless of their content.
@@ -73,7 +73,7 @@ final class ExtendedCopy {
   private ExtendedCopy() {}
 
   private static long listLength(ScsiTask task) throws CheckCondition {
-    long length = task.cdb().u32(LENGTH_AT);
+    long length = task.cdb().u32(LENGTH_OFFSET);
     if (length > MAX_LIST_BYTES) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
@@ -81,11 +81,12 @@ final class ExtendedCopy {
   }
 
   /** A contiguous range of bytes to copy. */
-  private record Run(LogicalUnit from, long fromAt, LogicalUnit to, long toAt, long length) {
+  private record CopyRange(
+      LogicalUnit from, long fromOffset, LogicalUnit to, long toOffset, long length) {
 
     /** Returns whether a forward copy would overwrite data that it has not read yet. */
-    boolean isBackwards() {
-      return from == to && toAt > fromAt && toAt < fromAt + length;
+    boolean mustCopyBackwards() {
+      return from == to && toOffset > fromOffset && toOffset < fromOffset + length;
     }
   }
 
@@ -95,15 +96,15 @@ final class ExtendedCopy {
       return ScsiResult.GOOD;
     }
     ExtendedCopyParameters list = ExtendedCopyParameters.read(data);
-    List<Run> runs = new ArrayList<>();
+    List<CopyRange> runs = new ArrayList<>();
     for (ExtendedCopyParameters.Segment segment : list.segments()) {
       runs.add(run(task, list, segment));
     }
-    ExtendedCopyResults.Result result = task.unitNexus().copies().begin(list);
+    ExtendedCopyResults.Result result = task.unitNexus().copyResults().begin(list);
     boolean done = false;
     try {
-      task.leave();
-      for (Run run : runs) {
+      task.unlockRecord();
+      for (CopyRange run : runs) {
         copy(task, run, result);
         result.segmentDone();
       }
@@ -112,31 +113,31 @@ final class ExtendedCopy {
       throw e;
     } catch (ScsiStatusException | ClientLivenessCheck.ExpiredException | OutOfMemoryError e) {
       // These failures would cause the command to be retried.
-      if (result.hasBegun()) {
+      if (result.hasCopiedData()) {
         throw new CheckCondition(NOT_RETRYABLE);
       }
       throw e;
     } finally {
-      result.ended(done);
+      result.finish(done);
     }
     return ScsiResult.GOOD;
   }
 
-  private static Run run(
+  private static CopyRange run(
       ScsiTask task, ExtendedCopyParameters list, ExtendedCopyParameters.Segment segment)
       throws CheckCondition {
     LogicalUnit from = unit(task, list, segment.from());
     LogicalUnit to = unit(task, list, segment.to());
-    int counted = (segment.ofDestination() ? to : from).blockSize();
-    long length = (long) segment.blocks() * counted;
+    int blockSize = (segment.countsDestinationBlocks() ? to : from).blockSize();
+    long length = (long) segment.blocks() * blockSize;
     if (length % from.blockSize() != 0 || length % to.blockSize() != 0) {
       throw new CheckCondition(new Sense(0x5, 0x2600));
     }
-    return new Run(
+    return new CopyRange(
         from,
-        offset(from, segment.firstFrom(), length),
+        offset(from, segment.sourceLba(), length),
         to,
-        offset(to, segment.firstTo(), length),
+        offset(to, segment.destinationLba(), length),
         length);
   }
 
@@ -164,27 +165,27 @@ final class ExtendedCopy {
     return first * unit.blockSize();
   }
 
-  private static void copy(ScsiTask task, Run run, ExtendedCopyResults.Result result)
+  private static void copy(ScsiTask task, CopyRange run, ExtendedCopyResults.Result result)
       throws ScsiStatusException, IOException {
     var units = new CopyUnits(task.nexus().session(), run.from(), run.to());
     BlockDevice source = run.from().device();
     BlockDevice destination = run.to().device();
-    int longest =
+    int maxPieceBytes =
         Math.min(
             PIECE_BYTES,
             Math.min(source.blockSizes().maximum(), destination.blockSizes().maximum()));
-    ByteBuffer buffer = AlignedBuffers.shared().acquire(longest);
+    ByteBuffer buffer = AlignedBuffers.shared().acquire(maxPieceBytes);
     try {
       for (long done = 0; done < run.length(); done += buffer.limit()) {
         task.checkNotAborted();
-        int length = (int) Math.min(longest, run.length() - done);
-        long at = run.isBackwards() ? run.length() - done - length : done;
+        int length = (int) Math.min(maxPieceBytes, run.length() - done);
+        long at = run.mustCopyBackwards() ? run.length() - done - length : done;
         buffer.clear().limit(length);
         units.run(() -> {
-          source.read(run.fromAt() + at, buffer);
-          write(run.to(), run.toAt() + at, buffer.flip());
+          source.read(run.fromOffset() + at, buffer);
+          write(run.to(), run.toOffset() + at, buffer.flip());
         });
-        result.copied(length);
+        result.addCopiedBytes(length);
       }
     } finally {
       AlignedBuffers.shared().release(buffer);
@@ -193,7 +194,7 @@ final class ExtendedCopy {
 
   /** Writes a piece of the copy. On a thin unit, a piece of zeroes is left unallocated. */
   private static void write(LogicalUnit to, long offset, ByteBuffer data) throws IOException {
-    if (to.shape().thin() && WriteSame.isZeroes(data)) {
+    if (to.properties().thin() && WriteSame.isZeroes(data)) {
       to.device().writeZeroes(offset, data.limit(), WriteOption.NONE);
     } else {
       to.device().write(offset, data);
@@ -203,13 +204,13 @@ final class ExtendedCopy {
   private static ScsiResult status(ScsiTask task) throws CheckCondition {
     ExtendedCopyResults.Result result =
         task.unitNexus()
-            .copies()
-            .find(task.cdb().u8(LIST_ID_AT))
-            .orElseThrow(() -> new CheckCondition(Sense.inCdb(LIST_ID_AT)));
-    return ScsiResult.of(result.encode(), task.cdb().u32(LENGTH_AT));
+            .copyResults()
+            .find(task.cdb().u8(LIST_ID_OFFSET))
+            .orElseThrow(() -> new CheckCondition(Sense.invalidCdbField(LIST_ID_OFFSET)));
+    return ScsiResult.of(result.encode(), task.cdb().u32(LENGTH_OFFSET));
   }
 
-  private static ScsiResult parameters(ScsiTask task) {
+  private static ScsiResult operatingParameters(ScsiTask task) {
     byte[] types = {
       ExtendedCopyParameters.BLOCK_TO_BLOCK, (byte) ExtendedCopyParameters.IDENTIFICATION
     };
@@ -225,7 +226,7 @@ final class ExtendedCopy {
         .put(36, (byte) ExtendedCopyResults.MAX_RESULTS);
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
     data.put(43, (byte) types.length).put(44, types);
-    return ScsiResult.of(data, task.cdb().u32(LENGTH_AT));
+    return ScsiResult.of(data, task.cdb().u32(LENGTH_OFFSET));
   }
 
   /**
@@ -243,12 +244,12 @@ final class ExtendedCopy {
 
     private static final UnitAttentions NO_ATTENTIONS = new UnitAttentions();
 
-    private final NexusSession who;
+    private final NexusSession session;
     private final LogicalUnit from;
     private final LogicalUnit to;
 
-    CopyUnits(NexusSession who, LogicalUnit from, LogicalUnit to) {
-      this.who = who;
+    CopyUnits(NexusSession session, LogicalUnit from, LogicalUnit to) {
+      this.session = session;
       this.from = from;
       this.to = to;
     }
@@ -265,7 +266,7 @@ final class ExtendedCopy {
      * @throws CheckCondition if a unit refuses the access
      */
     void run(Piece piece) throws ScsiStatusException, IOException {
-      boolean fromFirst = from.shape().identity().compareTo(to.shape().identity()) <= 0;
+      boolean fromFirst = from.properties().identity().compareTo(to.properties().identity()) <= 0;
       List<LogicalUnit> inOrder =
           from == to ? List.of(to) : fromFirst ? List.of(from, to) : List.of(to, from);
       var entered = new ArrayList<LogicalUnit>();
@@ -289,13 +290,13 @@ final class ExtendedCopy {
 
     private void checkAccess(LunRecord record, LogicalUnit unit, CommandAccessType access)
         throws CheckCondition {
-      if (unit.isElsewhere(record)
-          || !unit.shownGroups().of(record, who.registrant().port()).state().isActive()) {
+      if (unit.mustForwardToMaster(record)
+          || !unit.groupStates().groupOf(record, session.registrant().port()).state().isActive()) {
         throw new CheckCondition(NOT_REACHABLE);
       }
       try {
         ScsiCommandAdmissionChecks.check(
-            record, access, unit.shape().readOnly(), who, NO_ATTENTIONS);
+            record, access, unit.properties().readOnly(), session, NO_ATTENTIONS);
       } catch (ScsiStatusException e) {
         throw new CheckCondition(TARGET_FAILED);
       }

@@ -4,9 +4,9 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * An initiator session on another head (iSCSI node), which forwards the session's commands to this head for execution. The other head
- * reports unit attentions to the initiator. This head checks the forwarded commands only against
- * the LUN records.
+ * An initiator session on another head (iSCSI node), which forwards the session's commands to this
+ * head for execution. The other head reports unit attentions to the initiator. This head checks the
+ * forwarded commands only against the LUN records.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -19,7 +19,7 @@ public final class ForwardedInitiatorSession implements Closeable {
   }
 
   /**
-   * Accepts a command; see {@link Nexus#take}.
+   * Accepts a command; see {@link Nexus#accept}.
    *
    * @param unit the {@link LogicalUnitProperties#identity} of the command's unit
    * @param version the LUN record's version when the other head admitted the command, or 0 if the
@@ -27,14 +27,14 @@ public final class ForwardedInitiatorSession implements Closeable {
    *     admitted this command, this command changes nothing and its result is null. Only the other
    *     head knows whether this command was among the aborted ones.
    */
-  public ScsiCommand take(UUID unit, byte[] cdb, long version) {
-    ScsiCommand taken = nexus.take(unit, cdb, version);
+  public ScsiCommand accept(UUID unit, byte[] cdb, long version) {
+    ScsiCommand command = nexus.take(unit, cdb, version);
     if (closed) {
       // Close the nexus again, because accepting the command has re-registered the nexus with the
       // unit.
       nexus.close();
     }
-    return taken;
+    return command;
   }
 
   /** Returns the current number of blocks of a unit, or 0 if the unit is unavailable. */

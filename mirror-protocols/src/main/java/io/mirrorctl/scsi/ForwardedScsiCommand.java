@@ -30,7 +30,7 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
    * LunMasterCommandForwarder#start}.
    */
   final boolean start(LunMasterCommandForwarder master, Batch batch) {
-    return !task.opcode().isOnce() && isStillAwaited() && master.start(batch, this);
+    return !task.definition().isNonIdempotent() && isStillAwaited() && master.start(batch, this);
   }
 
   /**
@@ -44,9 +44,9 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
     }
     try {
       return master.execute(this);
-    } catch (LunMasterCommandForwarder.LostException e) {
-      if (task.opcode().isOnce()) {
-        throw new CheckCondition(DeviceErrorToSenseMapper.FINAL);
+    } catch (LunMasterCommandForwarder.MasterLostException e) {
+      if (task.definition().isNonIdempotent()) {
+        throw new CheckCondition(DeviceErrorToSenseMapper.NON_RETRYABLE);
       }
       throw e;
     }
@@ -58,7 +58,7 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
    * modifies data.
    */
   private boolean isStillAwaited() {
-    return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);
+    return !modifies() || (!isAborted() && task.tryBeginForward() && remainingValidityNanos() > 0);
   }
 
   @Override
@@ -68,12 +68,12 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
 
   @Override
   public final UUID unit() {
-    return task.unit().shape().identity();
+    return task.unit().properties().identity();
   }
 
   @Override
   public final byte[] cdb() {
-    return task.cdb().bytes(task.opcode().length());
+    return task.cdb().bytes(task.definition().length());
   }
 
   @Override
@@ -87,8 +87,8 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   @Override
-  public final int gives() {
-    return (int) task.gives();
+  public final int dataInLength() {
+    return (int) task.dataInLength();
   }
 
   @Override
@@ -97,13 +97,13 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   @Override
-  public final long countsFor() {
-    return task.caller().countsFor();
+  public final long remainingValidityNanos() {
+    return task.caller().remainingValidityNanos();
   }
 
   @Override
-  public final long mayWaitFor() {
-    return task.caller().mayWaitFor();
+  public final long maxWaitNanos() {
+    return task.caller().maxWaitNanos();
   }
 
   @Override
@@ -117,16 +117,16 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   @Override
-  public void ended(@Nullable ScsiResult result) {
+  public void onEnded(@Nullable ScsiResult result) {
     if (result == null) {
-      task.ended(Transfer.Outcome.UNFINISHED);
+      task.complete(Transfer.Outcome.UNFINISHED);
     } else {
-      task.ended(result);
+      task.complete(result);
     }
   }
 
   @Override
-  public void failed(DeviceException cause) {
-    task.ended(new Transfer.Failed(cause));
+  public void onFailed(DeviceException cause) {
+    task.complete(new Transfer.Failed(cause));
   }
 }

@@ -46,9 +46,9 @@ final class InquiryAndCapacityCommands {
   private static final String PRODUCT = "MIRRORCTMirrored disk   1   ";
 
   /** SAM-5, iSCSI, SPC-4, SBC-3. */
-  private static final int[] STANDARDS = {0x00a0, 0x0960, 0x0460, 0x04c0};
+  private static final int[] VERSION_DESCRIPTORS = {0x00a0, 0x0960, 0x0460, 0x04c0};
 
-  private static final int STANDARDS_AT = 58;
+  private static final int DESCRIPTORS_OFFSET = 58;
 
   /** The peripheral qualifier and device type for a unit that does not exist. */
   private static final int NO_UNIT = 0x7f;
@@ -63,53 +63,54 @@ final class InquiryAndCapacityCommands {
    * returned with the command that caused it.
    */
   private static ScsiResult requestSense(ScsiTask task) {
-    Sense sense = task.hasUnit() ? state(task) : Sense.NO_UNIT;
+    Sense sense = task.hasUnit() ? currentSense(task) : Sense.NO_UNIT;
     return ScsiResult.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));
   }
 
-  private static Sense state(ScsiTask task) {
+  private static Sense currentSense(ScsiTask task) {
     LunRecord record = task.unit().state().record();
     return task.unit()
-        .shownGroups()
-        .obstacle(record, task.port())
-        .orElseGet(() -> ScsiCommandAdmissionChecks.state(record));
+        .groupStates()
+        .unavailableSense(record, task.port())
+        .orElseGet(() -> ScsiCommandAdmissionChecks.stateSense(record));
   }
 
   private static ScsiResult inquiry(ScsiTask task) throws CheckCondition {
     int page = task.cdb().u8(2);
     if (task.cdb().has(1, 1)) {
       if (!task.hasUnit()) {
-        throw new CheckCondition(Sense.inCdb(2));
+        throw new CheckCondition(Sense.invalidCdbField(2));
       }
       return ScsiResult.of(VitalProductDataPages.page(page, task), task.cdb().u16(3));
     }
     if (page != 0) {
-      throw new CheckCondition(Sense.inCdb(2));
+      throw new CheckCondition(Sense.invalidCdbField(2));
     }
     return ScsiResult.of(standardData(task), task.cdb().u16(3));
   }
 
   private static ByteBuffer standardData(ScsiTask task) {
-    ByteBuffer data = ByteBuffer.allocate(STANDARDS_AT + Short.BYTES * STANDARDS.length);
+    ByteBuffer data =
+        ByteBuffer.allocate(DESCRIPTORS_OFFSET + Short.BYTES * VERSION_DESCRIPTORS.length);
     data.put(0, (byte) (task.hasUnit() ? 0 : NO_UNIT));
-    data.put(1, (byte) (task.hasUnit() && task.unit().shape().removable() ? 0x80 : 0));
+    data.put(1, (byte) (task.hasUnit() && task.unit().properties().removable() ? 0x80 : 0));
     data.put(2, (byte) 6); // SPC-4
     data.put(3, (byte) 0x12); // HiSup, and response data format 2
     data.put(4, (byte) (data.limit() - 5));
-    boolean hasHeads = task.hasUnit() && task.unit().hasHeads();
+    boolean hasHeads = task.hasUnit() && task.unit().isMultiHead();
     data.put(5, (byte) (hasHeads ? 0x38 : 0x08)); // TPGS (implicit and explicit) and 3PC
     data.put(6, (byte) 0x10); // MultiP
     data.put(7, (byte) 0x02); // CmdQue
     data.put(8, PRODUCT.getBytes(US_ASCII));
-    for (int i = 0; i < STANDARDS.length; i++) {
-      data.putShort(STANDARDS_AT + Short.BYTES * i, (short) STANDARDS[i]);
+    for (int i = 0; i < VERSION_DESCRIPTORS.length; i++) {
+      data.putShort(DESCRIPTORS_OFFSET + Short.BYTES * i, (short) VERSION_DESCRIPTORS[i]);
     }
     return data;
   }
 
   private static ScsiResult capacity10(ScsiTask task) throws CheckCondition {
     if (!task.cdb().has(8, 1) && task.cdb().u32(2) != 0) {
-      throw new CheckCondition(Sense.inCdb(2));
+      throw new CheckCondition(Sense.invalidCdbField(2));
     }
     ByteBuffer data = ByteBuffer.allocate(8);
     data.putInt((int) Math.min(task.unit().blocks() - 1, 0xffffffffL));
@@ -119,13 +120,15 @@ final class InquiryAndCapacityCommands {
 
   private static ScsiResult capacity16(ScsiTask task) throws CheckCondition {
     if (!task.cdb().has(14, 1) && task.cdb().u64(2) != 0) {
-      throw new CheckCondition(Sense.inCdb(2));
+      throw new CheckCondition(Sense.invalidCdbField(2));
     }
-    LogicalUnitProperties shape = task.unit().shape();
+    LogicalUnitProperties properties = task.unit().properties();
     ByteBuffer data = ByteBuffer.allocate(32);
-    data.putLong(task.unit().blocks() - 1).putInt(shape.blockSize()).put((byte) 0);
-    data.put((byte) Integer.numberOfTrailingZeros(shape.physicalBlockSize() / shape.blockSize()));
-    data.put((byte) (shape.thin() ? 0xc0 : 0));
+    data.putLong(task.unit().blocks() - 1).putInt(properties.blockSize()).put((byte) 0);
+    data.put(
+        (byte)
+            Integer.numberOfTrailingZeros(properties.physicalBlockSize() / properties.blockSize()));
+    data.put((byte) (properties.thin() ? 0xc0 : 0));
     return ScsiResult.of(data.clear(), task.cdb().u32(10));
   }
 
@@ -133,7 +136,7 @@ final class InquiryAndCapacityCommands {
   private static ScsiResult reportLuns(ScsiTask task) throws CheckCondition {
     int select = task.cdb().u8(2);
     if (select > ALL_LUNS) {
-      throw new CheckCondition(Sense.inCdb(2));
+      throw new CheckCondition(Sense.invalidCdbField(2));
     }
     Set<Integer> luns =
         select == WELL_KNOWN_ONLY ? Set.of() : task.nexus().target().units().keySet();

@@ -34,16 +34,16 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe to call from any thread.
  */
 public final class LogicalUnit {
-  private static final ImmutableSet<LunRecord.Cause> ABORTING =
+  private static final ImmutableSet<LunRecord.Cause> ABORTING_CAUSES =
       ImmutableSet.of(
           LunRecord.Cause.START, LunRecord.Cause.RESET, LunRecord.Cause.PREEMPT_AND_ABORT);
 
   private final BlockDevice device;
-  private final LogicalUnitProperties shape;
+  private final LogicalUnitProperties properties;
   private final LunRecordAccessor state;
   private final PortGroups groups;
-  private final PortGroupStateTracker shownGroups;
-  private final MasterChoice masterWish;
+  private final PortGroupStateTracker groupStates;
+  private final MasterChoice masterChoice;
   private final ScsiSanitizeWorker sanitizer;
 
   /**
@@ -57,22 +57,22 @@ public final class LogicalUnit {
    * nexuses may have registered the disk with a capacity of 0, and must be notified once the size
    * is known.
    */
-  private final Set<LunNexusState> withoutSize = ConcurrentHashMap.newKeySet();
+  private final Set<LunNexusState> awaitingCapacity = ConcurrentHashMap.newKeySet();
 
   private final Set<LunNexusState> nexuses = ConcurrentHashMap.newKeySet();
   private final UnflushedLosses losses;
-  private final SplitWriteRangeLock longWrites;
+  private final SplitWriteRangeLock splitWriteLock;
 
   /**
    * The version of the LUN record that resulted from the last change that may have aborted
    * commands.
    */
-  private volatile long lastAbort;
+  private volatile long lastAbortVersion;
 
   /** Creates a unit that is served by a single head. */
   public LogicalUnit(
-      BlockDevice device, LogicalUnitProperties shape, LunRecordAccessor state, Env env) {
-    this(device, shape, state, PortGroups.ONE_HEAD, env);
+      BlockDevice device, LogicalUnitProperties properties, LunRecordAccessor state, Env env) {
+    this(device, properties, state, PortGroups.SINGLE_HEAD, env);
   }
 
   /**
@@ -85,27 +85,27 @@ public final class LogicalUnit {
    */
   public LogicalUnit(
       BlockDevice device,
-      LogicalUnitProperties shape,
+      LogicalUnitProperties properties,
       LunRecordAccessor state,
       PortGroups groups,
       Env env) {
     checkArgument(
-        shape.blockSize() % device.blockSizes().minimum() == 0,
+        properties.blockSize() % device.blockSizes().minimum() == 0,
         "%s cannot have blocks of %s bytes",
         device.name(),
-        shape.blockSize());
+        properties.blockSize());
     this.device = device;
     this.losses = new UnflushedLosses(device);
-    this.shape = shape;
+    this.properties = properties;
     this.state = state;
     this.groups = groups;
-    this.blocks = new AtomicLong(device.sizeBytes() / shape.blockSize());
-    this.shownGroups = new PortGroupStateTracker(groups, this, state.record(), env);
-    this.masterWish = new MasterChoice(env);
+    this.blocks = new AtomicLong(device.sizeBytes() / properties.blockSize());
+    this.groupStates = new PortGroupStateTracker(groups, this, state.record(), env);
+    this.masterChoice = new MasterChoice(env);
     this.sanitizer = new ScsiSanitizeWorker(this, env);
-    this.longWrites = new SplitWriteRangeLock(env);
-    this.lastAbort = state.record().version();
-    state.listen(this::raiseAttention);
+    this.splitWriteLock = new SplitWriteRangeLock(env);
+    this.lastAbortVersion = state.record().version();
+    state.addListener(this::raiseAttention);
     sanitizer.resume();
   }
 
@@ -113,10 +113,10 @@ public final class LogicalUnit {
    * Queues a unit attention for each nexus of the given target, or of all targets if the target is
    * null.
    */
-  void raiseAttention(int attention, @Nullable ScsiTarget by) {
-    for (LunNexusState one : nexuses) {
-      if (by == null || one.nexus().target() == by) {
-        one.attentions().add(attention);
+  void raiseAttention(int attention, @Nullable ScsiTarget target) {
+    for (LunNexusState nexusState : nexuses) {
+      if (target == null || nexusState.nexus().target() == target) {
+        nexusState.attentions().add(attention);
       }
     }
   }
@@ -125,40 +125,40 @@ public final class LogicalUnit {
    * Queues a unit attention for each nexus, except the nexus that the given session uses. A
    * session's nexus is identified by its initiator port and target port.
    */
-  void notifyAllExcept(Optional<NexusSession> but, int attention) {
-    for (LunNexusState one : nexuses) {
-      Registrant who = one.nexus().session().registrant();
-      if (but.isEmpty() || !but.get().registrant().equals(who)) {
-        one.attentions().add(attention);
+  void notifyAllExcept(Optional<NexusSession> excluded, int attention) {
+    for (LunNexusState nexusState : nexuses) {
+      Registrant registrant = nexusState.nexus().session().registrant();
+      if (excluded.isEmpty() || !excluded.get().registrant().equals(registrant)) {
+        nexusState.attentions().add(attention);
       }
     }
   }
 
-  private void raiseAttention(LunRecord old, LunRecord now) {
-    if (ABORTING.contains(now.change().cause())) {
-      lastAbort = now.version();
+  private void raiseAttention(LunRecord old, LunRecord current) {
+    if (ABORTING_CAUSES.contains(current.change().cause())) {
+      lastAbortVersion = current.version();
     }
-    masterWish.onChange(now.change());
+    masterChoice.onChange(current.change());
     // First report the port group state changes that this record change did not cause.
-    shownGroups.reportChanges(old, Optional.empty());
-    shownGroups.reportChanges(now, now.change().by());
-    if (now.sanitizing().isPresent()) {
+    groupStates.reportChanges(old, Optional.empty());
+    groupStates.reportChanges(current, current.change().originator());
+    if (current.sanitizing().isPresent()) {
       sanitizer.resume(); // This head may have become the master.
     }
-    for (LunNexusState one : nexuses) {
-      NexusSession session = one.nexus().session();
-      one.attentions().add(old, now, session);
-      if (isAborted(old, now, session) || isResetElsewhere(now.change(), one.nexus())) {
-        one.abortTasks(ScsiResult.of(ScsiStatus.TASK_ABORTED));
+    for (LunNexusState nexusState : nexuses) {
+      NexusSession session = nexusState.nexus().session();
+      nexusState.attentions().add(old, current, session);
+      if (isAborted(old, current, session) || isRemoteReset(current.change(), nexusState.nexus())) {
+        nexusState.abortTasks(ScsiResult.of(ScsiStatus.TASK_ABORTED));
       }
     }
   }
 
-  private static boolean isAborted(LunRecord old, LunRecord now, NexusSession session) {
-    return now.change().cause() == LunRecord.Cause.PREEMPT_AND_ABORT
+  private static boolean isAborted(LunRecord old, LunRecord current, NexusSession session) {
+    return current.change().cause() == LunRecord.Cause.PREEMPT_AND_ABORT
         && old.reservations().isRegistered(session.registrant())
-        && !now.reservations().isRegistered(session.registrant())
-        && !now.change().isBy(session);
+        && !current.reservations().isRegistered(session.registrant())
+        && !current.change().isBy(session);
   }
 
   /**
@@ -166,10 +166,10 @@ public final class LogicalUnit {
    * head, this head still has to abort the commands of the given nexus. The result is false for a
    * nexus of another head, because each head aborts the commands that it has forwarded.
    */
-  private static boolean isResetElsewhere(LunRecord.Change change, DefaultNexus nexus) {
+  private static boolean isRemoteReset(LunRecord.Change change, DefaultNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
-        && !nexus.isGuest()
-        && change.by().filter(by -> by.head() != nexus.session().head()).isPresent();
+        && !nexus.isForwarded()
+        && change.originator().filter(by -> by.head() != nexus.session().head()).isPresent();
   }
 
   /**
@@ -177,12 +177,12 @@ public final class LogicalUnit {
    * result is also true if the given version is higher than the current one, which means that the
    * earlier record was lost.
    */
-  boolean hasAbortedSince(long version, LunRecord now) {
-    return version < now.version() ? version < lastAbort : version > now.version();
+  boolean hasAbortedSince(long version, LunRecord current) {
+    return version < current.version() ? version < lastAbortVersion : version > current.version();
   }
 
-  public LogicalUnitProperties shape() {
-    return shape;
+  public LogicalUnitProperties properties() {
+    return properties;
   }
 
   BlockDevice device() {
@@ -198,50 +198,50 @@ public final class LogicalUnit {
   }
 
   /** Returns whether the LUN record gives another head exclusive use of the medium. */
-  boolean isElsewhere(LunRecord record) {
-    return groups.proxy() != null && !groups.isMaster(record);
+  boolean mustForwardToMaster(LunRecord record) {
+    return groups.masterForwarder() != null && !groups.isMaster(record);
   }
 
   /** Returns whether several heads can serve the unit, regardless of how many do so now. */
-  boolean hasHeads() {
-    return !groups.equals(PortGroups.ONE_HEAD);
+  boolean isMultiHead() {
+    return !groups.equals(PortGroups.SINGLE_HEAD);
   }
 
   /** Returns the SCSI error that initiators receive when this head cannot reach the medium. */
   ScsiStatusException notReady() {
     // Another head is about to become the master, and the retry will be forwarded to it.
-    if (groups.proxy() != null) {
+    if (groups.masterForwarder() != null) {
       return new ScsiStatusException(ScsiStatus.BUSY);
     }
-    return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
+    return new CheckCondition(isMultiHead() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
   }
 
   /** Returns the ports through which a target exposes the unit. The list covers all heads. */
   List<TargetPort> ports(String target) {
-    return groups.by(state.record()).stream()
+    return groups.groupsFor(state.record()).stream()
         .flatMap(group -> group.ports().stream())
         .map(port -> new TargetPort(target, port))
         .toList();
   }
 
-  PortGroupStateTracker shownGroups() {
-    return shownGroups;
+  PortGroupStateTracker groupStates() {
+    return groupStates;
   }
 
-  MasterChoice masterWish() {
-    return masterWish;
+  MasterChoice masterChoice() {
+    return masterChoice;
   }
 
   ScsiSanitizeWorker sanitizer() {
     return sanitizer;
   }
 
-  SplitWriteRangeLock longWrites() {
-    return longWrites;
+  SplitWriteRangeLock splitWriteLock() {
+    return splitWriteLock;
   }
 
   int blockSize() {
-    return shape.blockSize();
+    return properties.blockSize();
   }
 
   /**
@@ -249,29 +249,29 @@ public final class LogicalUnit {
    * notifies all nexuses.
    */
   long blocks() {
-    long now = device.sizeBytes() / shape.blockSize();
-    updateCapacity(now);
-    return now;
+    long current = device.sizeBytes() / properties.blockSize();
+    updateCapacity(current);
+    return current;
   }
 
   /**
    * Records the number of blocks that the master head reports. This head uses the reported number
    * whenever it cannot reach the device itself.
    */
-  void onMasterCapacity(long now) {
+  void onMasterCapacity(long current) {
     if (blocks() == 0) {
-      updateCapacity(now);
+      updateCapacity(current);
     }
   }
 
-  private void updateCapacity(long now) {
+  private void updateCapacity(long current) {
     long before = blocks.get();
-    if (now != before && now > 0 && blocks.compareAndSet(before, now) && before > 0) {
+    if (current != before && current > 0 && blocks.compareAndSet(before, current) && before > 0) {
       raiseAttention(UnitAttentions.CAPACITY_CHANGED, null);
     }
-    if (now > 0 && !withoutSize.isEmpty()) {
-      withoutSize.forEach(nexus -> nexus.attentions().add(UnitAttentions.CAPACITY_CHANGED));
-      withoutSize.clear();
+    if (current > 0 && !awaitingCapacity.isEmpty()) {
+      awaitingCapacity.forEach(nexus -> nexus.attentions().add(UnitAttentions.CAPACITY_CHANGED));
+      awaitingCapacity.clear();
     }
   }
 
@@ -280,46 +280,48 @@ public final class LogicalUnit {
     return losses;
   }
 
-  void joined(LunNexusState nexus) {
+  void addNexus(LunNexusState nexus) {
     // Earlier changes must not be reported to the new nexus.
-    shownGroups.reportChanges(state.record(), Optional.empty());
-    if (device.sizeBytes() == 0 && groups.proxy() == null) {
-      withoutSize.add(nexus);
+    groupStates.reportChanges(state.record(), Optional.empty());
+    if (device.sizeBytes() == 0 && groups.masterForwarder() == null) {
+      awaitingCapacity.add(nexus);
     }
     nexuses.add(nexus);
   }
 
-  void left(LunNexusState nexus) {
+  void removeNexus(LunNexusState nexus) {
     nexuses.remove(nexus);
-    withoutSize.remove(nexus);
+    awaitingCapacity.remove(nexus);
   }
 
   /**
    * Aborts the commands of all nexuses, and then clears all other state that a reset clears.
    *
-   * @param by the nexus that requested the reset; it receives no responses to its own aborted
-   *     commands
+   * @param requester the nexus that requested the reset; it receives no responses to its own
+   *     aborted commands
    */
-  Nexus.PendingAbort reset(DefaultNexus by) {
-    var ending = new ArrayList<TaskSet>();
-    for (LunNexusState one : nexuses) {
-      boolean own = one.nexus().equals(by);
-      ending.add(
-          one.abortTasks(own ? ScsiResult.UNANSWERED : ScsiResult.of(ScsiStatus.TASK_ABORTED)));
+  Nexus.PendingAbort reset(DefaultNexus requester) {
+    var abortedSets = new ArrayList<TaskSet>();
+    for (LunNexusState nexusState : nexuses) {
+      boolean own = nexusState.nexus().equals(requester);
+      abortedSets.add(
+          nexusState.abortTasks(
+              own ? ScsiResult.UNANSWERED : ScsiResult.of(ScsiStatus.TASK_ABORTED)));
     }
     return () -> {
-      for (TaskSet tasks : ending) {
+      for (TaskSet tasks : abortedSets) {
         tasks.awaitIdle();
       }
-      clearStateAfterReset(by);
+      clearStateAfterReset(requester);
     };
   }
 
-  private void clearStateAfterReset(DefaultNexus by) throws InterruptedException, TimeoutException {
+  private void clearStateAfterReset(DefaultNexus requester)
+      throws InterruptedException, TimeoutException {
     try {
       LunRecord _ =
           state.change(
-              new LunRecord.Change(LunRecord.Cause.RESET, Optional.of(by.session())),
+              new LunRecord.Change(LunRecord.Cause.RESET, Optional.of(requester.session())),
               LogicalUnit::afterReset);
     } catch (ScsiStatusException e) {
       throw new TimeoutException("the device has not completed its outstanding commands");
@@ -327,7 +329,7 @@ public final class LogicalUnit {
   }
 
   private static LunRecord afterReset(LunRecord record) {
-    VolatileLunState holds = record.holds();
+    VolatileLunState holds = record.volatileState();
     return record
         .with(record.savedModes(), record.savedModes())
         .with(new VolatileLunState(Optional.empty(), ImmutableSet.of(), holds.ejected()));
@@ -335,6 +337,6 @@ public final class LogicalUnit {
 
   @Override
   public String toString() {
-    return shape.name();
+    return properties.name();
   }
 }

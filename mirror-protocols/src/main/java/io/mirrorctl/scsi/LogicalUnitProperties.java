@@ -26,11 +26,11 @@ public record LogicalUnitProperties(
     boolean removable,
     boolean readOnly,
     boolean atomic) {
-  static final int LARGEST_BLOCK = 4096;
+  static final int MAX_BLOCK_SIZE = 4096;
 
   public LogicalUnitProperties {
     checkArgument(
-        blockSize == 512 || blockSize == LARGEST_BLOCK,
+        blockSize == 512 || blockSize == MAX_BLOCK_SIZE,
         "unsupported block size of %s bytes",
         blockSize);
     checkArgument(

@@ -41,33 +41,33 @@ public interface LunMasterCommandForwarder {
      * Returns the maximum number of bytes that the command sends to the initiator, or 0 if it sends
      * little or no data.
      */
-    int gives();
+    int dataInLength();
 
     /** Returns whether the command may change the content of the medium. */
     boolean modifies();
 
     /**
      * Returns how long the initiator is certain to keep waiting; see {@link
-     * ScsiCommand.Caller#countsFor}.
+     * ScsiCommand.Caller#remainingValidityNanos}.
      */
-    long countsFor();
+    long remainingValidityNanos();
 
     /**
      * Returns how long the command may wait before it starts; see {@link
-     * ScsiCommand.Caller#mayWaitFor}. The master enforces this limit, because only the master knows
-     * when the command starts.
+     * ScsiCommand.Caller#maxWaitNanos}. The master enforces this limit, because only the master
+     * knows when the command starts.
      */
-    long mayWaitFor();
+    long maxWaitNanos();
 
     /** Returns whether the command should end as soon as possible. */
     boolean isAborted();
 
     /**
      * Returns whether the command is forwarded to the head that is believed to own its {@linkplain
-     * io.mirrorctl.core.block.SharedRanges block ranges}. The command's result is null if the receiving head does not own the ranges,
-     * or if the command does not succeed.
+     * io.mirrorctl.core.block.SharedRanges block ranges}. The command's result is null if the
+     * receiving head does not own the ranges, or if the command does not succeed.
      */
-    default boolean isVisit() {
+    default boolean targetsRangeOwner() {
       return false;
     }
 
@@ -75,7 +75,7 @@ public interface LunMasterCommandForwarder {
      * Reports that this head should stop forwarding commands for this range and acquire the range's
      * lock itself. The other head has already executed this forwarded command.
      */
-    default void takeNext() {}
+    default void acquireRangeNextTime() {}
 
     /**
      * Records the unit's size in blocks, as reported by the master head. The size is 0 if the
@@ -88,13 +88,13 @@ public interface LunMasterCommandForwarder {
      * meaning as the return value of {@link LunMasterCommandForwarder#execute}. This method is
      * called once and must not block.
      */
-    void ended(@Nullable ScsiResult result);
+    void onEnded(@Nullable ScsiResult result);
 
     /**
      * Reports that a command that was started without blocking has failed. The cause is the
      * exception that {@link LunMasterCommandForwarder#execute} would have thrown.
      */
-    void failed(DeviceException cause);
+    void onFailed(DeviceException cause);
   }
 
   /**
@@ -111,23 +111,23 @@ public interface LunMasterCommandForwarder {
    *
    * @return the result, or null if the initiator must confirm again that it is still waiting for
    *     the command; nothing is in flight in that case
-   * @throws LostException if contact with the master is lost
+   * @throws MasterLostException if contact with the master is lost
    * @throws IOException if the command could not be sent, in which case nothing has happened
    */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException;
 
   /** Reports that a session of this head has ended and that its commands have completed. */
-  void ended(NexusSession session);
+  void onEnded(NexusSession session);
 
   /**
    * Signals that contact with the master was lost, so that the outcome of a forwarded command is
    * unknown. A forwarded command that has not started by then will never start. If the forwarded
    * command has already locked its range at the master, newer commands wait until it finishes.
    */
-  final class LostException extends DeviceException {
+  final class MasterLostException extends DeviceException {
     private static final long serialVersionUID = 1L;
 
-    public LostException(String message) {
+    public MasterLostException(String message) {
       super(IoFailure.BUSY, message);
     }
   }

@@ -31,26 +31,27 @@ final class LunNexusState {
   private final LogicalUnit unit;
   private final DefaultNexus nexus;
   private final UnitAttentions attentions = new UnitAttentions();
-  private final ExtendedCopyResults copies = new ExtendedCopyResults();
+  private final ExtendedCopyResults copyResults = new ExtendedCopyResults();
   private final AtomicReference<TaskSet> tasks = new AtomicReference<>(new TaskSet());
 
-  private final LostWriteReporter lost;
+  private final LostWriteReporter lostWrites;
 
   /**
-   * The number of write-loss events that the initiator is known to have been notified of. A notification counts as received once the initiator sends its next flush.
+   * The number of write-loss events that the initiator is known to have been notified of. A
+   * notification counts as received once the initiator sends its next flush.
    */
-  private volatile long known;
+  private volatile long acknowledgedLosses;
 
   LunNexusState(LogicalUnit unit, DefaultNexus nexus) {
     this.unit = unit;
     this.nexus = nexus;
     attentions.add(UnitAttentions.NEW_SESSION);
-    known =
+    acknowledgedLosses =
         unit.losses()
             .reportedTo(
-                nexus.session().registrant(), nexus.kind() == DefaultNexus.Kind.KNOWN_GUEST);
-    lost = new LostWriteReporter(unit.device(), known);
-    unit.joined(this);
+                nexus.session().registrant(), nexus.kind() == DefaultNexus.Kind.FORWARDED_RESUMED);
+    lostWrites = new LostWriteReporter(unit.device(), acknowledgedLosses);
+    unit.addNexus(this);
   }
 
   LogicalUnit unit() {
@@ -65,8 +66,8 @@ final class LunNexusState {
     return attentions;
   }
 
-  ExtendedCopyResults copies() {
-    return copies;
+  ExtendedCopyResults copyResults() {
+    return copyResults;
   }
 
   /** Returns the task set to which a newly arriving command belongs. */
@@ -77,32 +78,35 @@ final class LunNexusState {
   /**
    * Aborts all commands that have arrived so far.
    *
-   * @param with the result that the aborted commands get
+   * @param result the result that the aborted commands get
    * @return the aborted task set, which lets the caller wait for the commands in flight
    */
-  TaskSet abortTasks(ScsiResult with) {
-    TaskSet past = tasks.getAndSet(new TaskSet());
-    past.abort(with);
-    return past;
+  TaskSet abortTasks(ScsiResult result) {
+    TaskSet aborted = tasks.getAndSet(new TaskSet());
+    aborted.abort(result);
+    return aborted;
   }
 
   /** Makes the earlier writes of this nexus durable; see {@link LostWriteReporter#flush}. */
   void flush() throws IOException {
-    known = lost.reportedLosses();
-    lost.flush();
+    acknowledgedLosses = lostWrites.reportedLosses();
+    lostWrites.flush();
   }
 
-  /** Releases the session's non-persistent state on the unit; see {@link Nexus#free}. */
-  void free() throws InterruptedException {
+  /**
+   * Releases the session's non-persistent state on the unit; see {@link
+   * Nexus#releaseVolatileState}.
+   */
+  void releaseVolatileState() throws InterruptedException {
     LunRecordAccessor state = unit.state();
     NexusSession session = nexus.session();
     LunRecord now = state.record();
-    if (nexus.isGuest() || now.without(session).equals(now)) {
+    if (nexus.isForwarded() || now.without(session).equals(now)) {
       return;
     }
     try {
-      var why = new LunRecord.Change(LunRecord.Cause.HOLD, Optional.of(session));
-      var _ = state.change(why, record -> record.without(session));
+      var change = new LunRecord.Change(LunRecord.Cause.HOLD, Optional.of(session));
+      var _ = state.change(change, record -> record.without(session));
     } catch (ScsiStatusException e) {
       LOG.log(
           Level.DEBUG,
@@ -113,21 +117,23 @@ final class LunNexusState {
     }
   }
 
-  /** Handles the loss of the nexus; see {@link Nexus#leave}. */
-  CompletableFuture<Void> leave() {
-    unit.left(this);
-    unit.losses().left(nexus.session().registrant(), known);
-    if (nexus.isGuest()) {
+  /** Handles the loss of the nexus; see {@link Nexus#onNexusLoss}. */
+  CompletableFuture<Void> onNexusLoss() {
+    unit.removeNexus(this);
+    unit.losses().recordDeparture(nexus.session().registrant(), acknowledgedLosses);
+    if (nexus.isForwarded()) {
       return CompletableFuture.completedFuture(null);
     }
-    CompletableFuture<Void> free = unit.state().ended(nexus.session());
+    CompletableFuture<Void> released = unit.state().onSessionEnded(nexus.session());
     for (LunMasterCommandForwarder other :
-        new LunMasterCommandForwarder[] {unit.groups().proxy(), unit.groups().neighbour()}) {
+        new LunMasterCommandForwarder[] {
+          unit.groups().masterForwarder(), unit.groups().peerForwarder()
+        }) {
       if (other != null) {
-        other.ended(nexus.session());
+        other.onEnded(nexus.session());
       }
     }
-    return free;
+    return released;
   }
 
   @Override
@@ -155,25 +161,25 @@ final class LunNexusState {
     private final BlockDevice device;
 
     /** The device's count of write-loss events at the time when the logical unit was created. */
-    private final long first;
+    private final long initialLosses;
 
     /** The departed initiators, with the most recent departure last. */
     @GuardedBy("this")
-    private final SequencedMap<Registrant, Long> gone = new LinkedHashMap<>();
+    private final SequencedMap<Registrant, Long> departed = new LinkedHashMap<>();
 
     UnflushedLosses(BlockDevice device) {
       this.device = device;
-      this.first = device.losses();
+      this.initialLosses = device.losses();
     }
 
     /**
      * Records that a nexus has ended. This method also remembers how many losses of unflushed
      * writes have certainly been reported to the initiator.
      */
-    synchronized void left(Registrant who, long heard) {
-      gone.putLast(who, heard);
-      if (gone.size() > MAX_REMEMBERED) {
-        gone.pollFirstEntry();
+    synchronized void recordDeparture(Registrant registrant, long reportedLosses) {
+      departed.putLast(registrant, reportedLosses);
+      if (departed.size() > MAX_REMEMBERED) {
+        departed.pollFirstEntry();
       }
     }
 
@@ -183,10 +189,10 @@ final class LunNexusState {
      * @param hasWritten whether the initiator may have written to the unit through this head, even
      *     if this tracker has no entry for the initiator
      */
-    long reportedTo(Registrant who, boolean hasWritten) {
-      long ifUnknown = hasWritten ? first : device.losses();
+    long reportedTo(Registrant registrant, boolean hasWritten) {
+      long ifUnknown = hasWritten ? initialLosses : device.losses();
       synchronized (this) {
-        return gone.getOrDefault(who, ifUnknown);
+        return departed.getOrDefault(registrant, ifUnknown);
       }
     }
   }

@@ -20,10 +20,10 @@ final class ModePages {
   private static final int HAS_SUBPAGE = 0x40;
 
   /** The byte offsets and bit masks of D_SENSE and SWP. */
-  private static final int SENSE_AT = 2;
+  private static final int D_SENSE_OFFSET = 2;
 
   private static final int DESCRIPTOR_SENSE = 0x04;
-  private static final int PROTECTION_AT = 4;
+  private static final int SWP_OFFSET = 4;
   private static final int SOFTWARE_WRITE_PROTECT = 0x08;
 
   /** The pages by page code. The control page corresponds to {@link ModePageSettings#DEFAULT}. */
@@ -56,11 +56,11 @@ final class ModePages {
    */
   static List<byte[]> read(int code, int subpage, ModePageSettings settings) throws CheckCondition {
     if (subpage != 0 && subpage != 0xff) {
-      throw new CheckCondition(Sense.inCdb(3));
+      throw new CheckCondition(Sense.invalidCdbField(3));
     }
     Collection<Integer> codes = code == ALL ? PAGES.keySet() : List.of(code);
     if (!PAGES.keySet().containsAll(codes)) {
-      throw new CheckCondition(Sense.inCdb(2, 5));
+      throw new CheckCondition(Sense.invalidCdbField(2, 5));
     }
     return codes.stream().map(one -> page(one, settings)).toList();
   }
@@ -68,8 +68,8 @@ final class ModePages {
   private static byte[] page(int code, ModePageSettings settings) {
     byte[] page = requireNonNull(PAGES.get(code)).clone();
     if (code == CONTROL) {
-      page[SENSE_AT] |= (byte) (settings.descriptorSense() ? DESCRIPTOR_SENSE : 0);
-      page[PROTECTION_AT] |= (byte) (settings.writeProtected() ? SOFTWARE_WRITE_PROTECT : 0);
+      page[D_SENSE_OFFSET] |= (byte) (settings.descriptorSense() ? DESCRIPTOR_SENSE : 0);
+      page[SWP_OFFSET] |= (byte) (settings.writeProtected() ? SOFTWARE_WRITE_PROTECT : 0);
     }
     return page;
   }
@@ -92,37 +92,38 @@ final class ModePages {
    * Parses the pages of a MODE SELECT and returns the new settings.
    *
    * @param list the pages, from the buffer's position to its limit
-   * @param now the current settings
+   * @param current the current settings
    * @throws CheckCondition if the pages are truncated, or would change a value that is not
    *     changeable
    */
-  static ModePageSettings write(ByteBuffer list, ModePageSettings now) throws CheckCondition {
-    ModePageSettings settings = now;
+  static ModePageSettings applyModeSelect(ByteBuffer list, ModePageSettings current)
+      throws CheckCondition {
+    ModePageSettings settings = current;
     while (list.hasRemaining()) {
       int start = list.position();
       int code = Byte.toUnsignedInt(list.get(start)) & ~SAVEABLE;
-      byte[] known = (code & HAS_SUBPAGE) != 0 ? null : PAGES.get(code);
-      if (known == null) {
-        throw new CheckCondition(Sense.inParameters(start));
+      byte[] template = (code & HAS_SUBPAGE) != 0 ? null : PAGES.get(code);
+      if (template == null) {
+        throw new CheckCondition(Sense.invalidParameterField(start));
       }
-      if (list.remaining() > 1 && list.get(start + 1) != known[1]) {
-        throw new CheckCondition(Sense.inParameters(start + 1));
+      if (list.remaining() > 1 && list.get(start + 1) != template[1]) {
+        throw new CheckCondition(Sense.invalidParameterField(start + 1));
       }
-      if (list.remaining() < known.length) {
+      if (list.remaining() < template.length) {
         throw new CheckCondition(Sense.LENGTH_ERROR);
       }
-      byte[] wanted = new byte[known.length];
-      list.get(wanted);
-      wanted[0] = known[0];
+      byte[] requested = new byte[template.length];
+      list.get(requested);
+      requested[0] = template[0];
       if (code == CONTROL) {
         settings =
             new ModePageSettings(
-                (wanted[SENSE_AT] & DESCRIPTOR_SENSE) != 0,
-                (wanted[PROTECTION_AT] & SOFTWARE_WRITE_PROTECT) != 0);
+                (requested[D_SENSE_OFFSET] & DESCRIPTOR_SENSE) != 0,
+                (requested[SWP_OFFSET] & SOFTWARE_WRITE_PROTECT) != 0);
       }
-      int different = Arrays.mismatch(wanted, page(code, settings));
-      if (different >= 0) {
-        throw new CheckCondition(Sense.inParameters(start + different));
+      int mismatchOffset = Arrays.mismatch(requested, page(code, settings));
+      if (mismatchOffset >= 0) {
+        throw new CheckCondition(Sense.invalidParameterField(start + mismatchOffset));
       }
     }
     return settings;

@@ -23,13 +23,13 @@ final class ModeSenseSelectCommands {
       List.of(
           ScsiCommandDefinition.of(
                   "MODE SELECT(6)", "15 11 0000 ff 00", WRITE_SETTINGS, task -> select(task, 4))
-              .taking(task -> task.cdb().u8(4)),
+              .withDataOut(task -> task.cdb().u8(4)),
           ScsiCommandDefinition.of(
                   "MODE SELECT(10)",
                   "55 11 0000000000 ffff 00",
                   WRITE_SETTINGS,
                   task -> select(task, 8))
-              .taking(task -> task.cdb().u16(7)),
+              .withDataOut(task -> task.cdb().u16(7)),
           ScsiCommandDefinition.of(
               "MODE SENSE(6)", "1a 08 ff ff ff 00", READ_SETTINGS, task -> sense(task, 4)),
           ScsiCommandDefinition.of(
@@ -56,9 +56,9 @@ final class ModeSenseSelectCommands {
   /**
    * Returns the requested mode pages.
    *
-   * @param header the length of the mode parameter header: 4 or 8
+   * @param headerBytes the length of the mode parameter header: 4 or 8
    */
-  private static ScsiResult sense(ScsiTask task, int header) throws CheckCondition {
+  private static ScsiResult sense(ScsiTask task, int headerBytes) throws CheckCondition {
     Cdb cdb = task.cdb();
     LunRecord record = task.unit().state().record();
     int code = cdb.u8(2) & 0x3f;
@@ -70,42 +70,44 @@ final class ModeSenseSelectCommands {
           case 2 -> ModePages.read(code, subpage, ModePageSettings.DEFAULT);
           default -> ModePages.read(code, subpage, record.savedModes());
         };
-    ByteBuffer data = ByteBuffer.allocate(MAX_BYTES).position(header);
+    ByteBuffer data = ByteBuffer.allocate(MAX_BYTES).position(headerBytes);
     if (!cdb.has(1, NO_DESCRIPTOR)) {
-      putSize(data, task.unit(), header == 8 && cdb.has(1, LONG_DESCRIPTOR));
+      putBlockDescriptor(data, task.unit(), headerBytes == 8 && cdb.has(1, LONG_DESCRIPTOR));
     }
-    int descriptor = data.position() - header;
+    int descriptorBytes = data.position() - headerBytes;
     pages.forEach(data::put);
-    boolean readOnly = task.unit().shape().readOnly() || record.modes().writeProtected();
+    boolean readOnly = task.unit().properties().readOnly() || record.modes().writeProtected();
     byte device = (byte) (DPO_FUA | (readOnly ? WRITE_PROTECTED : 0));
-    if (header == 4) {
-      data.put(0, (byte) (data.position() - 1)).put(2, device).put(3, (byte) descriptor);
+    if (headerBytes == 4) {
+      data.put(0, (byte) (data.position() - 1)).put(2, device).put(3, (byte) descriptorBytes);
     } else {
       data.putShort(0, (short) (data.position() - 2)).put(3, device);
-      data.put(4, (byte) (descriptor == 16 ? IS_LONG : 0)).putShort(6, (short) descriptor);
+      data.put(4, (byte) (descriptorBytes == 16 ? IS_LONG : 0))
+          .putShort(6, (short) descriptorBytes);
     }
-    return ScsiResult.of(data.flip(), header == 4 ? cdb.u8(4) : cdb.u16(7));
+    return ScsiResult.of(data.flip(), headerBytes == 4 ? cdb.u8(4) : cdb.u16(7));
   }
 
-  private static void putSize(ByteBuffer data, LogicalUnit unit, boolean asLong) {
-    if (asLong) {
+  private static void putBlockDescriptor(ByteBuffer data, LogicalUnit unit, boolean longLba) {
+    if (longLba) {
       data.putLong(unit.blocks()).putInt(0).putInt(unit.blockSize());
     } else {
       data.putInt((int) Math.min(unit.blocks(), 0xffffffffL)).putInt(unit.blockSize());
     }
   }
 
-  private static ScsiResult select(ScsiTask task, int header) throws ScsiStatusException {
+  private static ScsiResult select(ScsiTask task, int headerBytes) throws ScsiStatusException {
     if (!task.cdb().has(1, STANDARD_PAGES)) {
-      throw new CheckCondition(Sense.inCdb(1, 4));
+      throw new CheckCondition(Sense.invalidCdbField(1, 4));
     }
 
     boolean save = task.cdb().has(1, SAVE);
     if (task.parameters().hasRemaining()) {
-      task.change(
+      task.changeRecord(
           Cause.MODES,
           record -> {
-            ModePageSettings now = settings(task.data().duplicate(), header, task.unit(), record);
+            ModePageSettings now =
+                settings(task.data().duplicate(), headerBytes, task.unit(), record);
             return record.with(now, save ? now : record.savedModes());
           });
     }
@@ -113,38 +115,41 @@ final class ModeSenseSelectCommands {
   }
 
   /** Returns the mode settings that result from applying a MODE SELECT parameter list. */
-  static ModePageSettings settings(ByteBuffer list, int header, LogicalUnit unit, LunRecord record)
-      throws CheckCondition {
-    if (list.limit() < header) {
+  static ModePageSettings settings(
+      ByteBuffer list, int headerBytes, LogicalUnit unit, LunRecord record) throws CheckCondition {
+    if (list.limit() < headerBytes) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    int descriptor =
-        header == 4 ? Byte.toUnsignedInt(list.get(3)) : Short.toUnsignedInt(list.getShort(6));
-    boolean asLong = header == 8 && (list.get(4) & IS_LONG) != 0;
-    if (descriptor != 0) {
-      checkSize(list, header, descriptor, unit, asLong);
+    int descriptorBytes =
+        headerBytes == 4 ? Byte.toUnsignedInt(list.get(3)) : Short.toUnsignedInt(list.getShort(6));
+    boolean longLba = headerBytes == 8 && (list.get(4) & IS_LONG) != 0;
+    if (descriptorBytes != 0) {
+      checkBlockDescriptor(list, headerBytes, descriptorBytes, unit, longLba);
     }
-    return ModePages.write(list.position(header + descriptor), record.modes());
+    return ModePages.applyModeSelect(list.position(headerBytes + descriptorBytes), record.modes());
   }
 
   /** Checks a block descriptor, which may state the unit's size but must not change it. */
-  private static void checkSize(
-      ByteBuffer list, int header, int length, LogicalUnit unit, boolean asLong)
+  private static void checkBlockDescriptor(
+      ByteBuffer list, int headerBytes, int length, LogicalUnit unit, boolean longLba)
       throws CheckCondition {
-    if (length != (asLong ? 16 : 8)) {
-      throw new CheckCondition(Sense.inParameters(header == 4 ? 3 : 6));
+    if (length != (longLba ? 16 : 8)) {
+      throw new CheckCondition(Sense.invalidParameterField(headerBytes == 4 ? 3 : 6));
     }
-    if (list.limit() < header + length) {
+    if (list.limit() < headerBytes + length) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    ByteBuffer known = ByteBuffer.allocate(length);
-    putSize(known, unit, asLong);
-    boolean sameBlocks = list.getInt(header + length - 4) == known.getInt(length - 4);
+    ByteBuffer expected = ByteBuffer.allocate(length);
+    putBlockDescriptor(expected, unit, longLba);
+    boolean sameBlockSize = list.getInt(headerBytes + length - 4) == expected.getInt(length - 4);
     boolean sameSize =
-        asLong ? list.getLong(header) == known.getLong(0) : list.getInt(header) == known.getInt(0);
-    boolean unsaid = asLong ? list.getLong(header) == 0 : list.getInt(header) == 0;
-    if (!sameBlocks || !(sameSize || unsaid)) {
-      throw new CheckCondition(Sense.inParameters(header));
+        longLba
+            ? list.getLong(headerBytes) == expected.getLong(0)
+            : list.getInt(headerBytes) == expected.getInt(0);
+    boolean sizeUnspecified =
+        longLba ? list.getLong(headerBytes) == 0 : list.getInt(headerBytes) == 0;
+    if (!sameBlockSize || !(sameSize || sizeUnspecified)) {
+      throw new CheckCondition(Sense.invalidParameterField(headerBytes));
     }
   }
 }

@@ -25,7 +25,7 @@ public interface Nexus extends Closeable {
    * @param lun the eight-byte LUN field of the transport
    * @param cdb the CDB: 16 bytes, or more if the transport delivered more
    */
-  ScsiCommand take(long lun, byte[] cdb);
+  ScsiCommand accept(long lun, byte[] cdb);
 
   /** A set of commands that are being aborted. */
   @FunctionalInterface
@@ -40,7 +40,9 @@ public interface Nexus extends Closeable {
   }
 
   /**
-   * Aborts all commands that this nexus has sent to a unit. This implements both ABORT TASK SET and CLEAR TASK SET, which are equivalent because each nexus has its own task set. The call does not wait, and it does not affect commands that are accepted later.
+   * Aborts all commands that this nexus has sent to a unit. This implements both ABORT TASK SET and
+   * CLEAR TASK SET, which are equivalent because each nexus has its own task set. The call does not
+   * wait, and it does not affect commands that are accepted later.
    *
    * @return the commands being aborted, or empty if there is no such unit
    */
@@ -64,7 +66,7 @@ public interface Nexus extends Closeable {
    * commands have ended and before the logout response is sent. State that cannot be released now
    * is released soon after {@link #close}.
    */
-  void free() throws InterruptedException;
+  void releaseVolatileState() throws InterruptedException;
 
   /**
    * Handles the loss of the initiator (SCSI: I_T nexus loss). The session's non-persistent state,
@@ -73,11 +75,11 @@ public interface Nexus extends Closeable {
    *
    * @return a future that completes when all heads have released the session's non-persistent state
    */
-  CompletableFuture<Void> leave();
+  CompletableFuture<Void> onNexusLoss();
 
-  /** Calls {@link #leave} and ignores the returned future. */
+  /** Calls {@link #onNexusLoss} and ignores the returned future. */
   @Override
   default void close() {
-    CompletableFuture<Void> _ = leave();
+    CompletableFuture<Void> _ = onNexusLoss();
   }
 }

@@ -37,7 +37,7 @@ final class OpcodeTable {
           .flatMap(List::stream)
           .sorted(
               Comparator.comparingInt(ScsiCommandDefinition::code)
-                  .thenComparingInt(ScsiCommandDefinition::action))
+                  .thenComparingInt(ScsiCommandDefinition::serviceAction))
           .toList();
 
   /** The entry for commands that are not in the table. */
@@ -50,20 +50,22 @@ final class OpcodeTable {
             throw new CheckCondition(INVALID_OPCODE);
           });
 
-  private static final int ACTIONS = 32;
+  private static final int MAX_SERVICE_ACTIONS = 32;
   private static final @Nullable ScsiCommandDefinition[][] BY_CODE =
       new ScsiCommandDefinition[256][];
 
   static {
     for (ScsiCommandDefinition row : ALL) {
-      int actions = row.hasAction() ? ACTIONS : 1;
+      int actions = row.hasServiceAction() ? MAX_SERVICE_ACTIONS : 1;
       if (BY_CODE[row.code()] == null) {
         BY_CODE[row.code()] = new ScsiCommandDefinition[actions];
       }
       ScsiCommandDefinition[] rows = BY_CODE[row.code()];
       Invariant.check(
-          rows.length == actions && rows[row.action()] == null, "%s is in the table twice", row);
-      rows[row.action()] = row;
+          rows.length == actions && rows[row.serviceAction()] == null,
+          "%s is in the table twice",
+          row);
+      rows[row.serviceAction()] = row;
     }
   }
 
@@ -75,34 +77,34 @@ final class OpcodeTable {
    * @param unit the unit that is to execute the command, or null if there is no unit
    */
   static ScsiCommandDefinition of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
-    ScsiCommandDefinition row = row(cdb.opcode(), cdb.serviceAction());
+    ScsiCommandDefinition row = lookUp(cdb.opcode(), cdb.serviceAction());
     if (unit == null && (row == null || row.access() != IDENTITY)) {
       throw new CheckCondition(Sense.NO_UNIT);
     }
     if (row == null || (unit != null && !row.isSupportedBy(unit))) {
-      boolean isAction = unit != null && hasActions(cdb.opcode(), unit);
-      throw new CheckCondition(isAction ? Sense.inCdb(1, 4) : INVALID_OPCODE);
+      boolean isAction = unit != null && hasServiceActions(cdb.opcode(), unit);
+      throw new CheckCondition(isAction ? Sense.invalidCdbField(1, 4) : INVALID_OPCODE);
     }
     return row;
   }
 
   /** Returns the table entry for a command, or null if the unit does not support the command. */
   static @Nullable ScsiCommandDefinition find(int opcode, int action, LogicalUnit unit) {
-    ScsiCommandDefinition row = row(opcode, action);
+    ScsiCommandDefinition row = lookUp(opcode, action);
     return row != null && row.isSupportedBy(unit) ? row : null;
   }
 
   /** Returns whether the given operation code has service actions and is supported by the unit. */
-  static boolean hasActions(int opcode, LogicalUnit unit) {
+  static boolean hasServiceActions(int opcode, LogicalUnit unit) {
     return ALL.stream()
-        .anyMatch(row -> row.code() == opcode && row.hasAction() && row.isSupportedBy(unit));
+        .anyMatch(row -> row.code() == opcode && row.hasServiceAction() && row.isSupportedBy(unit));
   }
 
-  private static @Nullable ScsiCommandDefinition row(int opcode, int action) {
+  private static @Nullable ScsiCommandDefinition lookUp(int opcode, int action) {
     ScsiCommandDefinition[] actions = BY_CODE[opcode];
     if (actions == null || actions.length == 1) {
       return actions == null ? null : actions[0];
     }
-    return action < ACTIONS ? actions[action] : null;
+    return action < MAX_SERVICE_ACTIONS ? actions[action] : null;
   }
 }

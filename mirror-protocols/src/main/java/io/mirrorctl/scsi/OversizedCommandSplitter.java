@@ -8,10 +8,10 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.TRANSFER_BYTES} and
- * is therefore split into pieces. Firmware and hypervisors send oversized commands without checking
- * the unit's transfer limit. An instance executes the first piece as a separate command, and {@link
- * #rest} returns the remainder.
+ * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.MAX_TRANSFER_BYTES}
+ * and is therefore split into pieces. Firmware and hypervisors send oversized commands without
+ * checking the unit's transfer limit. An instance executes the first piece as a separate command,
+ * and {@link #remainder} returns the remainder.
  *
  * <p>Each piece is checked against the current LUN record, which includes the unit's reservations.
  * If another initiator makes a conflicting reservation between two pieces, the remaining pieces are
@@ -19,74 +19,80 @@ import org.jspecify.annotations.Nullable;
  */
 final class OversizedCommandSplitter implements ScsiCommand {
   /**
-   * The size of each piece of a split command. It limits both the command's memory use and how long the command can delay a change to the LUN record.
+   * The size of each piece of a split command. It limits both the command's memory use and how long
+   * the command can delay a change to the LUN record.
    */
   static final int PIECE_BYTES = 4 << 20;
 
-  private final ScsiTask whole;
-  private final SplitWriteRangeLock.Range place;
+  private final ScsiTask wholeTask;
+  private final SplitWriteRangeLock.Range lockRange;
   private final ScsiTaskDispatcher piece;
 
   /**
    * The number of blocks that the oversized command still has to transfer, including the current
    * piece.
    */
-  private final long left;
+  private final long remainingBlocks;
 
   /**
    * Creates a command that runs in pieces.
    *
-   * @param whole a command that was refused only because it {@linkplain ScsiTask#isLong is long}
+   * @param wholeTask a command that was refused only because it {@linkplain ScsiTask#oversized is
+   *     long}
    */
-  OversizedCommandSplitter(ScsiTask whole) {
+  OversizedCommandSplitter(ScsiTask wholeTask) {
     this(
-        whole,
-        new SplitWriteRangeLock.Range(whole.first(), whole.blocks(), whole.tasks()),
-        whole.blocks());
+        wholeTask,
+        new SplitWriteRangeLock.Range(
+            wholeTask.firstBlock(), wholeTask.blocks(), wholeTask.tasks()),
+        wholeTask.blocks());
   }
 
-  private OversizedCommandSplitter(ScsiTask whole, SplitWriteRangeLock.Range place, long left) {
-    this.whole = whole;
-    this.place = place;
-    this.left = left;
-    long from = whole.first() + whole.blocks() - left;
+  private OversizedCommandSplitter(
+      ScsiTask wholeTask, SplitWriteRangeLock.Range lockRange, long remainingBlocks) {
+    this.wholeTask = wholeTask;
+    this.lockRange = lockRange;
+    this.remainingBlocks = remainingBlocks;
+    long from = wholeTask.firstBlock() + wholeTask.blocks() - remainingBlocks;
     this.piece =
-        new ScsiTaskDispatcher(whole.piece(from, Math.min(left, PIECE_BYTES / blockSize()), place));
+        new ScsiTaskDispatcher(
+            wholeTask.piece(from, Math.min(remainingBlocks, PIECE_BYTES / blockSize()), lockRange));
   }
 
   private int blockSize() {
-    return whole.unit().blockSize();
+    return wholeTask.unit().blockSize();
   }
 
   @Override
-  public long takes() {
-    return piece.takes() > 0 ? left * blockSize() : 0;
+  public long dataOutLength() {
+    return piece.dataOutLength() > 0 ? remainingBlocks * blockSize() : 0;
   }
 
   @Override
-  public boolean takesExactly() {
+  public boolean requiresExactLength() {
     return false;
   }
 
   @Override
-  public long gives() {
-    return piece.gives() > 0 ? left * blockSize() : 0;
+  public long dataInLength() {
+    return piece.dataInLength() > 0 ? remainingBlocks * blockSize() : 0;
   }
 
   @Override
-  public long piece() {
-    return piece.piece();
+  public long pieceLength() {
+    return piece.pieceLength();
   }
 
   @Override
-  public @Nullable ScsiCommand rest() {
+  public @Nullable ScsiCommand remainder() {
     return isLast()
         ? null
-        : new OversizedCommandSplitter(whole, place, left - piece.task().blocks());
+        : new OversizedCommandSplitter(
+            wholeTask, lockRange, remainingBlocks - piece.task().blocks());
   }
 
   private boolean isLast() {
-    return left == piece.task().blocks();
+    return remainingBlocks == piece.task().blocks();
   }
 
   @Override
@@ -101,21 +107,22 @@ final class OversizedCommandSplitter implements ScsiCommand {
 
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
-    ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
+    ScsiTask probe =
+        remainingBlocks == wholeTask.blocks() && pieceLength() > 0 ? wholeTask.rangeProbe() : null;
     // Check the whole range first. Otherwise one part would be executed and the rest refused.
     if (probe != null) {
-      ScsiResult range = new ScsiTaskDispatcher(probe).execute(null, caller);
-      if (range == null || range.status() != ScsiStatus.GOOD) {
-        return range;
+      ScsiResult probeResult = new ScsiTaskDispatcher(probe).execute(null, caller);
+      if (probeResult == null || probeResult.status() != ScsiStatus.GOOD) {
+        return probeResult;
       }
     }
-    SplitWriteRangeLock others = whole.unit().longWrites();
-    if (modifies() && !others.enter(place, piece.task(), caller)) {
+    SplitWriteRangeLock rangeLock = wholeTask.unit().splitWriteLock();
+    if (modifies() && !rangeLock.acquire(lockRange, piece.task(), caller)) {
       return null;
     }
     ScsiResult result = piece.execute(data, caller);
     if (result != null && (isLast() || result.status() != ScsiStatus.GOOD)) {
-      others.leave(place);
+      rangeLock.release(lockRange);
     }
     return result;
   }
@@ -125,12 +132,12 @@ final class OversizedCommandSplitter implements ScsiCommand {
     try {
       return piece.abort();
     } finally {
-      whole.unit().longWrites().leave(place);
+      wholeTask.unit().splitWriteLock().release(lockRange);
     }
   }
 
   @Override
   public String toString() {
-    return whole + ", " + piece;
+    return wholeTask + ", " + piece;
   }
 }

@@ -4,7 +4,7 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.Reservations;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.function.Function;
@@ -16,13 +16,13 @@ import java.util.function.Function;
 final class PersistentReserveInCommands {
   static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          row("READ KEYS", 0, PersistentReserveInCommands::keys),
-          row("READ RESERVATION", 1, PersistentReserveInCommands::reservation),
-          row("REPORT CAPABILITIES", 2, reservations -> capabilities()),
-          row("READ FULL STATUS", 3, PersistentReserveInCommands::fullStatus));
+          define("READ KEYS", 0, PersistentReserveInCommands::keys),
+          define("READ RESERVATION", 1, PersistentReserveInCommands::reservation),
+          define("REPORT CAPABILITIES", 2, reservations -> capabilities()),
+          define("READ FULL STATUS", 3, PersistentReserveInCommands::fullStatus));
 
   /** The size of the header, which holds the generation and the additional length. */
-  private static final int HEADER = 8;
+  private static final int HEADER_BYTES = 8;
 
   private static final int RESERVATION_BYTES = 16;
 
@@ -36,37 +36,39 @@ final class PersistentReserveInCommands {
 
   private PersistentReserveInCommands() {}
 
-  private static ScsiCommandDefinition row(
-      String name, int action, Function<Reservations, ByteBuffer> answer) {
+  private static ScsiCommandDefinition define(
+      String name, int action, Function<Reservations, ByteBuffer> encoder) {
     return ScsiCommandDefinition.of(
             "PERSISTENT RESERVE IN, " + name,
             "5e/%02x 0000000000 ffff 00".formatted(action),
             CommandAccessType.NONE,
             task ->
                 ScsiResult.of(
-                    answer.apply(task.unit().state().record().reservations()), task.cdb().u16(7)))
+                    encoder.apply(task.unit().state().record().reservations()), task.cdb().u16(7)))
         .acceptedIn(AccessState.STANDBY);
   }
 
-  private static ByteBuffer answer(Reservations reservations, int bytes) {
-    return ByteBuffer.allocate(HEADER + bytes).putInt(reservations.generation()).putInt(bytes);
+  private static ByteBuffer allocateResponse(Reservations reservations, int bytes) {
+    return ByteBuffer.allocate(HEADER_BYTES + bytes)
+        .putInt(reservations.generation())
+        .putInt(bytes);
   }
 
   private static ByteBuffer keys(Reservations reservations) {
-    ByteBuffer data = answer(reservations, Long.BYTES * reservations.keys().size());
+    ByteBuffer data = allocateResponse(reservations, Long.BYTES * reservations.keys().size());
     reservations.keys().values().forEach(data::putLong);
     return data.flip();
   }
 
   private static ByteBuffer reservation(Reservations reservations) {
     if (reservations.held().isEmpty()) {
-      return answer(reservations, 0).flip();
+      return allocateResponse(reservations, 0).flip();
     }
-    Held held = reservations.held().get();
+    Reservation held = reservations.held().get();
     long key = held.holder().map(reservations.keys()::get).orElse(0L);
-    return answer(reservations, RESERVATION_BYTES)
+    return allocateResponse(reservations, RESERVATION_BYTES)
         .putLong(key)
-        .put(HEADER + 13, (byte) held.type().code())
+        .put(HEADER_BYTES + 13, (byte) held.type().code())
         .clear();
   }
 
@@ -82,27 +84,27 @@ final class PersistentReserveInCommands {
   private static ByteBuffer fullStatus(Reservations reservations) {
     int bytes =
         reservations.keys().keySet().stream()
-            .mapToInt(one -> STATUS_BYTES + transportId(one).length)
+            .mapToInt(registrant -> STATUS_BYTES + transportId(registrant).length)
             .sum();
-    ByteBuffer data = answer(reservations, bytes);
+    ByteBuffer data = allocateResponse(reservations, bytes);
     reservations
         .keys()
-        .forEach((one, key) -> {
+        .forEach((registrant, key) -> {
           int at = data.position();
-          byte[] id = transportId(one);
+          byte[] id = transportId(registrant);
           data.putLong(at, key);
-          if (reservations.isHolder(one)) {
+          if (reservations.isHolder(registrant)) {
             int type = reservations.held().orElseThrow().type().code();
             data.put(at + 12, (byte) IS_HOLDER).put(at + 13, (byte) type);
           }
-          data.putShort(at + 18, (short) one.port().group()).putInt(at + 20, id.length);
+          data.putShort(at + 18, (short) registrant.port().group()).putInt(at + 20, id.length);
           data.position(at + STATUS_BYTES).put(id);
         });
     return data.flip();
   }
 
-  private static byte[] transportId(Registrant one) {
-    byte[] name = VitalProductDataPages.paddedName(one.initiator().toString());
+  private static byte[] transportId(Registrant registrant) {
+    byte[] name = VitalProductDataPages.paddedName(registrant.initiator().toString());
     return ByteBuffer.allocate(4 + name.length)
         .put((byte) TRANSPORT)
         .put((byte) 0)

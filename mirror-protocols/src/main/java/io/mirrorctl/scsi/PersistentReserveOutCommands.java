@@ -21,7 +21,7 @@ import java.util.stream.Stream;
 final class PersistentReserveOutCommands {
   static final List<ScsiCommandDefinition> COMMANDS =
       Stream.concat(
-              Arrays.stream(Action.values()).map(PersistentReserveOutCommands::row),
+              Arrays.stream(Action.values()).map(PersistentReserveOutCommands::define),
               Stream.of(
                   ScsiCommandDefinition.of(
                       "RESERVE(6)",
@@ -36,23 +36,23 @@ final class PersistentReserveOutCommands {
           .toList();
 
   private static final int LIST_BYTES = 24;
-  private static final int FLAGS_AT = 20;
+  private static final int FLAGS_OFFSET = 20;
 
   /** The SPEC_I_PT flag, which indicates that the parameter list specifies other initiators. */
-  private static final int FOR_OTHERS = 0x08;
+  private static final int SPEC_I_PT = 0x08;
 
   /** ALL_TG_PT: the initiator registers with all target ports. */
-  private static final int AT_ALL_PORTS = 0x04;
+  private static final int ALL_TG_PT = 0x04;
 
   private PersistentReserveOutCommands() {}
 
-  private static ScsiCommandDefinition row(Action action) {
+  private static ScsiCommandDefinition define(Action action) {
     return ScsiCommandDefinition.of(
             "PERSISTENT RESERVE OUT, " + action.name().replace('_', ' '),
             "5f/%02x ff 0000 ffffffff 00".formatted(action.code()),
             CommandAccessType.REGISTRATION,
             task -> run(action, task))
-        .taking(PersistentReserveOutCommands::listLength);
+        .withDataOut(PersistentReserveOutCommands::listLength);
   }
 
   private static long listLength(ScsiTask task) throws CheckCondition {
@@ -64,10 +64,10 @@ final class PersistentReserveOutCommands {
 
   private static ScsiResult run(Action action, ScsiTask task) throws ScsiStatusException {
     PersistentReserveOutRequest request = read(action, task);
-    task.change(
+    task.changeRecord(
         action.cause(),
         record -> {
-          if (record.holds().reserved().isPresent()) {
+          if (record.volatileState().reserved().isPresent()) {
             throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
           return record.with(request.apply(record.reservations()));
@@ -84,20 +84,20 @@ final class PersistentReserveOutCommands {
     if (list.limit() != LIST_BYTES) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    if ((list.get(FLAGS_AT) & FOR_OTHERS) != 0) {
-      throw new CheckCondition(Sense.inParameters(FLAGS_AT));
+    if ((list.get(FLAGS_OFFSET) & SPEC_I_PT) != 0) {
+      throw new CheckCondition(Sense.invalidParameterField(FLAGS_OFFSET));
     }
-    boolean atAllPorts = (list.get(FLAGS_AT) & AT_ALL_PORTS) != 0;
+    boolean atAllPorts = (list.get(FLAGS_OFFSET) & ALL_TG_PT) != 0;
     return new PersistentReserveOutRequest(
         action,
         task.nexus().session().registrant(),
-        atAllPorts ? atOtherPorts(task) : List.of(),
+        atAllPorts ? otherPortRegistrants(task) : List.of(),
         task.cdb().u8(2),
         list.getLong(0),
         list.getLong(8));
   }
 
-  private static List<Registrant> atOtherPorts(ScsiTask task) {
+  private static List<Registrant> otherPortRegistrants(ScsiTask task) {
     return task.unit().ports(task.port().target()).stream()
         .filter(port -> !port.equals(task.port()))
         .map(port -> new Registrant(task.nexus().initiator(), port))
@@ -106,14 +106,15 @@ final class PersistentReserveOutCommands {
 
   private static ScsiResult reserve(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
-    task.change(
+    task.changeRecord(
         Cause.HOLD,
         record -> {
-          Optional<NexusSession> holder = record.holds().reserved();
-          if (isRegistered(record) || (holder.isPresent() && !isSame(holder.get(), session))) {
+          Optional<NexusSession> holder = record.volatileState().reserved();
+          if (hasRegistrations(record)
+              || (holder.isPresent() && !isSameNexus(holder.get(), session))) {
             throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
-          return record.with(record.holds().reservedBy(Optional.of(session)));
+          return record.with(record.volatileState().withReservedBy(Optional.of(session)));
         });
     return ScsiResult.GOOD;
   }
@@ -123,24 +124,24 @@ final class PersistentReserveOutCommands {
    * have only one session at a time, so a new session shows that the earlier one has ended, even
    * before its end is reported.
    */
-  private static boolean isSame(NexusSession holder, NexusSession session) {
+  private static boolean isSameNexus(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());
   }
 
-  private static boolean isRegistered(LunRecord record) {
+  private static boolean hasRegistrations(LunRecord record) {
     return !record.reservations().keys().isEmpty();
   }
 
   private static ScsiResult release(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
-    task.change(
+    task.changeRecord(
         Cause.HOLD,
         record -> {
-          if (isRegistered(record)) {
+          if (hasRegistrations(record)) {
             throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
-          return record.holds().reserved().filter(session::equals).isPresent()
-              ? record.with(record.holds().reservedBy(Optional.empty()))
+          return record.volatileState().reserved().filter(session::equals).isPresent()
+              ? record.with(record.volatileState().withReservedBy(Optional.empty()))
               : record;
         });
     return ScsiResult.GOOD;

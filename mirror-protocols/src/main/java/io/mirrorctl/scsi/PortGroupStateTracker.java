@@ -22,7 +22,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A tracker of the port group states that a unit has reported to its initiators. Initiators are
- * notified of every state change. A command is refused if the state of its port group does not allow it.
+ * notified of every state change. A command is refused if the state of its port group does not
+ * allow it.
  *
  * <p>Threading: thread-safe.
  */
@@ -34,7 +35,7 @@ final class PortGroupStateTracker {
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 
-  private static final Map<AccessState, Sense> REASONS =
+  private static final Map<AccessState, Sense> SENSE_BY_STATE =
       Map.of(
           AccessState.TRANSITIONING, new Sense(0x2, 0x040a),
           AccessState.STANDBY, new Sense(0x2, 0x040b),
@@ -48,23 +49,23 @@ final class PortGroupStateTracker {
    * The most recent stable state of each port group. Every state except transitioning counts as
    * stable.
    */
-  private final Map<Integer, AccessState> settled = new TreeMap<>();
+  private final Map<Integer, AccessState> stableStates = new TreeMap<>();
 
-  private volatile Shown shown;
+  private volatile ReportedGroups reported;
 
-  private record Shown(List<PortGroup> groups, long since) {}
+  private record ReportedGroups(List<PortGroup> groups, long sinceNanos) {}
 
   PortGroupStateTracker(PortGroups groups, LogicalUnit unit, LunRecord record, Env env) {
     this.groups = groups;
     this.unit = unit;
     this.env = env;
-    this.shown = new Shown(groups.by(record), env.ticker().read());
-    shown.groups.forEach(this::settle);
+    this.reported = new ReportedGroups(groups.groupsFor(record), env.ticker().read());
+    reported.groups.forEach(this::recordIfStable);
   }
 
-  private void settle(PortGroup group) {
+  private void recordIfStable(PortGroup group) {
     if (group.state() != AccessState.TRANSITIONING) {
-      settled.put(group.tag(), group.state());
+      stableStates.put(group.tag(), group.state());
     }
   }
 
@@ -72,28 +73,29 @@ final class PortGroupStateTracker {
    * Notifies all nexuses of any state changes.
    *
    * @param record the LUN record, which must not change during the call
-   * @param by the session whose command caused the change; this session is not notified
+   * @param originator the session whose command caused the change; this session is not notified
    */
-  void reportChanges(LunRecord record, Optional<NexusSession> by) {
-    if (groups.by(record).equals(shown.groups)) { // This is usually the same list object.
+  void reportChanges(LunRecord record, Optional<NexusSession> originator) {
+    if (groups.groupsFor(record).equals(reported.groups)) { // This is usually the same list object.
       return;
     }
-    synchronized (settled) {
+    synchronized (stableStates) {
       // Read the groups again, because another thread may have reported the change in the meantime.
-      List<PortGroup> now = groups.by(record);
-      Map<Integer, AccessState> before = states(shown.groups);
+      List<PortGroup> now = groups.groupsFor(record);
+      Map<Integer, AccessState> before = states(reported.groups);
       Map<Integer, AccessState> after = states(now);
       for (int tag : Sets.union(before.keySet(), after.keySet())) {
         AccessState state = after.get(tag);
         if (state != before.get(tag)) {
-          boolean isBack = state != null && state == settled.get(tag);
+          boolean reverted = state != null && state == stableStates.get(tag);
           unit.notifyAllExcept(
-              by, isBack ? UnitAttentions.TRANSITION_FAILED : UnitAttentions.ACCESS_CHANGED);
+              originator,
+              reverted ? UnitAttentions.TRANSITION_FAILED : UnitAttentions.ACCESS_CHANGED);
         }
       }
-      settled.keySet().retainAll(after.keySet());
-      now.forEach(this::settle);
-      shown = new Shown(now, env.ticker().read());
+      stableStates.keySet().retainAll(after.keySet());
+      now.forEach(this::recordIfStable);
+      reported = new ReportedGroups(now, env.ticker().read());
     }
   }
 
@@ -105,8 +107,8 @@ final class PortGroupStateTracker {
    * Returns the port group that contains a port. If the LUN record has been lost, every group has
    * the state unavailable.
    */
-  PortGroup of(LunRecord record, TargetPort port) {
-    PortGroup group = find(groups.by(record), port);
+  PortGroup groupOf(LunRecord record, TargetPort port) {
+    PortGroup group = find(groups.groupsFor(record), port);
     return unit.state().isLost()
         ? new PortGroup(group.tag(), AccessState.UNAVAILABLE, false, group.ports())
         : group;
@@ -122,34 +124,32 @@ final class PortGroupStateTracker {
     return new PortGroup(port.group(), AccessState.UNAVAILABLE, false, List.of(port.group()));
   }
 
-  /**
-   * Refuses a command that is not allowed in the current ALUA state of the given port's group.
-   */
+  /** Refuses a command that is not allowed in the current ALUA state of the given port's group. */
   void check(
       LunRecord record, ScsiCommandDefinition opcode, TargetPort port, UnitAttentions attentions)
       throws ScsiStatusException {
-    AccessState state = of(record, port).state();
+    AccessState state = groupOf(record, port).state();
     if (opcode.isAcceptedIn(state)) {
       return;
     }
-    if (state == AccessState.TRANSITIONING && isNew(state, port)) {
+    if (state == AccessState.TRANSITIONING && isRecentlyEntered(state, port)) {
       throw new ScsiStatusException(ScsiStatus.BUSY);
     }
     attentions.reportNext();
-    throw new CheckCondition(requireNonNull(REASONS.get(state)));
+    throw new CheckCondition(requireNonNull(SENSE_BY_STATE.get(state)));
   }
 
-  private boolean isNew(AccessState state, TargetPort port) {
-    Shown last = shown;
+  private boolean isRecentlyEntered(AccessState state, TargetPort port) {
+    ReportedGroups last = reported;
     return find(last.groups, port).state() != state
-        || env.ticker().read() - last.since < INITIAL_BUSY_NANOS;
+        || env.ticker().read() - last.sinceNanos < INITIAL_BUSY_NANOS;
   }
 
   /**
    * Returns the sense code that explains why the given port cannot access the medium. Returns empty
    * if the port can access the medium.
    */
-  Optional<Sense> obstacle(LunRecord record, TargetPort port) {
-    return Optional.ofNullable(REASONS.get(of(record, port).state()));
+  Optional<Sense> unavailableSense(LunRecord record, TargetPort port) {
+    return Optional.ofNullable(SENSE_BY_STATE.get(groupOf(record, port).state()));
   }
 }

@@ -20,13 +20,13 @@ public interface PortGroups {
    * The implementation for a unit that only one head serves. This implementation does not report
    * port groups to initiators.
    */
-  PortGroups ONE_HEAD =
+  PortGroups SINGLE_HEAD =
       new PortGroups() {
         private static final List<PortGroup> ONLY =
             List.of(new PortGroup(1, AccessState.OPTIMIZED, true, List.of(1)));
 
         @Override
-        public List<PortGroup> by(LunRecord record) {
+        public List<PortGroup> groupsFor(LunRecord record) {
           return ONLY;
         }
 
@@ -36,7 +36,7 @@ public interface PortGroups {
         }
 
         @Override
-        public Optional<LunRecord> master(LunRecord record, int group) {
+        public Optional<LunRecord> withMaster(LunRecord record, int group) {
           return Optional.of(record);
         }
       };
@@ -49,7 +49,7 @@ public interface PortGroups {
    *
    * <p>A head keeps its port group even while it is unreachable. A new head may add a port group.
    */
-  List<PortGroup> by(LunRecord record);
+  List<PortGroup> groupsFor(LunRecord record);
 
   /**
    * Returns whether the given LUN record names this head as the master. The master runs background
@@ -61,7 +61,7 @@ public interface PortGroups {
    * Returns the forwarder that sends medium access commands to the master head. Returns null if
    * each head accesses the medium directly. Always returns the same object.
    */
-  default @Nullable LunMasterCommandForwarder proxy() {
+  default @Nullable LunMasterCommandForwarder masterForwarder() {
     return null;
   }
 
@@ -71,21 +71,21 @@ public interface PortGroups {
    * of waiting for the range; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the
    * same object.
    */
-  default @Nullable LunMasterCommandForwarder neighbour() {
+  default @Nullable LunMasterCommandForwarder peerForwarder() {
     return null;
   }
 
   /**
    * Returns a LUN record that makes the head (node) of the given port group the master. An
    * initiator requests a new master with SET TARGET PORT GROUPS. After the change, the port groups
-   * that {@link #by} returns must show the new master. The operator's choice of preferred head is
-   * left unchanged, because Linux sends SET TARGET PORT GROUPS at every path switch and would keep
-   * overriding it. This method is called only when no head is executing a command on the unit. The
-   * new record takes effect on all heads simultaneously.
+   * that {@link #groupsFor} returns must show the new master. The operator's choice of preferred
+   * head is left unchanged, because Linux sends SET TARGET PORT GROUPS at every path switch and
+   * would keep overriding it. This method is called only when no head is executing a command on the
+   * unit. The new record takes effect on all heads simultaneously.
    *
-   * @param group a group returned by {@link #by}
+   * @param group a group returned by {@link #groupsFor}
    * @return the same record if the group's head is already the master, or empty if that head cannot
    *     become the master now
    */
-  Optional<LunRecord> master(LunRecord record, int group);
+  Optional<LunRecord> withMaster(LunRecord record, int group);
 }

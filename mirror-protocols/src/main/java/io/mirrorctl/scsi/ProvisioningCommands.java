@@ -18,25 +18,25 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * The thin provisioning commands, which deallocate unneeded blocks and report which blocks
- * are allocated.
+ * The thin provisioning commands, which deallocate unneeded blocks and report which blocks are
+ * allocated.
  */
 final class ProvisioningCommands {
   static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
           ScsiCommandDefinition.of(
                   "UNMAP", "42 00 00000000 1f ffff 00", WRITE, ProvisioningCommands::unmap)
-              .where(LogicalUnitProperties::thin)
-              .listing()
-              .taking(task -> task.cdb().u16(7)),
+              .onlyIf(LogicalUnitProperties::thin)
+              .withUnmapList()
+              .withDataOut(task -> task.cdb().u16(7)),
           ScsiCommandDefinition.of(
                   "GET LBA STATUS",
                   "9e/12 ffffffffffffffff ffffffff 00 00",
                   READ,
-                  ProvisioningCommands::status)
-              .at(CdbLayout.SIXTEEN_FROM));
+                  ProvisioningCommands::getLbaStatus)
+              .withLayout(CdbLayout.ADDRESS_ONLY));
 
-  private static final int ALLOCATION_AT = 10;
+  private static final int ALLOCATION_OFFSET = 10;
 
   /**
    * The number of bytes that UNMAP processes in one step. A step takes less than a second even if
@@ -55,12 +55,12 @@ final class ProvisioningCommands {
 
     UnmapList list = UnmapList.read(task.parameters(), unit.blocks());
     int size = unit.blockSize();
-    ScsiCommandBlockIo.inPieces(
+    ScsiCommandBlockIo.runInPieces(
         task,
         list.blocks() * size,
         PIECE_BYTES,
         (at, length) ->
-            list.part(
+            list.forEachInSlice(
                 at / size,
                 length / size,
                 (first, count) ->
@@ -68,20 +68,21 @@ final class ProvisioningCommands {
     return ScsiResult.GOOD;
   }
 
-  private static ScsiResult status(ScsiTask task) throws ScsiStatusException, IOException {
+  private static ScsiResult getLbaStatus(ScsiTask task) throws ScsiStatusException, IOException {
     LogicalUnit unit = task.unit();
-    long all = unit.blocks();
-    if (task.first() == all) {
+    long unitBlocks = unit.blocks();
+    if (task.firstBlock() == unitBlocks) {
       throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
     }
-    long allocation = task.cdb().u32(ALLOCATION_AT);
-    var runs = new BlockRuns(task.first(), unit.blockSize(), allocation);
-    if (!unit.shape().thin()) {
-      runs.addMapped(all * unit.blockSize());
+    long allocation = task.cdb().u32(ALLOCATION_OFFSET);
+    var runs = new BlockRuns(task.firstBlock(), unit.blockSize(), allocation);
+    if (!unit.properties().thin()) {
+      runs.addMapped(unitBlocks * unit.blockSize());
     }
-    for (long at = task.offset(); runs.wantMore(all); ) {
+    for (long at = task.offset(); runs.needsMore(unitBlocks); ) {
       task.checkNotAborted();
-      for (BlockDevice.Extent extent : unit.device().extents(at, all * unit.blockSize() - at)) {
+      for (BlockDevice.Extent extent :
+          unit.device().extents(at, unitBlocks * unit.blockSize() - at)) {
         at += extent.length();
         if (extent.hole()) {
           runs.addHole(at - extent.length(), at);
@@ -99,8 +100,8 @@ final class ProvisioningCommands {
    * A partially mapped block counts as mapped.
    */
   static final class BlockRuns {
-    private static final int HEADER = 8;
-    private static final int DESCRIPTOR = 16;
+    private static final int HEADER_BYTES = 8;
+    private static final int DESCRIPTOR_BYTES = 16;
 
     /** The maximum number of descriptors, regardless of the initiator's allocation length. */
     private static final int MAX_DESCRIPTORS = 1024;
@@ -125,14 +126,15 @@ final class ProvisioningCommands {
     BlockRuns(long first, int blockSize, long allocation) {
       this.end = first;
       this.blockSize = blockSize;
-      this.capacity = Math.clamp((allocation - HEADER) / DESCRIPTOR, 1, MAX_DESCRIPTORS);
+      this.capacity =
+          Math.clamp((allocation - HEADER_BYTES) / DESCRIPTOR_BYTES, 1, MAX_DESCRIPTORS);
     }
 
     /**
      * Returns whether the caller should add more block ranges. The argument is the unit's size in
      * blocks.
      */
-    boolean wantMore(long blocks) {
+    boolean needsMore(long blocks) {
       return end < blocks && runs.size() <= capacity;
     }
 
@@ -165,7 +167,8 @@ final class ProvisioningCommands {
 
     /** Returns the encoded parameter data, from position 0 to the limit. */
     ByteBuffer encode() {
-      ByteBuffer data = ByteBuffer.allocate(HEADER + capacity * DESCRIPTOR).position(HEADER);
+      ByteBuffer data =
+          ByteBuffer.allocate(HEADER_BYTES + capacity * DESCRIPTOR_BYTES).position(HEADER_BYTES);
       for (Run run : runs) {
         for (long at = run.first; at < run.end && data.hasRemaining(); at += MAX_RUN_BLOCKS) {
           data.putLong(at).putInt((int) Math.min(MAX_RUN_BLOCKS, run.end - at));

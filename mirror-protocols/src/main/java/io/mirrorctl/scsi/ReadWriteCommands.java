@@ -2,7 +2,7 @@ package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.READ;
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.BLOCKS;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.TransferLength.BLOCKS;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -24,36 +24,36 @@ final class ReadWriteCommands {
 
   static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          reading("READ(6)", "08" + CDB_6, CdbLayout.SIX),
-          reading("READ(10)", "28" + CDB_10, CdbLayout.TEN),
-          reading("READ(12)", "a8" + CDB_12, CdbLayout.TWELVE),
-          reading("READ(16)", "88" + CDB_16, CdbLayout.SIXTEEN),
-          writing("WRITE(6)", "0a" + CDB_6, CdbLayout.SIX),
-          writing("WRITE(10)", "2a" + CDB_10, CdbLayout.TEN),
-          writing("WRITE(12)", "aa" + CDB_12, CdbLayout.TWELVE),
-          writing("WRITE(16)", "8a" + CDB_16, CdbLayout.SIXTEEN));
+          defineRead("READ(6)", "08" + CDB_6, CdbLayout.SIX),
+          defineRead("READ(10)", "28" + CDB_10, CdbLayout.TEN),
+          defineRead("READ(12)", "a8" + CDB_12, CdbLayout.TWELVE),
+          defineRead("READ(16)", "88" + CDB_16, CdbLayout.SIXTEEN),
+          defineWrite("WRITE(6)", "0a" + CDB_6, CdbLayout.SIX),
+          defineWrite("WRITE(10)", "2a" + CDB_10, CdbLayout.TEN),
+          defineWrite("WRITE(12)", "aa" + CDB_12, CdbLayout.TWELVE),
+          defineWrite("WRITE(16)", "8a" + CDB_16, CdbLayout.SIXTEEN));
 
   private static final int FUA = 0x08;
 
   private ReadWriteCommands() {}
 
-  private static ScsiCommandDefinition reading(String name, String usage, CdbLayout span) {
+  private static ScsiCommandDefinition defineRead(String name, String usage, CdbLayout layout) {
     return ScsiCommandDefinition.of(name, usage, READ, ReadWriteCommands::read)
-        .at(span)
-        .giving(BLOCKS)
-        .starting(ReadWriteCommands::startRead);
+        .withLayout(layout)
+        .withDataIn(BLOCKS)
+        .withAsyncStart(ReadWriteCommands::startRead);
   }
 
-  private static ScsiCommandDefinition writing(String name, String usage, CdbLayout span) {
+  private static ScsiCommandDefinition defineWrite(String name, String usage, CdbLayout layout) {
     return ScsiCommandDefinition.of(name, usage, WRITE, ReadWriteCommands::write)
-        .at(span)
-        .taking(BLOCKS)
-        .starting(ReadWriteCommands::startWrite);
+        .withLayout(layout)
+        .withDataOut(BLOCKS)
+        .withAsyncStart(ReadWriteCommands::startWrite);
   }
 
   /** Returns whether a WRITE command has the FUA bit set. */
   static boolean isDurable(ScsiTask task) {
-    return task.opcode().span() != CdbLayout.SIX && task.cdb().has(1, FUA);
+    return task.definition().layout() != CdbLayout.SIX && task.cdb().has(1, FUA);
   }
 
   private static ScsiResult read(ScsiTask task) throws ScsiStatusException, IOException {
@@ -109,10 +109,10 @@ final class ReadWriteCommands {
     @Override
     public void ended(Outcome outcome) {
       if (outcome.equals(Outcome.DONE)) {
-        task.ended(ScsiResult.ofPooled(data.position(0)));
+        task.complete(ScsiResult.ofPooled(data.position(0)));
       } else {
         AlignedBuffers.shared().release(data);
-        task.ended(outcome);
+        task.complete(outcome);
       }
     }
   }
@@ -127,15 +127,15 @@ final class ReadWriteCommands {
 
     @Override
     public boolean mayBegin() {
-      return task.mayChange();
+      return task.mayModify();
     }
 
     @Override
     public void ended(Outcome outcome) {
       if (outcome.equals(Outcome.DONE)) {
-        task.ended(ScsiResult.GOOD);
+        task.complete(ScsiResult.GOOD);
       } else {
-        task.ended(outcome);
+        task.complete(outcome);
       }
     }
   }

@@ -25,14 +25,14 @@ final class RemovableMediumCommands {
                   "1b 01 00 0f f7 00",
                   REMOVAL,
                   RemovableMediumCommands::startOrStop)
-              .atMaster(),
+              .masterOnly(),
           ScsiCommandDefinition.of(
               "PREVENT ALLOW MEDIUM REMOVAL",
               "1e 00 0000 01 00",
               NONE,
               RemovableMediumCommands::preventOrAllow));
 
-  private static final int FLAGS_AT = 4;
+  private static final int FLAGS_OFFSET = 4;
   private static final int POWER_CONDITION = 0xf0;
   private static final int NO_FLUSH = 0x04;
   private static final int LOAD_OR_EJECT = 0x02;
@@ -48,40 +48,40 @@ final class RemovableMediumCommands {
    */
   private static ScsiResult startOrStop(ScsiTask task) throws ScsiStatusException, IOException {
     Cdb cdb = task.cdb();
-    boolean start = cdb.has(FLAGS_AT, START);
-    if (cdb.has(FLAGS_AT, POWER_CONDITION)) {
+    boolean start = cdb.has(FLAGS_OFFSET, START);
+    if (cdb.has(FLAGS_OFFSET, POWER_CONDITION)) {
       return ScsiResult.GOOD;
     }
     if (!start) {
       checkNoReservationConflict(task.unit().state().record(), task);
-      if (!cdb.has(FLAGS_AT, NO_FLUSH)) {
+      if (!cdb.has(FLAGS_OFFSET, NO_FLUSH)) {
         task.unitNexus().flush();
       }
     }
-    if (cdb.has(FLAGS_AT, LOAD_OR_EJECT)) {
-      if (!task.unit().shape().removable()) {
-        throw new CheckCondition(Sense.inCdb(FLAGS_AT, 1));
+    if (cdb.has(FLAGS_OFFSET, LOAD_OR_EJECT)) {
+      if (!task.unit().properties().removable()) {
+        throw new CheckCondition(Sense.invalidCdbField(FLAGS_OFFSET, 1));
       }
-      task.change(Cause.MEDIUM, record -> start ? load(record) : eject(record, task));
+      task.changeRecord(Cause.MEDIUM, record -> start ? load(record) : eject(record, task));
     }
     return ScsiResult.GOOD;
   }
 
   private static LunRecord load(LunRecord record) throws CheckCondition {
     checkNotPrevented(record);
-    return record.with(record.holds().ejectedBy(Optional.empty()));
+    return record.with(record.volatileState().withEjectedBy(Optional.empty()));
   }
 
   private static LunRecord eject(LunRecord record, ScsiTask task) throws ScsiStatusException {
     checkNoReservationConflict(record, task);
     checkNotPrevented(record);
-    return record.holds().ejected().isPresent()
+    return record.volatileState().ejected().isPresent()
         ? record
-        : record.with(record.holds().ejectedBy(Optional.of(task.nexus().session())));
+        : record.with(record.volatileState().withEjectedBy(Optional.of(task.nexus().session())));
   }
 
   private static void checkNotPrevented(LunRecord record) throws CheckCondition {
-    if (!record.holds().preventing().isEmpty()) {
+    if (!record.volatileState().preventing().isEmpty()) {
       throw new CheckCondition(REMOVAL_PREVENTED);
     }
   }
@@ -96,14 +96,14 @@ final class RemovableMediumCommands {
 
   private static ScsiResult preventOrAllow(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
-    boolean prevent = task.cdb().has(FLAGS_AT, 1);
-    task.change(
+    boolean prevent = task.cdb().has(FLAGS_OFFSET, 1);
+    task.changeRecord(
         Cause.HOLD,
         record -> {
           if (prevent) {
             checkNoReservationConflict(record, task);
           }
-          return record.with(record.holds().preventedBy(session, prevent));
+          return record.with(record.volatileState().withRemovalPrevented(session, prevent));
         });
     return ScsiResult.GOOD;
   }

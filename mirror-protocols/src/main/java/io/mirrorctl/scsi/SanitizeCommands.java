@@ -24,7 +24,7 @@ final class SanitizeCommands {
                   "48/a1 0000000000 ffff 00",
                   CommandAccessType.SANITIZE,
                   SanitizeCommands::overwrite)
-              .taking(SanitizeCommands::listLength),
+              .withDataOut(SanitizeCommands::listLength),
           ScsiCommandDefinition.of(
               "SANITIZE BLOCK ERASE",
               "48/a2 0000000000 0000 00",
@@ -43,7 +43,7 @@ final class SanitizeCommands {
 
   private static final int IMMEDIATE = 0x80;
   private static final int UNRESTRICTED_EXIT = 0x20;
-  private static final int LIST_LENGTH_AT = 7;
+  private static final int LIST_LENGTH_OFFSET = 7;
   private static final int LIST_HEADER = 4;
 
   /** The INVERT bit in the parameter list of an overwrite. */
@@ -55,26 +55,27 @@ final class SanitizeCommands {
   private SanitizeCommands() {}
 
   private static long listLength(ScsiTask task) throws CheckCondition {
-    int length = task.cdb().u16(LIST_LENGTH_AT);
+    int length = task.cdb().u16(LIST_LENGTH_OFFSET);
     if (length <= LIST_HEADER || length > LIST_HEADER + task.unit().blockSize()) {
-      throw new CheckCondition(Sense.inCdb(LIST_LENGTH_AT));
+      throw new CheckCondition(Sense.invalidCdbField(LIST_LENGTH_OFFSET));
     }
     return length;
   }
 
   private static ScsiResult overwrite(ScsiTask task) throws ScsiStatusException {
     ByteBuffer list = task.parameters();
-    int how = list.get(0);
-    if ((how & COUNT) == 0 || (how & TEST) != 0) {
-      throw new CheckCondition(Sense.inParameters(0));
+    int flags = list.get(0);
+    if ((flags & COUNT) == 0 || (flags & TEST) != 0) {
+      throw new CheckCondition(Sense.invalidParameterField(0));
     }
     int patternLength = Short.toUnsignedInt(list.getShort(2));
     if (patternLength == 0 || patternLength > list.limit() - LIST_HEADER) {
-      throw new CheckCondition(Sense.inParameters(2));
+      throw new CheckCondition(Sense.invalidParameterField(2));
     }
     byte[] pattern = new byte[patternLength];
     list.get(LIST_HEADER, pattern);
-    return begin(task, (how & INVERT) != 0, how & COUNT, HexFormat.of().formatHex(pattern));
+    return startSanitize(
+        task, (flags & INVERT) != 0, flags & COUNT, HexFormat.of().formatHex(pattern));
   }
 
   /**
@@ -82,13 +83,13 @@ final class SanitizeCommands {
    * no encryption key to destroy.
    */
   private static ScsiResult erase(ScsiTask task) throws ScsiStatusException {
-    return begin(task, false, 1, "");
+    return startSanitize(task, false, 1, "");
   }
 
-  private static ScsiResult begin(ScsiTask task, boolean invert, int passes, String pattern)
+  private static ScsiResult startSanitize(ScsiTask task, boolean invert, int passes, String pattern)
       throws ScsiStatusException {
     LogicalUnit unit = task.unit();
-    var wanted =
+    var requested =
         new SanitizeState(
             task.cdb().serviceAction(),
             task.cdb().has(1, UNRESTRICTED_EXIT),
@@ -98,13 +99,13 @@ final class SanitizeCommands {
             unit.blocks(),
             0,
             false);
-    LunRecord _ = task.change(Cause.SANITIZE, record -> record.with(Optional.of(wanted)));
+    LunRecord _ = task.changeRecord(Cause.SANITIZE, record -> record.with(Optional.of(requested)));
     unit.sanitizer().resume();
     if (!task.cdb().has(1, IMMEDIATE)) {
       unit.sanitizer().await(task);
-      Optional<SanitizeState> left = unit.state().record().sanitizing();
-      if (left.isPresent()) {
-        throw new CheckCondition(left.get().sense());
+      Optional<SanitizeState> unfinished = unit.state().record().sanitizing();
+      if (unfinished.isPresent()) {
+        throw new CheckCondition(unfinished.get().sense());
       }
     }
     return ScsiResult.GOOD;
@@ -112,12 +113,12 @@ final class SanitizeCommands {
 
   private static ScsiResult exitFailure(ScsiTask task) throws ScsiStatusException {
     LunRecord _ =
-        task.change(
+        task.changeRecord(
             Cause.SANITIZE,
             record -> {
               if (record.sanitizing().isPresent()
                   && !record.sanitizing().get().unrestrictedExit()) {
-                throw new CheckCondition(Sense.inCdb(1, 4));
+                throw new CheckCondition(Sense.invalidCdbField(1, 4));
               }
               return record.with(Optional.empty());
             });

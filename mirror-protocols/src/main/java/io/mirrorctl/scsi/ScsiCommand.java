@@ -25,16 +25,17 @@ public interface ScsiCommand {
     boolean mayBegin();
 
     /**
-     * Returns the time in nanoseconds for which the initiator is certain to keep waiting for the command, even if nothing more is heard from it. The result is zero or negative if
-     * the initiator may already have stopped waiting.
+     * Returns the time in nanoseconds for which the initiator is certain to keep waiting for the
+     * command, even if nothing more is heard from it. The result is zero or negative if the
+     * initiator may already have stopped waiting.
      */
-    long countsFor();
+    long remainingValidityNanos();
 
     /**
      * Returns how many more nanoseconds the command may wait before it starts to modify the unit.
      * The result is zero or negative if the command has waited too long.
      */
-    long mayWaitFor();
+    long maxWaitNanos();
 
     /**
      * Reports that the command has ended. This method is called once, and must not block the
@@ -43,39 +44,43 @@ public interface ScsiCommand {
      * @param result the result, or null if the caller must run the command again with {@link
      *     #execute} and the same data
      */
-    void ended(@Nullable ScsiResult result);
+    void onEnded(@Nullable ScsiResult result);
   }
 
   /**
    * Returns the number of bytes that the initiator must send, as specified by the CDB. Returns 0 if
    * the command ends without receiving data.
    */
-  long takes();
+  long dataOutLength();
 
-  /** Returns whether it is an error for the initiator to offer more data than {@link #takes}. */
-  boolean takesExactly();
+  /**
+   * Returns whether it is an error for the initiator to offer more data than {@link
+   * #dataOutLength}.
+   */
+  boolean requiresExactLength();
 
   /**
    * Returns the maximum number of bytes that the command returns according to its CDB. The
    * transport may have to hold this many bytes in memory.
    */
-  long gives();
+  long dataInLength();
 
   /**
    * Returns the number of bytes that this piece of the command transfers. The transport needs
-   * memory only for this many bytes. A long command is split into pieces, and {@link #rest}
+   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder}
    * transfers the remainder.
    */
-  long piece();
+  long pieceLength();
 
   /**
-   * Returns the command for the next piece of a split transfer. Call this method only after the current piece has ended with GOOD status. The initiator sees
-   * all pieces as one command. The caller must either execute the returned command or {@linkplain
-   * #abort abort the current one}. Newer overlapping writes are blocked until it does.
+   * Returns the command for the next piece of a split transfer. Call this method only after the
+   * current piece has ended with GOOD status. The initiator sees all pieces as one command. The
+   * caller must either execute the returned command or {@linkplain #abort abort the current one}.
+   * Newer overlapping writes are blocked until it does.
    *
    * @return null if no data remains, which is the case for nearly every command
    */
-  @Nullable ScsiCommand rest();
+  @Nullable ScsiCommand remainder();
 
   /** Returns whether the command may modify the contents of the device. */
   boolean modifies();
@@ -86,16 +91,16 @@ public interface ScsiCommand {
    * the command never waits for an overlapping split write (a write that runs in pieces). If an
    * overlapping write is running in pieces, {@link #execute} returns null instead of waiting.
    */
-  default SharedRanges.Visit visit() {
+  default SharedRanges.Visit admitAsRangeOwner() {
     return SharedRanges.Visit.REFUSED;
   }
 
   /**
    * Adds the command to a batch without blocking. The command starts when the batch is submitted.
    *
-   * @param data the data from the initiator, as requested by {@link #takes}, or null if there is
-   *     none. The buffer must be aligned, and the data extends from position 0 to the limit. The
-   *     command owns the buffer until the end of the command is reported
+   * @param data the data from the initiator, as requested by {@link #dataOutLength}, or null if
+   *     there is none. The buffer must be aligned, and the data extends from position 0 to the
+   *     limit. The command owns the buffer until the end of the command is reported
    * @param caller the callbacks that decide whether the command may begin and that receive the
    *     result. The callbacks are not used if this method returns false
    * @return false if the command would have to wait or cannot be batched. A call that returns false

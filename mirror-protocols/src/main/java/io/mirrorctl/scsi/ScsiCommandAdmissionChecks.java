@@ -32,14 +32,14 @@ final class ScsiCommandAdmissionChecks {
       LunRecord record,
       CommandAccessType access,
       boolean readOnly,
-      NexusSession who,
+      NexusSession session,
       UnitAttentions attentions)
       throws ScsiStatusException {
     if (access == CommandAccessType.IDENTITY) {
       return;
     }
     attentions.reportReset();
-    if (conflicts(record, access, who)) {
+    if (conflicts(record, access, session)) {
       throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
     attentions.reportNext();
@@ -47,15 +47,15 @@ final class ScsiCommandAdmissionChecks {
   }
 
   /** Returns whether a reservation blocks the command. */
-  static boolean conflicts(LunRecord record, CommandAccessType access, NexusSession who) {
-    Optional<NexusSession> reserved = record.holds().reserved();
+  static boolean conflicts(LunRecord record, CommandAccessType access, NexusSession session) {
+    Optional<NexusSession> reserved = record.volatileState().reserved();
     if (reserved.isPresent()) {
       return access != CommandAccessType.IDENTITY
           && access != CommandAccessType.REGISTRATION
-          && !reserved.get().equals(who);
+          && !reserved.get().equals(session);
     }
     Reservations reservations = record.reservations();
-    if (access.passesReservations() || reservations.held().isEmpty()) {
+    if (access.bypassesReservations() || reservations.held().isEmpty()) {
       return false;
     }
     ReservationType type = reservations.held().get().type();
@@ -63,15 +63,15 @@ final class ScsiCommandAdmissionChecks {
       return false;
     }
     return type.forRegistrants()
-        ? !reservations.isRegistered(who.registrant())
-        : !reservations.isHolder(who.registrant());
+        ? !reservations.isRegistered(session.registrant())
+        : !reservations.isHolder(session.registrant());
   }
 
   /**
    * Returns the sense code that explains why no initiator can access the medium. Returns NO SENSE
    * if the unit's state allows access.
    */
-  static Sense state(LunRecord record) {
+  static Sense stateSense(LunRecord record) {
     try {
       checkState(record, CommandAccessType.MEDIUM, false);
       return new Sense(0, 0);
@@ -88,7 +88,7 @@ final class ScsiCommandAdmissionChecks {
         throw new CheckCondition(wipe.sense());
       }
     }
-    if (access.needsMedium() && record.holds().ejected().isPresent()) {
+    if (access.needsMedium() && record.volatileState().ejected().isPresent()) {
       throw new CheckCondition(NO_MEDIUM);
     }
     if (access.writes() && readOnly) {

@@ -18,7 +18,7 @@ import java.util.Set;
  */
 final class ScsiCommandBlockIo {
   /** The size of each read for callers that do not keep the data. */
-  private static final int SCRATCH = 1 << 20;
+  private static final int SCRATCH_BYTES = 1 << 20;
 
   /** The sense code INVALID FIELD IN COMMAND INFORMATION UNIT. */
   private static final Sense INVALID_LENGTH = new Sense(0x5, 0x0e03);
@@ -57,15 +57,16 @@ final class ScsiCommandBlockIo {
    * Executes a long command piece by piece. Between two pieces, the command can be aborted or the
    * LUN record can change. In either case, the remaining pieces may be refused.
    *
-   * @param longest the maximum size of a piece, chosen so that a piece completes within a second
+   * @param maxPieceBytes the maximum size of a piece, chosen so that a piece completes within a
+   *     second
    */
-  static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
+  static void runInPieces(ScsiTask task, long bytes, int maxPieceBytes, Piece piece)
       throws ScsiStatusException, IOException {
-    for (long at = 0; at < bytes; at += longest) {
+    for (long at = 0; at < bytes; at += maxPieceBytes) {
       if (at > 0) {
-        task.enterAgain();
+        task.relockRecord();
       }
-      piece.run(at, (int) Math.min(longest, bytes - at));
+      piece.run(at, (int) Math.min(maxPieceBytes, bytes - at));
     }
   }
 
@@ -75,17 +76,18 @@ final class ScsiCommandBlockIo {
 
   /** Fills the buffer from the start of the command's range. */
   void read(ByteBuffer into) throws ScsiStatusException, IOException {
-    all(into, device::read);
+    transferAll(into, device::read);
   }
 
   /** Writes the buffer to the start of the command's range. */
   void write(ByteBuffer from, Set<WriteOption> options) throws ScsiStatusException, IOException {
-    all(from, (offset, part) -> device.write(offset, part, options));
+    transferAll(from, (offset, part) -> device.write(offset, part, options));
   }
 
-  private void all(ByteBuffer buffer, Request request) throws ScsiStatusException, IOException {
+  private void transferAll(ByteBuffer buffer, Request request)
+      throws ScsiStatusException, IOException {
     ByteBuffer parts = buffer.duplicate();
-    inPieces(
+    runInPieces(
         task,
         buffer.limit(),
         device.blockSizes().maximum(),
@@ -99,27 +101,27 @@ final class ScsiCommandBlockIo {
      *
      * @param at the offset of the part in bytes from the start of the range
      */
-    void at(int at, ByteBuffer part) throws ScsiStatusException;
+    void inspect(int at, ByteBuffer part) throws ScsiStatusException;
   }
 
   /**
    * Reads the given number of bytes from the start of the command's range, and passes the data to
    * the callback in parts. The number of bytes is not limited.
    */
-  void scan(long bytes, Inspector look) throws ScsiStatusException, IOException {
+  void scan(long bytes, Inspector inspector) throws ScsiStatusException, IOException {
     if (bytes == 0) {
       return;
     }
-    int longest = Math.min(SCRATCH, device.blockSizes().maximum());
-    ByteBuffer scratch = AlignedBuffers.shared().acquire((int) Math.min(longest, bytes));
+    int maxPieceBytes = Math.min(SCRATCH_BYTES, device.blockSizes().maximum());
+    ByteBuffer scratch = AlignedBuffers.shared().acquire((int) Math.min(maxPieceBytes, bytes));
     try {
-      inPieces(
+      runInPieces(
           task,
           bytes,
-          longest,
+          maxPieceBytes,
           (at, length) -> {
             run(task.offset() + at, scratch.clear(), length, device::read);
-            look.at((int) at, scratch.flip());
+            inspector.inspect((int) at, scratch.flip());
           });
     } finally {
       AlignedBuffers.shared().release(scratch);
@@ -141,7 +143,7 @@ final class ScsiCommandBlockIo {
       }
       int half = length / blockSize / 2 * blockSize;
       if (half == 0) {
-        throw DeviceErrorToSenseMapper.medium(task, offset / blockSize);
+        throw DeviceErrorToSenseMapper.mediumError(task, offset / blockSize);
       }
       task.checkNotAborted();
       run(offset, buffer.position(from), half, request);

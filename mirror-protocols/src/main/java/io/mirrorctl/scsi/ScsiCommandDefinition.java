@@ -14,12 +14,12 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An entry in the table of SCSI commands, which describes everything that the target must know about a command before running it. An entry does not change once the table has been
- * built.
+ * An entry in the table of SCSI commands, which describes everything that the target must know
+ * about a command before running it. An entry does not change once the table has been built.
  */
 final class ScsiCommandDefinition {
   private static final int MAX_CDB_BYTES = 16;
-  private static final int ACTION = 0x1f;
+  private static final int SERVICE_ACTION_MASK = 0x1f;
 
   private final String name;
   private final Cdb usage;
@@ -36,33 +36,33 @@ final class ScsiCommandDefinition {
 
   private final CommandAccessType access;
   private final Handler handler;
-  private Predicate<LogicalUnit> units = unit -> true;
-  private AccessState worst;
-  private CdbLayout span = CdbLayout.NONE;
-  private Amount takes = Amount.NONE;
-  private Amount gives = Amount.NONE;
-  private boolean once;
-  private boolean atMaster;
+  private Predicate<LogicalUnit> supportedUnits = unit -> true;
+  private AccessState strictestState;
+  private CdbLayout layout = CdbLayout.NONE;
+  private TransferLength dataOut = TransferLength.NONE;
+  private TransferLength dataIn = TransferLength.NONE;
+  private boolean nonIdempotent;
+  private boolean masterOnly;
   private @Nullable Starter starter;
-  private boolean lists;
+  private boolean hasUnmapList;
 
   /** A function that reads a command's CDB and computes how many bytes the command transfers. */
   @FunctionalInterface
-  interface Amount {
-    Amount NONE = task -> 0;
+  interface TransferLength {
+    TransferLength NONE = task -> 0;
 
     /**
      * A transfer length equal to the total size of the blocks that the CDB addresses. The length
      * has no upper limit; see {@link OversizedCommandSplitter}.
      */
-    Amount BLOCKS = ScsiTask::bytes;
+    TransferLength BLOCKS = ScsiTask::bytes;
 
     /**
      * Returns the same transfer length, but marked as exact. If a length is exact, the initiator
      * must not offer more data than the command needs.
      */
-    static Amount exactly(Amount amount) {
-      return new Amount() {
+    static TransferLength exactly(TransferLength amount) {
+      return new TransferLength() {
         @Override
         public long of(ScsiTask task) throws CheckCondition {
           return amount.of(task);
@@ -95,12 +95,12 @@ final class ScsiCommandDefinition {
     this.action = action;
     byte[] unused = new byte[MAX_CDB_BYTES];
     for (int i = 1; i < length; i++) {
-      unused[i] = (byte) ~(i == 1 && action >= 0 ? usage[i] | ACTION : usage[i]);
+      unused[i] = (byte) ~(i == 1 && action >= 0 ? usage[i] | SERVICE_ACTION_MASK : usage[i]);
     }
     this.unusedHead = new Cdb(unused).u64(0);
     this.unusedTail = new Cdb(unused).u64(8);
     this.access = access;
-    this.worst = access.lastAllowedState();
+    this.strictestState = access.strictestAllowedState();
     this.handler = handler;
   }
 
@@ -114,19 +114,19 @@ final class ScsiCommandDefinition {
   static ScsiCommandDefinition of(
       String name, String usage, CommandAccessType access, Handler handler) {
     byte[] bits = HexFormat.of().parseHex(usage.replaceAll("[ /]", ""));
-    int action = usage.startsWith("/", 2) ? bits[1] & ACTION : -1;
+    int action = usage.startsWith("/", 2) ? bits[1] & SERVICE_ACTION_MASK : -1;
     return new ScsiCommandDefinition(name, bits, action, access, handler);
   }
 
   /** Restricts the command to units whose properties match the predicate. */
-  ScsiCommandDefinition where(Predicate<LogicalUnitProperties> some) {
-    units = unit -> some.test(unit.shape());
+  ScsiCommandDefinition onlyIf(Predicate<LogicalUnitProperties> condition) {
+    supportedUnits = unit -> condition.test(unit.properties());
     return this;
   }
 
   /** Restricts the command to units that are served by several nodes (heads). */
   ScsiCommandDefinition multiHeadOnly() {
-    units = LogicalUnit::hasHeads;
+    supportedUnits = LogicalUnit::isMultiHead;
     return this;
   }
 
@@ -135,15 +135,15 @@ final class ScsiCommandDefinition {
    * port group in a less restrictive state accepts the command too.
    */
   ScsiCommandDefinition acceptedIn(AccessState state) {
-    worst = state;
+    strictestState = state;
     return this;
   }
 
   /**
    * Declares that the command's CDB specifies a range of blocks. The range must be within the unit.
    */
-  ScsiCommandDefinition at(CdbLayout blocks) {
-    span = blocks;
+  ScsiCommandDefinition withLayout(CdbLayout cdbLayout) {
+    layout = cdbLayout;
     return this;
   }
 
@@ -151,20 +151,20 @@ final class ScsiCommandDefinition {
    * Declares that the command's data is an {@code UnmapList}, which specifies the blocks to operate
    * on.
    */
-  ScsiCommandDefinition listing() {
-    lists = true;
+  ScsiCommandDefinition withUnmapList() {
+    hasUnmapList = true;
     return this;
   }
 
   /** Declares that the initiator must send data. */
-  ScsiCommandDefinition taking(Amount data) {
-    takes = data;
+  ScsiCommandDefinition withDataOut(TransferLength data) {
+    dataOut = data;
     return this;
   }
 
   /** Declares that the command returns data, possibly a large amount. */
-  ScsiCommandDefinition giving(Amount data) {
-    gives = data;
+  ScsiCommandDefinition withDataIn(TransferLength data) {
+    dataIn = data;
     return this;
   }
 
@@ -172,8 +172,8 @@ final class ScsiCommandDefinition {
    * Declares that the command is not idempotent: a retry could see the effect of the first attempt
    * and have a different result.
    */
-  ScsiCommandDefinition once() {
-    once = true;
+  ScsiCommandDefinition nonIdempotent() {
+    nonIdempotent = true;
     return this;
   }
 
@@ -181,14 +181,14 @@ final class ScsiCommandDefinition {
    * Declares that the command must run on the unit's master head, because it needs state that is
    * available only there. Commands that access the medium do not need this declaration.
    */
-  ScsiCommandDefinition atMaster() {
-    atMaster = true;
+  ScsiCommandDefinition masterOnly() {
+    masterOnly = true;
     return this;
   }
 
   /** Declares that the command can be started in a batch with other commands. */
-  ScsiCommandDefinition starting(Starter how) {
-    starter = how;
+  ScsiCommandDefinition withAsyncStart(Starter asyncStarter) {
+    starter = asyncStarter;
     return this;
   }
 
@@ -201,12 +201,12 @@ final class ScsiCommandDefinition {
   }
 
   /** Returns whether the operation code has service actions. */
-  boolean hasAction() {
+  boolean hasServiceAction() {
     return action >= 0;
   }
 
   /** Returns the service action, or 0 if the opcode has none. */
-  int action() {
+  int serviceAction() {
     return Math.max(0, action);
   }
 
@@ -226,48 +226,48 @@ final class ScsiCommandDefinition {
 
   /** Returns whether port groups in the given state accept the command. */
   boolean isAcceptedIn(AccessState state) {
-    return state.compareTo(worst) <= 0;
+    return state.compareTo(strictestState) <= 0;
   }
 
   /** Returns whether the given unit supports the command. */
   boolean isSupportedBy(LogicalUnit unit) {
-    return units.test(unit);
+    return supportedUnits.test(unit);
   }
 
-  CdbLayout span() {
-    return span;
+  CdbLayout layout() {
+    return layout;
   }
 
   /**
-   * Returns whether the command's blocks are listed in its data instead of the CDB; see
-   * {@link #listing}.
+   * Returns whether the command's blocks are listed in its data instead of the CDB; see {@link
+   * #withUnmapList}.
    */
-  boolean lists() {
-    return lists;
+  boolean hasUnmapList() {
+    return hasUnmapList;
   }
 
-  Amount takes() {
-    return takes;
+  TransferLength dataOut() {
+    return dataOut;
   }
 
-  Amount gives() {
-    return gives;
+  TransferLength dataIn() {
+    return dataIn;
   }
 
   /**
    * Returns whether the command is not idempotent. An initiator must not retry a non-idempotent
    * command whose outcome is unknown.
    */
-  boolean isOnce() {
-    return once;
+  boolean isNonIdempotent() {
+    return nonIdempotent;
   }
 
   /**
    * Returns whether the command must be forwarded to the master head in proxy mode. In proxy mode,
    * only the master accesses the medium.
    */
-  boolean isForMaster() {
-    return atMaster || access.needsMedium();
+  boolean requiresMaster() {
+    return masterOnly || access.needsMedium();
   }
 
   /** Returns the handler that executes the command on a thread. */
@@ -288,15 +288,15 @@ final class ScsiCommandDefinition {
     long head = cdb.u64(0) & unusedHead;
     long tail = cdb.u64(8) & unusedTail;
     if (head != 0) {
-      throw unused(Long.numberOfLeadingZeros(head));
+      throw unsupportedBitError(Long.numberOfLeadingZeros(head));
     }
     if (tail != 0) {
-      throw unused(Long.SIZE + Long.numberOfLeadingZeros(tail));
+      throw unsupportedBitError(Long.SIZE + Long.numberOfLeadingZeros(tail));
     }
   }
 
-  private static CheckCondition unused(int bit) {
-    return new CheckCondition(Sense.inCdb(bit / 8, 7 - bit % 8));
+  private static CheckCondition unsupportedBitError(int bit) {
+    return new CheckCondition(Sense.invalidCdbField(bit / 8, 7 - bit % 8));
   }
 
   @Override
@@ -326,7 +326,7 @@ final class ScsiCommandDefinition {
   @FunctionalInterface
   interface Starter {
     /**
-     * Adds the command to the batch. {@link ScsiTask#ended} is called when the command has
+     * Adds the command to the batch. {@link ScsiTask#complete} is called when the command has
      * completed.
      *
      * @return false if the command cannot be batched. A call that returns false has no effect, and

@@ -12,7 +12,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The SCSI commands that report a disk's health. The unit always reports no defects, no logs and a successful self-test, because the node monitors the member disks itself.
+ * The SCSI commands that report a disk's health. The unit always reports no defects, no logs and a
+ * successful self-test, because the node monitors the member disks itself.
  */
 final class ScsiDiagnostics {
   static final List<ScsiCommandDefinition> COMMANDS =
@@ -25,7 +26,7 @@ final class ScsiDiagnostics {
               READ,
               ScsiDiagnostics::readDefectData10),
           ScsiCommandDefinition.of(
-                  "LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::log)
+                  "LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::logSense)
               .acceptedIn(AccessState.STANDBY),
           ScsiCommandDefinition.of(
               "READ DEFECT DATA(12)",
@@ -49,9 +50,9 @@ final class ScsiDiagnostics {
   }
 
   /** Executes LOG SENSE. The only page is the list of supported pages. */
-  private static ScsiResult log(ScsiTask task) throws CheckCondition {
+  private static ScsiResult logSense(ScsiTask task) throws CheckCondition {
     if ((task.cdb().u8(2) & 0x3f) != 0) {
-      throw new CheckCondition(Sense.inCdb(2, 5));
+      throw new CheckCondition(Sense.invalidCdbField(2, 5));
     }
     ByteBuffer page =
         switch (task.cdb().u8(3)) {
@@ -62,7 +63,7 @@ final class ScsiDiagnostics {
                   .put(1, (byte) ALL_SUBPAGES)
                   .put(3, (byte) 4)
                   .put(7, (byte) ALL_SUBPAGES);
-          default -> throw new CheckCondition(Sense.inCdb(3));
+          default -> throw new CheckCondition(Sense.invalidCdbField(3));
         };
     return ScsiResult.of(page, task.cdb().u16(7));
   }

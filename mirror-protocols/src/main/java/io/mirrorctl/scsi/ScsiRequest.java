@@ -14,8 +14,7 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A decoded SCSI request: the command, the addressed unit, and the blocks
- * that the CDB specifies.
+ * A decoded SCSI request: the command, the addressed unit, and the blocks that the CDB specifies.
  */
 sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
@@ -23,9 +22,9 @@ sealed class ScsiRequest permits ScsiTask {
   private final DefaultNexus nexus;
   private final @Nullable LunNexusState unit;
   private final Cdb cdb;
-  private final ScsiCommandDefinition opcode;
-  private final @Nullable ScsiStatusException malformed;
-  private final long first;
+  private final ScsiCommandDefinition definition;
+  private final @Nullable ScsiStatusException cdbError;
+  private final long firstBlock;
   private final long blocks;
   private long unitBlocks;
 
@@ -33,7 +32,7 @@ sealed class ScsiRequest permits ScsiTask {
    * The list of blocks from the command's data. The list is null until the data has arrived, and
    * stays null if the CDB specifies the blocks.
    */
-  private volatile @Nullable UnmapList listed;
+  private volatile @Nullable UnmapList unmapList;
 
   /**
    * Decodes a CDB.
@@ -45,22 +44,22 @@ sealed class ScsiRequest permits ScsiTask {
     this.unit = unit;
     this.cdb = cdb;
     ScsiCommandDefinition row = OpcodeTable.UNKNOWN;
-    ScsiStatusException wrong = null;
+    ScsiStatusException error = null;
     try {
       row = OpcodeTable.of(cdb, unit == null ? null : unit.unit());
       row.check(cdb);
     } catch (ScsiStatusException e) {
-      wrong = e;
+      error = e;
     }
-    this.opcode = row;
-    this.malformed = wrong;
-    this.first = row.span().first(cdb);
-    this.blocks = row.span().blocks(cdb);
+    this.definition = row;
+    this.cdbError = error;
+    this.firstBlock = row.layout().firstBlock(cdb);
+    this.blocks = row.layout().blocks(cdb);
   }
 
   /** Returns the reason why the command table rejects the CDB, or null if the CDB is valid. */
-  @Nullable ScsiStatusException malformed() {
-    return malformed;
+  @Nullable ScsiStatusException cdbError() {
+    return cdbError;
   }
 
   DefaultNexus nexus() {
@@ -85,12 +84,12 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   LunNexusState unitNexus() {
-    Invariant.check(unit != null, "%s has no unit", opcode);
+    Invariant.check(unit != null, "%s has no unit", definition);
     return requireNonNull(unit);
   }
 
-  ScsiCommandDefinition opcode() {
-    return opcode;
+  ScsiCommandDefinition definition() {
+    return definition;
   }
 
   Cdb cdb() {
@@ -98,8 +97,8 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /** Returns the first block that the CDB specifies. */
-  long first() {
-    return first;
+  long firstBlock() {
+    return firstBlock;
   }
 
   /** Returns the number of blocks that the CDB specifies. */
@@ -111,9 +110,9 @@ sealed class ScsiRequest permits ScsiTask {
    * Reads the list of blocks from the command's data. This method applies only to commands that
    * list their blocks in the data instead of the CDB.
    */
-  void readList(@Nullable ByteBuffer given) {
-    if (opcode.lists()) {
-      listed = UnmapList.readUnchecked(given == null ? NO_DATA : given);
+  void readUnmapList(@Nullable ByteBuffer data) {
+    if (definition.hasUnmapList()) {
+      unmapList = UnmapList.readUnchecked(data == null ? NO_DATA : data);
     }
   }
 
@@ -122,22 +121,22 @@ sealed class ScsiRequest permits ScsiTask {
    * (exclusive).
    */
   boolean overlaps(long from, long end) {
-    UnmapList list = listed;
+    UnmapList list = unmapList;
     if (list != null) {
       return list.overlaps(from, end);
     }
-    boolean isOpen = blocks == 0; // The range extends to the end of the unit.
-    return first < end && (isOpen || from < first + blocks);
+    boolean openEnded = blocks == 0; // The range extends to the end of the unit.
+    return firstBlock < end && (openEnded || from < firstBlock + blocks);
   }
 
   /** Returns the number of blocks from the command's first block to the end of the unit. */
   long blocksToEnd() {
-    return unitBlocks - first;
+    return unitBlocks - firstBlock;
   }
 
   /** Returns the byte offset of the first block in the device. */
   long offset() {
-    return first * unit().blockSize();
+    return firstBlock * unit().blockSize();
   }
 
   /** Returns the size of the addressed blocks in bytes. */
@@ -148,9 +147,10 @@ sealed class ScsiRequest permits ScsiTask {
   /** Reads the size of the unit and checks that the command's range is within it. */
   void checkRange() throws CheckCondition {
     unitBlocks = unit().blocks();
-    boolean inside = first >= 0 && first <= unitBlocks && blocks <= unitBlocks - first;
+    boolean inside =
+        firstBlock >= 0 && firstBlock <= unitBlocks && blocks <= unitBlocks - firstBlock;
     // A unit without blocks is not ready.
-    if (unitBlocks > 0 && opcode.span() != CdbLayout.NONE && !inside) {
+    if (unitBlocks > 0 && definition.layout() != CdbLayout.NONE && !inside) {
       throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
     }
   }
@@ -164,8 +164,8 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /** Returns the error for a CDB that specifies an invalid number of blocks. */
-  CheckCondition wrongLength() {
-    return new CheckCondition(Sense.inCdb(opcode.span().blocksAt()));
+  CheckCondition invalidLengthError() {
+    return new CheckCondition(Sense.invalidCdbField(definition.layout().countOffset()));
   }
 
   /** Returns a description of the command, its nexus and its unit for the log. */
@@ -175,8 +175,8 @@ sealed class ScsiRequest permits ScsiTask {
 
   @Override
   public String toString() {
-    return opcode.span() == CdbLayout.NONE
-        ? opcode.name()
-        : "%s of %d blocks at %d".formatted(opcode.name(), blocks, first);
+    return definition.layout() == CdbLayout.NONE
+        ? definition.name()
+        : "%s of %d blocks at %d".formatted(definition.name(), blocks, firstBlock);
   }
 }

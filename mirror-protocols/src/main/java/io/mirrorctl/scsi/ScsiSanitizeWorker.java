@@ -47,13 +47,13 @@ final class ScsiSanitizeWorker {
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
 
   /** The interval at which progress is stored in the record. */
-  private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(2);
+  private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** The minimum duration of an overwrite, so that initiators can observe it in progress. */
   private static final long MIN_OVERWRITE_NANOS = TimeUnit.SECONDS.toNanos(8);
 
-  private static final int WRITTEN_BYTES = 1 << 20;
-  private static final int ERASED_BYTES = 32 << 20;
+  private static final int OVERWRITE_PIECE_BYTES = 1 << 20;
+  private static final int ERASE_PIECE_BYTES = 32 << 20;
 
   /**
    * The polling interval of a command that is waiting for the wipe. At each poll, the command
@@ -64,7 +64,7 @@ final class ScsiSanitizeWorker {
   private final LogicalUnit unit;
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition ended = lock.newCondition();
+  private final Condition stepEnded = lock.newCondition();
   private boolean running;
 
   ScsiSanitizeWorker(LogicalUnit unit, Env env) {
@@ -107,13 +107,13 @@ final class ScsiSanitizeWorker {
    * head can become the master in the meantime. Does nothing and returns 0 if another head has
    * taken over the wipe.
    */
-  private long runInsideGate(SanitizeState now, Piece piece)
+  private long runInsideGate(SanitizeState progress, Piece piece)
       throws IOException, InterruptedException, ScsiStatusException {
     LunRecord record = unit.state().enter();
     try {
-      boolean goesOn =
-          record.sanitizing().equals(Optional.of(now)) && unit.groups().isMaster(record);
-      return goesOn ? piece.run() : 0;
+      boolean proceed =
+          record.sanitizing().equals(Optional.of(progress)) && unit.groups().isMaster(record);
+      return proceed ? piece.run() : 0;
     } finally {
       unit.state().leave();
     }
@@ -126,7 +126,7 @@ final class ScsiSanitizeWorker {
       while (inProgress().isPresent()) {
         task.checkNotAborted();
         resume();
-        env.await(lock, ended, POLL_INTERVAL_NANOS);
+        env.await(lock, stepEnded, POLL_INTERVAL_NANOS);
       }
     } catch (InterruptedException e) {
       throw ScsiStatusException.interrupted();
@@ -136,17 +136,17 @@ final class ScsiSanitizeWorker {
   }
 
   private void run() {
-    boolean goesOn = true;
-    while (goesOn) {
-      Optional<SanitizeState> now = inProgress();
-      goesOn = now.isPresent() && step(now.get());
+    boolean proceed = true;
+    while (proceed) {
+      Optional<SanitizeState> progress = inProgress();
+      proceed = progress.isPresent() && step(progress.get());
       lock.lock();
       try {
         // Check the record again, because a new wipe is stored there before this worker is asked to
         // run it.
-        goesOn &= shouldRunHere();
-        running = goesOn;
-        ended.signalAll();
+        proceed &= shouldRunHere();
+        running = proceed;
+        stepEnded.signalAll();
       } finally {
         lock.unlock();
       }
@@ -154,11 +154,15 @@ final class ScsiSanitizeWorker {
   }
 
   /** Performs one step of the wipe and returns whether the wipe can continue. */
-  private boolean step(SanitizeState now) {
+  private boolean step(SanitizeState progress) {
     try {
-      long done = wipe(now);
+      long done = wipe(progress);
       unit.device().flush();
-      return recordProgress(now, done < now.total() ? Optional.of(now.at(done)) : Optional.empty());
+      return recordProgress(
+          progress,
+          done < progress.totalBlocks()
+              ? Optional.of(progress.withProgress(done))
+              : Optional.empty());
     } catch (InterruptedIOException | InterruptedException | ScsiStatusException e) {
       return false;
     } catch (IOException e) {
@@ -166,7 +170,7 @@ final class ScsiSanitizeWorker {
         return false; // The next command resumes the wipe.
       }
       LOG.log(Level.ERROR, "{0}: SANITIZE has failed: {1}", unit, e.getMessage());
-      return recordProgress(now, Optional.of(now.asFailed()));
+      return recordProgress(progress, Optional.of(progress.asFailed()));
     }
   }
 
@@ -191,28 +195,35 @@ final class ScsiSanitizeWorker {
    * Wipes the next group of blocks. A call stops at the end of the unit, even if the wipe has
    * further passes. Returns the total number of blocks processed so far.
    */
-  private long wipe(SanitizeState now)
+  private long wipe(SanitizeState progress)
       throws IOException, InterruptedException, ScsiStatusException {
-    long begun = env.ticker().read();
-    if (now.done() == 0 && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
+    long startNanos = env.ticker().read();
+    if (progress.wipedBlocks() == 0
+        && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
       wipeLastAtomicWrite();
     }
-    boolean overwrite = now.action() == SanitizeState.OVERWRITE;
-    ByteBuffer pattern = overwrite ? pattern(now) : ByteBuffer.allocate(0);
+    boolean overwrite = progress.action() == SanitizeState.OVERWRITE;
+    ByteBuffer pattern = overwrite ? pattern(progress) : ByteBuffer.allocate(0);
     try {
-      long done = now.done();
-      long end = (done / now.blocks() + 1) * now.blocks();
-      while (done < end && env.ticker().read() - begun < STEP_NANOS) {
+      long done = progress.wipedBlocks();
+      long end = (done / progress.blocks() + 1) * progress.blocks();
+      while (done < end && env.ticker().read() - startNanos < CHECKPOINT_INTERVAL_NANOS) {
         long left = end - done;
-        long first = now.blocks() - left;
-        long more =
-            runInsideGate(now, () -> overwrite ? write(first, left, pattern) : erase(first, left));
-        if (more == 0) {
+        long first = progress.blocks() - left;
+        long wiped =
+            runInsideGate(
+                progress, () -> overwrite ? write(first, left, pattern) : erase(first, left));
+        if (wiped == 0) {
           return done;
         }
-        done += more;
+        done += wiped;
         if (overwrite) {
-          pause(begun + (long) ((double) (done - now.done()) / now.total() * MIN_OVERWRITE_NANOS));
+          sleepUntil(
+              startNanos
+                  + (long)
+                      ((double) (done - progress.wipedBlocks())
+                          / progress.totalBlocks()
+                          * MIN_OVERWRITE_NANOS));
         }
       }
       return done;
@@ -228,8 +239,8 @@ final class ScsiSanitizeWorker {
    * after the device's last block, and keeps a copy of each atomic write until the next one.
    */
   private void wipeLastAtomicWrite() throws IOException {
-    int most = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.LARGEST_BLOCK;
-    int bytes = (int) Math.min(most, unit.device().sizeBytes());
+    int maxBytes = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.MAX_BLOCK_SIZE;
+    int bytes = (int) Math.min(maxBytes, unit.device().sizeBytes());
     ByteBuffer zeroes = AlignedBuffers.shared().acquire(bytes);
     try {
       unit.device().writeAtomically(0, zeroes.put(0, new byte[bytes]));
@@ -239,10 +250,10 @@ final class ScsiSanitizeWorker {
   }
 
   /** Returns a buffer of many blocks, each of which begins with the pattern. */
-  private ByteBuffer pattern(SanitizeState now) {
-    byte[] pattern = HexFormat.of().parseHex(now.pattern());
-    boolean inverted = now.invert() && now.done() / now.blocks() % 2 == 1;
-    int bytes = Math.min(WRITTEN_BYTES, unit.device().blockSizes().maximum());
+  private ByteBuffer pattern(SanitizeState progress) {
+    byte[] pattern = HexFormat.of().parseHex(progress.pattern());
+    boolean inverted = progress.invert() && progress.wipedBlocks() / progress.blocks() % 2 == 1;
+    int bytes = Math.min(OVERWRITE_PIECE_BYTES, unit.device().blockSizes().maximum());
     ByteBuffer blocks = AlignedBuffers.shared().acquire(bytes);
     for (int i = 0; i < bytes; i++) {
       byte next = pattern[i % unit.blockSize() % pattern.length];
@@ -260,16 +271,16 @@ final class ScsiSanitizeWorker {
 
   private long erase(long first, long left) throws IOException {
     int size = unit.blockSize();
-    long count = Math.min(left, ERASED_BYTES / size);
+    long count = Math.min(left, ERASE_PIECE_BYTES / size);
     BlockDevice device = unit.device();
     device.writeZeroes(
         first * size,
         count * size,
-        unit.shape().thin() ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED));
+        unit.properties().thin() ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED));
     return count;
   }
 
-  private void pause(long until) throws InterruptedException {
+  private void sleepUntil(long until) throws InterruptedException {
     long left = until - env.ticker().read();
     if (left > 0) {
       env.sleep(Duration.ofNanos(left));

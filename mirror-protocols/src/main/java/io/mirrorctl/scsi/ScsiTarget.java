@@ -23,11 +23,11 @@ public final class ScsiTarget {
    * ID is sufficient, because session state such as a RESERVE(6) reservation ends when the node
    * stops.
    */
-  private static final long ONLY_HEAD = 0;
+  private static final long SINGLE_HEAD_INCARNATION = 0;
 
   private final String name;
-  private final long head;
-  private final AtomicLong sessions = new AtomicLong();
+  private final long headIncarnation;
+  private final AtomicLong lastSessionNumber = new AtomicLong();
   private volatile SortedMap<Integer, LogicalUnit> units = Collections.emptySortedMap();
 
   /**
@@ -36,17 +36,17 @@ public final class ScsiTarget {
    * @param name the target's name, such as {@code iqn.2026-01.org.example:disks}
    */
   public ScsiTarget(String name) {
-    this(name, ONLY_HEAD);
+    this(name, SINGLE_HEAD_INCARNATION);
   }
 
   /**
    * Creates a target that several heads serve.
    *
-   * @param head the incarnation ID of this head, as in {@link NexusSession}
+   * @param headIncarnation the incarnation ID of this head, as in {@link NexusSession}
    */
-  public ScsiTarget(String name, long head) {
+  public ScsiTarget(String name, long headIncarnation) {
     this.name = name;
-    this.head = head;
+    this.headIncarnation = headIncarnation;
   }
 
   public String name() {
@@ -55,7 +55,7 @@ public final class ScsiTarget {
 
   /** Exports a unit to all initiators, replacing any unit with the same LUN. */
   public synchronized void map(int lun, LogicalUnit unit) {
-    checkArgument(lun >= 0 && lun <= LunNumberCodec.HIGHEST, "LUN %s", lun);
+    checkArgument(lun >= 0 && lun <= LunNumberCodec.MAX_LUN, "LUN %s", lun);
     var next = new TreeMap<>(units);
     next.put(lun, unit);
     publish(next);
@@ -88,20 +88,22 @@ public final class ScsiTarget {
     var registrant = new Registrant(initiator, new TargetPort(name, group));
     return new DefaultNexus(
         this,
-        new NexusSession(registrant, head, sessions.incrementAndGet()),
-        DefaultNexus.Kind.OWN);
+        new NexusSession(registrant, headIncarnation, lastSessionNumber.incrementAndGet()),
+        DefaultNexus.Kind.LOCAL);
   }
 
   /**
    * Starts executing commands that another head forwards to this head.
    *
    * @param session the session of an initiator on the other head
-   * @param isKnown whether the session has sent commands to this head before. The earlier commands
+   * @param resumed whether the session has sent commands to this head before. The earlier commands
    *     used a {@link ForwardedInitiatorSession} that no longer exists
    */
-  public ForwardedInitiatorSession acceptGuest(NexusSession session, boolean isKnown) {
+  public ForwardedInitiatorSession acceptForwardedSession(NexusSession session, boolean resumed) {
     return new ForwardedInitiatorSession(
         new DefaultNexus(
-            this, session, isKnown ? DefaultNexus.Kind.KNOWN_GUEST : DefaultNexus.Kind.GUEST));
+            this,
+            session,
+            resumed ? DefaultNexus.Kind.FORWARDED_RESUMED : DefaultNexus.Kind.FORWARDED));
   }
 }

@@ -26,7 +26,9 @@ import org.jspecify.annotations.Nullable;
  * request and its data, and checks whether the LUN record allows the command. {@link
  * ScsiTaskDispatcher} executes the task.
  *
- * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for it, and then with the {@link LunRecordAccessor}, so that a change to the LUN record can wait for it. It removes both registrations before its result is reported.
+ * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for it, and
+ * then with the {@link LunRecordAccessor}, so that a change to the LUN record can wait for it. It
+ * removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -36,11 +38,11 @@ final class ScsiTask extends ScsiRequest {
 
   private final TaskSet tasks;
 
-  private final long takes;
-  private final long gives;
+  private final long dataOutLength;
+  private final long dataInLength;
 
   /** Whether the command transfers too much data to be executed in one piece. */
-  private final boolean isLong;
+  private final boolean oversized;
 
   /** The pending unit attentions of this nexus for the unit. */
   private final UnitAttentions attentions;
@@ -49,7 +51,7 @@ final class ScsiTask extends ScsiRequest {
    * The locked block range of the split write that contains this task, or null if this task is not
    * a piece of a split write.
    */
-  private final SplitWriteRangeLock.@Nullable Range place;
+  private final SplitWriteRangeLock.@Nullable Range lockRange;
 
   private final TaskState state;
 
@@ -60,7 +62,7 @@ final class ScsiTask extends ScsiRequest {
   private ByteBuffer data = NO_DATA;
 
   /** Whether this task has locked the unit's LUN record against changes. */
-  private boolean inside;
+  private boolean recordLocked;
 
   /**
    * Whether this task is a write that may have been forwarded to the master head. {@link
@@ -75,7 +77,7 @@ final class ScsiTask extends ScsiRequest {
    * The version that the LUN record had when another head accepted this task and forwarded it. The
    * value is 0 if the task was not forwarded or the version is not known.
    */
-  private long sentAt;
+  private long forwardedVersion;
 
   /**
    * Creates a task.
@@ -87,8 +89,8 @@ final class ScsiTask extends ScsiRequest {
         nexus,
         unit,
         cdb,
-        unit == null ? nexus.strays() : unit.tasks(),
-        unit == null || nexus.isGuest() ? NO_ATTENTIONS : unit.attentions(),
+        unit == null ? nexus.unmappedLunTasks() : unit.tasks(),
+        unit == null || nexus.isForwarded() ? NO_ATTENTIONS : unit.attentions(),
         null);
   }
 
@@ -98,54 +100,54 @@ final class ScsiTask extends ScsiRequest {
       Cdb cdb,
       TaskSet tasks,
       UnitAttentions attentions,
-      SplitWriteRangeLock.@Nullable Range place) {
+      SplitWriteRangeLock.@Nullable Range lockRange) {
     super(nexus, unit, cdb);
     this.tasks = tasks;
     this.state = new TaskState(tasks);
     this.attentions = attentions;
-    this.place = place;
-    this.refusal = malformed();
-    long wanted = 0;
-    long returned = 0;
-    boolean tooMuch = false;
+    this.lockRange = lockRange;
+    this.refusal = cdbError();
+    long outLength = 0;
+    long inLength = 0;
+    boolean tooLarge = false;
     if (refusal == null) {
       try {
-        if (opcode().span() != CdbLayout.NONE) {
+        if (definition().layout() != CdbLayout.NONE) {
           checkRange();
         }
-        wanted = opcode().takes().of(this);
-        returned = opcode().gives().of(this);
-        tooMuch = Math.max(wanted, returned) > BlockLimits.TRANSFER_BYTES;
-        if (tooMuch) {
-          throw wrongLength();
+        outLength = definition().dataOut().of(this);
+        inLength = definition().dataIn().of(this);
+        tooLarge = Math.max(outLength, inLength) > BlockLimits.MAX_TRANSFER_BYTES;
+        if (tooLarge) {
+          throw invalidLengthError();
         }
-        if (wanted > 0) {
+        if (outLength > 0) {
           checkAdmissionEarly();
         }
       } catch (ScsiStatusException e) {
         refusal = e;
       }
     }
-    this.takes = refusal == null ? wanted : 0;
-    this.gives = refusal == null ? returned : 0;
-    this.isLong = tooMuch;
+    this.dataOutLength = refusal == null ? outLength : 0;
+    this.dataInLength = refusal == null ? inLength : 0;
+    this.oversized = tooLarge;
   }
 
   /**
    * Returns whether the command is valid except that its transfer is too large to execute in one
    * piece.
    */
-  boolean isLong() {
-    return isLong;
+  boolean isOversized() {
+    return oversized;
   }
 
   /**
    * Returns a separate command for a subset of this command's blocks. An abort of this command also
    * applies to every piece. Only the first piece reports pending unit attentions.
    */
-  ScsiTask piece(long from, long count, SplitWriteRangeLock.Range at) {
-    UnitAttentions toTell = from == first() ? attentions : NO_ATTENTIONS;
-    return new ScsiTask(nexus(), unitNexus(), cdb().withRange(from, count), tasks, toTell, at);
+  ScsiTask piece(long from, long count, SplitWriteRangeLock.Range range) {
+    UnitAttentions toReport = from == firstBlock() ? attentions : NO_ATTENTIONS;
+    return new ScsiTask(nexus(), unitNexus(), cdb().withRange(from, count), tasks, toReport, range);
   }
 
   /**
@@ -157,16 +159,16 @@ final class ScsiTask extends ScsiRequest {
     if (unitBlocks() > 0) {
       return null;
     }
-    Cdb read = new Cdb(new byte[] {READ_16}).withRange(first() + blocks(), 0);
+    Cdb read = new Cdb(new byte[] {READ_16}).withRange(firstBlock() + blocks(), 0);
     return new ScsiTask(nexus(), unitNexus(), read, tasks, NO_ATTENTIONS, null);
   }
 
   /**
    * Records which version of the LUN record the forwarding head used; see {@link
-   * ForwardedInitiatorSession#take}. Must be called before the task starts.
+   * ForwardedInitiatorSession#accept}. Must be called before the task starts.
    */
-  void sentAt(long versionThere) {
-    sentAt = versionThere;
+  void setForwardedVersion(long senderVersion) {
+    forwardedVersion = senderVersion;
   }
 
   // ---- data
@@ -181,25 +183,25 @@ final class ScsiTask extends ScsiRequest {
 
   /** Returns the data as a parameter list, and rejects the command if the list is incomplete. */
   ByteBuffer parameters() throws CheckCondition {
-    if (data.limit() < takes) {
+    if (data.limit() < dataOutLength) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
     return data;
   }
 
-  /** See {@link ScsiCommand#takes}. */
-  long takes() {
-    return takes;
+  /** See {@link ScsiCommand#dataOutLength}. */
+  long dataOutLength() {
+    return dataOutLength;
   }
 
-  /** See {@link ScsiCommand#gives}. */
-  long gives() {
-    return gives;
+  /** See {@link ScsiCommand#dataInLength}. */
+  long dataInLength() {
+    return dataInLength;
   }
 
   /** See {@link ScsiCommand#modifies}. */
   boolean modifies() {
-    return refusal == null && opcode().access().changes();
+    return refusal == null && definition().access().changesState();
   }
 
   // ---- the unit's gate
@@ -208,19 +210,19 @@ final class ScsiTask extends ScsiRequest {
    * Locks the unit's LUN record against changes, waiting if necessary, and checks the command
    * against the record.
    */
-  void enter() throws ScsiStatusException {
-    enter(attentions);
+  void lockRecord() throws ScsiStatusException {
+    lockRecord(attentions);
   }
 
-  private void enter(UnitAttentions attentions) throws ScsiStatusException {
-    if (opcode().access() == CommandAccessType.IDENTITY) {
+  private void lockRecord(UnitAttentions attentions) throws ScsiStatusException {
+    if (definition().access() == CommandAccessType.IDENTITY) {
       return;
     }
     try {
       LunRecord record = unit().state().enter();
-      inside = true;
+      recordLocked = true;
       if (isStale(record)) {
-        throw new TooLate();
+        throw new CommandExpiredException();
       }
       checkAccess(record, attentions);
     } catch (InterruptedException e) {
@@ -229,12 +231,12 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Locks the LUN record against changes like {@link #enter()}, but does not wait. Returns the LUN
-   * record, or null if the command cannot start now.
+   * Locks the LUN record against changes like {@link #lockRecord()}, but does not wait. Returns the
+   * LUN record, or null if the command cannot start now.
    */
-  @Nullable LunRecord tryEnter() throws ScsiStatusException {
+  @Nullable LunRecord tryLockRecord() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
-    inside = record != null;
+    recordLocked = record != null;
     if (record == null || isStale(record)) {
       return null;
     }
@@ -247,11 +249,11 @@ final class ScsiTask extends ScsiRequest {
    * proceed. The command may be refused if the record has changed or an abort has arrived in the
    * meantime.
    */
-  void enterAgain() throws ScsiStatusException {
-    leave();
+  void relockRecord() throws ScsiStatusException {
+    unlockRecord();
     checkNotAborted();
-    enter(NO_ATTENTIONS);
-    if (goesToMaster(unit().state().record())) {
+    lockRecord(NO_ATTENTIONS);
+    if (mustForwardToMaster(unit().state().record())) {
       throw new ScsiStatusException(
           ScsiStatus.BUSY); // The new master executes the command from the beginning.
     }
@@ -262,7 +264,7 @@ final class ScsiTask extends ScsiRequest {
    * preemption.
    */
   private boolean isStale(LunRecord record) {
-    return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
+    return forwardedVersion != 0 && modifies() && unit().hasAbortedSince(forwardedVersion, record);
   }
 
   private void checkAccess(LunRecord record, UnitAttentions attentions) throws ScsiStatusException {
@@ -270,14 +272,18 @@ final class ScsiTask extends ScsiRequest {
     if (record.sanitizing().isPresent()) {
       unit().sanitizer().resume(); // The sanitizer stops while its device is unavailable.
     }
-    PortGroupStateTracker groups = unit().shownGroups();
-    if (inside) {
+    PortGroupStateTracker groups = unit().groupStates();
+    if (recordLocked) {
       groups.reportChanges(record, Optional.empty());
     }
-    groups.check(record, opcode(), port(), attentions);
+    groups.check(record, definition(), port(), attentions);
     ScsiCommandAdmissionChecks.check(
-        record, opcode().access(), unit().shape().readOnly(), nexus().session(), attentions);
-    if (opcode().access().needsMedium() && !goesToMaster(record)) {
+        record,
+        definition().access(),
+        unit().properties().readOnly(),
+        nexus().session(),
+        attentions);
+    if (definition().access().needsMedium() && !mustForwardToMaster(record)) {
       checkRange(); // Check again, because the device may have been unavailable earlier.
       if (unitBlocks() == 0) {
         throw DeviceErrorToSenseMapper.unavailable(this);
@@ -302,22 +308,22 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Returns whether the command must be forwarded to the master. */
-  boolean goesToMaster(LunRecord record) throws ScsiStatusException {
-    boolean goes = opcode().isForMaster() && unit().isElsewhere(record);
-    if (goes && nexus().isGuest()) {
+  boolean mustForwardToMaster(LunRecord record) throws ScsiStatusException {
+    boolean mustForward = definition().requiresMaster() && unit().mustForwardToMaster(record);
+    if (mustForward && nexus().isForwarded()) {
       // The command came from the master, or the master has just changed.
       throw new ScsiStatusException(ScsiStatus.BUSY);
     }
-    return goes;
+    return mustForward;
   }
 
   /**
-   * Unlocks the LUN record, so that it can change. After this call, the command must do
-   * nothing that depends on the record.
+   * Unlocks the LUN record, so that it can change. After this call, the command must do nothing
+   * that depends on the record.
    */
-  void leave() {
-    if (inside) {
-      inside = false;
+  void unlockRecord() {
+    if (recordLocked) {
+      recordLocked = false;
       unit().state().leave();
     }
   }
@@ -327,9 +333,9 @@ final class ScsiTask extends ScsiRequest {
    * and the initiator is still waiting for it. The command must not access the unit after this
    * call.
    */
-  LunRecord change(LunRecord.Cause cause, LunRecordAccessor.Transition to)
+  LunRecord changeRecord(LunRecord.Cause cause, LunRecordAccessor.Transition transition)
       throws ScsiStatusException {
-    leave();
+    unlockRecord();
     try {
       return unit()
           .state()
@@ -337,10 +343,10 @@ final class ScsiTask extends ScsiRequest {
               new LunRecord.Change(cause, Optional.of(nexus().session())),
               record -> {
                 checkAccess(record, attentions);
-                if (!mayChange()) {
-                  throw new TooLate();
+                if (!mayModify()) {
+                  throw new CommandExpiredException();
                 }
-                LunRecord next = to.of(record);
+                LunRecord next = transition.apply(record);
                 LunRecordSizeLimit.check(record, next, cause, unit().state().maxBytes());
                 return next;
               });
@@ -358,10 +364,10 @@ final class ScsiTask extends ScsiRequest {
    * The exception for a command that has waited too long to be executed. This exception is thrown
    * if the caller has stopped waiting for the command, or may have stopped.
    */
-  static final class TooLate extends ScsiStatusException {
+  static final class CommandExpiredException extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
 
-    private TooLate() {
+    private CommandExpiredException() {
       super(ScsiStatus.BUSY);
     }
   }
@@ -369,29 +375,30 @@ final class ScsiTask extends ScsiRequest {
   // ---- overlapping long writes
 
   /**
-   * Returns whether the command can proceed without waiting for an overlapping write that is being executed in several pieces.
+   * Returns whether the command can proceed without waiting for an overlapping write that is being
+   * executed in several pieces.
    */
-  boolean hasTurn() {
+  boolean isRangeFree() {
     return refusal != null
-        || opcode().access() != CommandAccessType.WRITE
-        || unit().longWrites().isFree(this);
+        || definition().access() != CommandAccessType.WRITE
+        || unit().splitWriteLock().isFree(this);
   }
 
   /**
    * Returns whether the command can be forwarded to the master without conflicting with this head's
    * other writes.
    */
-  boolean mayForward() {
-    forwarded = place == null && opcode().access() == CommandAccessType.WRITE;
-    return !forwarded || unit().longWrites().tryBeginForward(this);
+  boolean tryBeginForward() {
+    forwarded = lockRange == null && definition().access() == CommandAccessType.WRITE;
+    return !forwarded || unit().splitWriteLock().tryBeginForward(this);
   }
 
   /**
    * Returns the block range that is locked for a split write, if this task is a piece of one; see
    * {@link #piece}.
    */
-  SplitWriteRangeLock.@Nullable Range place() {
-    return place;
+  SplitWriteRangeLock.@Nullable Range lockRange() {
+    return lockRange;
   }
 
   // ---- lifecycle
@@ -410,23 +417,24 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Activates the task, and returns whether it may run. It stays active until {@link
-   * #pause} or {@link #end}.
+   * Activates the task, and returns whether it may run. It stays active until {@link #pause} or
+   * {@link #end}.
    */
-  boolean begin(@Nullable ByteBuffer given, Caller by) {
+  boolean begin(@Nullable ByteBuffer dataOut, Caller startedBy) {
     if (!state.begin()) {
       return false;
     }
-    data = given == null ? NO_DATA : given;
-    caller = by;
+    data = dataOut == null ? NO_DATA : dataOut;
+    caller = startedBy;
     return true;
   }
 
   /**
-   * Returns whether the command may still modify the logical unit. The command calls this method just before it writes, when it no longer has to wait for anything.
+   * Returns whether the command may still modify the logical unit. The command calls this method
+   * just before it writes, when it no longer has to wait for anything.
    */
-  boolean mayChange() {
-    return !state.isAborted() && hasTurn() && caller().mayBegin();
+  boolean mayModify() {
+    return !state.isAborted() && isRangeFree() && caller().mayBegin();
   }
 
   /** Throws an exception if the command has been aborted. */
@@ -441,7 +449,7 @@ final class ScsiTask extends ScsiRequest {
    * aborted.
    */
   boolean pause() {
-    leaveUnit();
+    releaseLocks();
     return state.pause();
   }
 
@@ -449,25 +457,25 @@ final class ScsiTask extends ScsiRequest {
    * Pauses the task. Returns null if the task can be executed again. If the task was aborted,
    * returns the result that reports the abort.
    */
-  @Nullable ScsiResult pausedOrAborted() {
-    return pause() ? null : aborted();
+  @Nullable ScsiResult pauseForRetry() {
+    return pause() ? null : abortedResult();
   }
 
   /** Ends the task and returns the result for the initiator. */
   ScsiResult end(ScsiResult result) {
-    leaveUnit();
+    releaseLocks();
     if (state.end()) {
       return result;
     }
     result.release();
-    return aborted();
+    return abortedResult();
   }
 
-  private void leaveUnit() {
-    leave();
+  private void releaseLocks() {
+    unlockRecord();
     if (forwarded) {
       forwarded = false;
-      unit().longWrites().endForward(this);
+      unit().splitWriteLock().endForward(this);
     }
   }
 
@@ -475,32 +483,33 @@ final class ScsiTask extends ScsiRequest {
    * Reports the result of an asynchronous command to the code that started it. This method must not
    * block.
    */
-  void ended(ScsiResult result) {
-    caller().ended(end(result));
+  void complete(ScsiResult result) {
+    caller().onEnded(end(result));
   }
 
   /** Handles an asynchronous transfer that did not succeed. */
-  void ended(Transfer.Outcome outcome) {
+  void complete(Transfer.Outcome outcome) {
     if (outcome instanceof Transfer.Failed(DeviceException cause)
         && cause.failure() != IoFailure.MEDIUM) {
-      ended(refused(DeviceErrorToSenseMapper.refusal(cause, this)));
+      complete(refusalResult(DeviceErrorToSenseMapper.toStatusException(cause, this)));
     } else { // Retry the command on a thread, which reports the failure in more detail.
-      caller().ended(pausedOrAborted());
+      caller().onEnded(pauseForRetry());
     }
   }
 
   /** Returns the result of an aborted command. */
-  ScsiResult aborted() {
-    if (refusal instanceof CheckCondition unheard && unheard.sense().key() == UNIT_ATTENTION) {
+  ScsiResult abortedResult() {
+    if (refusal instanceof CheckCondition unreported
+        && unreported.sense().key() == UNIT_ATTENTION) {
       // The next command reports the unit attention instead.
-      attentions.add(unheard.sense().code());
+      attentions.add(unreported.sense().code());
     }
-    return tasks.isAborted() ? tasks.end() : ScsiResult.UNANSWERED;
+    return tasks.isAborted() ? tasks.abortResult() : ScsiResult.UNANSWERED;
   }
 
   /** Refuses the command, so that it does not start or continue. */
-  void refuse(ScsiStatusException why) {
-    refusal = why;
+  void refuse(ScsiStatusException reason) {
+    refusal = reason;
   }
 
   boolean isRefused() {
@@ -508,16 +517,16 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Returns the result of a command for which {@link #isRefused} is true. */
-  ScsiResult refused() {
-    return refused(requireNonNull(refusal));
+  ScsiResult refusalResult() {
+    return refusalResult(requireNonNull(refusal));
   }
 
   /** Returns the result for a refusal, with sense data in the unit's format. */
-  ScsiResult refused(ScsiStatusException why) {
-    if (!(why instanceof CheckCondition wrong)) {
-      return ScsiResult.of(why.status());
+  ScsiResult refusalResult(ScsiStatusException reason) {
+    if (!(reason instanceof CheckCondition condition)) {
+      return ScsiResult.of(reason.status());
     }
     boolean descriptors = hasUnit() && unit().state().record().modes().descriptorSense();
-    return ScsiResult.of(wrong.sense(), descriptors);
+    return ScsiResult.of(condition.sense(), descriptors);
   }
 }

@@ -38,18 +38,18 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
   private final ScsiTask task;
-  private final ScsiCommandDefinition opcode;
+  private final ScsiCommandDefinition definition;
 
   /**
    * Whether the other head forwarded the command because this head owns the command's block ranges.
    * If this head cannot execute a forwarded command immediately, the other head executes the
    * command itself.
    */
-  private boolean isVisit;
+  private boolean sentToRangeOwner;
 
   ScsiTaskDispatcher(ScsiTask task) {
     this.task = task;
-    this.opcode = task.opcode();
+    this.definition = task.definition();
   }
 
   ScsiTask task() {
@@ -57,27 +57,27 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   @Override
-  public long takes() {
-    return task.takes();
+  public long dataOutLength() {
+    return task.dataOutLength();
   }
 
   @Override
-  public boolean takesExactly() {
-    return !task.isRefused() && opcode.takes().isExact();
+  public boolean requiresExactLength() {
+    return !task.isRefused() && definition.dataOut().isExact();
   }
 
   @Override
-  public long gives() {
-    return task.gives();
+  public long dataInLength() {
+    return task.dataInLength();
   }
 
   @Override
-  public long piece() {
-    return Math.max(takes(), gives());
+  public long pieceLength() {
+    return Math.max(dataOutLength(), dataInLength());
   }
 
   @Override
-  public @Nullable ScsiCommand rest() {
+  public @Nullable ScsiCommand remainder() {
     return null;
   }
 
@@ -99,23 +99,26 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   // ---- Execution without a thread
 
   private boolean canStart() {
-    return !task.isRefused() && opcode.starter() != null && task.blocks() > 0 && task.hasTurn();
+    return !task.isRefused()
+        && definition.starter() != null
+        && task.blocks() > 0
+        && task.isRangeFree();
   }
 
   @Override
-  public SharedRanges.Visit visit() {
-    isVisit = true;
+  public SharedRanges.Visit admitAsRangeOwner() {
+    sentToRangeOwner = true;
     return canStart()
         ? task.unit().device().ranges().visit(task.offset(), task.bytes(), task.modifies())
         : SharedRanges.Visit.REFUSED;
   }
 
   @Override
-  public boolean start(Batch batch, @Nullable ByteBuffer given, Caller by) {
+  public boolean start(Batch batch, @Nullable ByteBuffer data, Caller caller) {
     if (!canStart()
         || task.bytes() > MAX_ASYNC_BYTES
-        || takes() != (given == null ? 0 : given.remaining())
-        || !task.begin(given, by)) {
+        || dataOutLength() != (data == null ? 0 : data.remaining())
+        || !task.begin(data, caller)) {
       return false;
     }
     boolean started = false;
@@ -131,15 +134,15 @@ final class ScsiTaskDispatcher implements ScsiCommand {
 
   private boolean enterAndStart(Batch batch) {
     try {
-      LunRecord record = task.tryEnter();
+      LunRecord record = task.tryLockRecord();
       if (record == null) {
         return false;
       }
       boolean started =
-          task.goesToMaster(record)
-              ? startAtMaster(batch)
-              : requireNonNull(opcode.starter()).start(task, batch);
-      return started || startAtNeighbour(batch);
+          task.mustForwardToMaster(record)
+              ? forwardToMaster(batch)
+              : requireNonNull(definition.starter()).start(task, batch);
+      return started || forwardToRangeOwner(batch);
     } catch (ScsiStatusException e) {
       task.refuse(e); // The execute method reports the refusal.
       return false;
@@ -147,56 +150,59 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns the forwarder that sends commands to the master head. It exists whenever a task has to be forwarded.
+   * Returns the forwarder that sends commands to the master head. It exists whenever a task has to
+   * be forwarded.
    */
-  private LunMasterCommandForwarder masterPath() {
-    return requireNonNull(task.unit().groups().proxy());
+  private LunMasterCommandForwarder masterForwarder() {
+    return requireNonNull(task.unit().groups().masterForwarder());
   }
 
-  private boolean startAtMaster(Batch batch) {
-    task.leave(); // See enterAndHandle for the reason.
-    return new ForwardedScsiCommand(task).start(masterPath(), batch);
+  private boolean forwardToMaster(Batch batch) {
+    task.unlockRecord(); // See enterAndHandle for the reason.
+    return new ForwardedScsiCommand(task).start(masterForwarder(), batch);
   }
 
   /**
    * Forwards the command to the other head if that head holds the range locks for the command's
    * blocks. Forwarding avoids the wait for those locks to move to this head.
    */
-  private boolean startAtNeighbour(Batch batch) {
-    LunMasterCommandForwarder neighbour = task.unit().groups().neighbour();
-    if (neighbour == null || task.nexus().isGuest()) {
+  private boolean forwardToRangeOwner(Batch batch) {
+    LunMasterCommandForwarder peer = task.unit().groups().peerForwarder();
+    if (peer == null || task.nexus().isForwarded()) {
       return false;
     }
     SharedRanges ranges = task.unit().device().ranges();
     if (!ranges.areElsewhere(task.offset(), task.bytes())) {
       return false;
     }
-    task.leave(); // See enterAndHandle for the reason.
-    return new CommandForwardedToRangeOwner(task, ranges).start(neighbour, batch);
+    task.unlockRecord(); // See enterAndHandle for the reason.
+    return new CommandForwardedToRangeOwner(task, ranges).start(peer, batch);
   }
 
   // ---- Execution on a thread
 
   @Override
-  public @Nullable ScsiResult execute(@Nullable ByteBuffer given, Caller by) {
-    task.readList(given);
-    if (task.hasTurn()) {
-      return executeInTurn(given, by);
+  public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
+    task.readUnmapList(data);
+    if (task.isRangeFree()) {
+      return executeNow(data, caller);
     }
-    if (isAwaitedElsewhere()) {
+    if (wouldRiskDeadlock()) {
       return null;
     }
-    SplitWriteRangeLock others = task.unit().longWrites();
+    SplitWriteRangeLock rangeLock = task.unit().splitWriteLock();
     try {
-      return others.awaitTurn(task, by) ? executeInTurn(given, by) : null;
+      return rangeLock.awaitTurn(task, caller) ? executeNow(data, caller) : null;
     } finally {
-      others.endTurn(task);
+      rangeLock.endTurn(task);
     }
   }
 
   /**
-   * Returns whether waiting could deadlock, because the command came from another head that may also be executing writes for this one. When two heads forward writes to each other, a forwarded command could deadlock if it
-   * waited for a long (multi-piece) write. The deadlock would be the following cycle:
+   * Returns whether waiting could deadlock, because the command came from another head that may
+   * also be executing writes for this one. When two heads forward writes to each other, a forwarded
+   * command could deadlock if it waited for a long (multi-piece) write. The deadlock would be the
+   * following cycle:
    *
    * <ol>
    *   <li>The command waits for a long write on this head.
@@ -205,17 +211,18 @@ final class ScsiTaskDispatcher implements ScsiCommand {
    *   <li>The other head's long write waits for the command.
    * </ol>
    */
-  private boolean isAwaitedElsewhere() {
+  private boolean wouldRiskDeadlock() {
     LogicalUnit unit = task.unit();
-    return isVisit || (task.nexus().isGuest() && unit.isElsewhere(unit.state().record()));
+    return sentToRangeOwner
+        || (task.nexus().isForwarded() && unit.mustForwardToMaster(unit.state().record()));
   }
 
-  private @Nullable ScsiResult executeInTurn(@Nullable ByteBuffer given, Caller by) {
-    if (!task.begin(given, by)) {
-      return task.aborted();
+  private @Nullable ScsiResult executeNow(@Nullable ByteBuffer data, Caller caller) {
+    if (!task.begin(data, caller)) {
+      return task.abortedResult();
     }
-    ScsiResult result = task.isRefused() ? task.refused() : run();
-    return result == null ? task.pausedOrAborted() : task.end(result);
+    ScsiResult result = task.isRefused() ? task.refusalResult() : run();
+    return result == null ? task.pauseForRetry() : task.end(result);
   }
 
   /**
@@ -224,39 +231,39 @@ final class ScsiTaskDispatcher implements ScsiCommand {
    */
   private @Nullable ScsiResult run() {
     try {
-      return opcode.access().changes()
-          ? new ClientLivenessCheck(task::mayChange).run(this::enterAndHandle)
+      return definition.access().changesState()
+          ? new ClientLivenessCheck(task::mayModify).run(this::enterAndHandle)
           : enterAndHandle();
     } catch (ClientLivenessCheck.ExpiredException e) {
       return null;
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));
-      return task.refused(DeviceErrorToSenseMapper.refusal(e, task));
+      return task.refusalResult(DeviceErrorToSenseMapper.toStatusException(e, task));
     } catch (OutOfMemoryError e) {
       // The buffers are exhausted, but other commands will release theirs soon.
       LOG.log(Level.WARNING, () -> "%s: %s".formatted(task.describe(), e));
       return ScsiResult.of(ScsiStatus.BUSY);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, task::describe, e);
-      return task.refused(new CheckCondition(Sense.INTERNAL_FAILURE));
+      return task.refusalResult(new CheckCondition(Sense.INTERNAL_FAILURE));
     }
   }
 
   private @Nullable ScsiResult enterAndHandle() throws IOException {
     try {
-      task.enter();
-      if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
+      task.lockRecord();
+      if (task.hasUnit() && task.mustForwardToMaster(task.unit().state().record())) {
         // Leave the gate, so that changes of the LUN record do not wait for this command. The
         // master checks the command again.
-        task.leave();
-        return new ForwardedScsiCommand(task).execute(masterPath());
+        task.unlockRecord();
+        return new ForwardedScsiCommand(task).execute(masterForwarder());
       }
-      return opcode.handler().run(task);
-    } catch (ScsiTask.TooLate e) {
+      return definition.handler().run(task);
+    } catch (ScsiTask.CommandExpiredException e) {
       return null;
     } catch (ScsiStatusException e) {
       task.refuse(e);
-      return task.refused();
+      return task.refusalResult();
     }
   }
 }

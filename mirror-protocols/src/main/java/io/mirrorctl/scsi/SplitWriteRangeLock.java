@@ -28,19 +28,19 @@ final class SplitWriteRangeLock {
 
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition ended = lock.newCondition();
+  private final Condition released = lock.newCondition();
 
   /**
    * The block ranges of the writes that are currently being executed in several pieces (long
    * writes). Modified only under the lock.
    */
-  private volatile ImmutableList<Range> places = ImmutableList.of();
+  private volatile ImmutableList<Range> lockedRanges = ImmutableList.of();
 
   /**
    * The ordinary (single-piece) writes that this head has forwarded to the unit's master. This head
    * does not know when the master starts these writes.
    */
-  private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
+  private final Set<ScsiTask> forwardedWrites = ConcurrentHashMap.newKeySet();
 
   /**
    * The ordinary writes that had to wait for a long write, which is one that runs in several
@@ -80,8 +80,8 @@ final class SplitWriteRangeLock {
 
   /** Returns whether no other write currently blocks the command. */
   boolean isFree(ScsiTask task) {
-    for (Range place : places) {
-      if (place != task.place() && place.overlaps(task)) {
+    for (Range range : lockedRanges) {
+      if (range != task.lockRange() && range.overlaps(task)) {
         return false;
       }
     }
@@ -89,20 +89,21 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Registers a write that is about to be forwarded to the master. Any overlapping split write must wait until {@link #endForward} is called.
+   * Registers a write that is about to be forwarded to the master. Any overlapping split write must
+   * wait until {@link #endForward} is called.
    *
    * @return false if a long write blocks the write
    */
   boolean tryBeginForward(ScsiTask task) {
     // Register before checking, because a long write also registers first and then checks this set.
-    atMaster.add(task);
+    forwardedWrites.add(task);
     return isFree(task);
   }
 
   /** Records that the master is no longer executing the write. */
   void endForward(ScsiTask task) {
-    atMaster.remove(task);
-    if (!places.isEmpty()) {
+    forwardedWrites.remove(task);
+    if (!lockedRanges.isEmpty()) {
       signal();
     }
   }
@@ -114,9 +115,9 @@ final class SplitWriteRangeLock {
    *
    * @return false if the command may not wait any longer
    */
-  boolean awaitTurn(ScsiTask task, ScsiCommand.Caller by) {
+  boolean awaitTurn(ScsiTask task, ScsiCommand.Caller caller) {
     queued.add(task);
-    return await(() -> isFree(task) || task.state().isOver(), by);
+    return await(() -> isFree(task) || task.state().isFinished(), caller);
   }
 
   /** Removes a command from the wait queue, because it has ended or is no longer waiting. */
@@ -127,44 +128,45 @@ final class SplitWriteRangeLock {
 
   /**
    * Waits until no other write blocks the range, and then excludes other writes from the range
-   * until {@link #leave} is called. See {@link #awaitTurn}.
+   * until {@link #release} is called. See {@link #awaitTurn}.
    *
    * @param piece the first piece of the write
    */
-  boolean enter(Range place, ScsiTask piece, ScsiCommand.Caller by) {
+  boolean acquire(Range range, ScsiTask piece, ScsiCommand.Caller caller) {
     return await(
-        () -> piece.state().isOver() || (tryClaim(place) && !overlapsForwardedWrite(place)), by);
+        () -> piece.state().isFinished() || (tryClaim(range) && !overlapsForwardedWrite(range)),
+        caller);
   }
 
   /**
    * Claims the range if possible, and returns whether it is claimed. The caller must hold the lock.
    */
-  private boolean tryClaim(Range place) {
-    if (places.contains(place)) {
+  private boolean tryClaim(Range range) {
+    if (lockedRanges.contains(range)) {
       return true;
     }
-    boolean enters =
-        places.stream().noneMatch(one -> one.overlaps(place))
-            && queued.stream().noneMatch(place::overlaps);
-    if (enters) {
-      places = ImmutableList.<Range>builder().addAll(places).add(place).build();
+    boolean claimable =
+        lockedRanges.stream().noneMatch(one -> one.overlaps(range))
+            && queued.stream().noneMatch(range::overlaps);
+    if (claimable) {
+      lockedRanges = ImmutableList.<Range>builder().addAll(lockedRanges).add(range).build();
     }
-    return enters;
+    return claimable;
   }
 
-  private boolean overlapsForwardedWrite(Range place) {
-    return atMaster.stream().anyMatch(place::overlaps);
+  private boolean overlapsForwardedWrite(Range range) {
+    return forwardedWrites.stream().anyMatch(range::overlaps);
   }
 
-  private boolean await(BooleanSupplier reached, ScsiCommand.Caller by) {
+  private boolean await(BooleanSupplier condition, ScsiCommand.Caller caller) {
     lock.lock();
     try {
-      while (!reached.getAsBoolean()) {
-        long left = by.mayWaitFor();
+      while (!condition.getAsBoolean()) {
+        long left = caller.maxWaitNanos();
         if (left <= 0) {
           return false;
         }
-        env.await(lock, ended, Math.min(left, POLL_INTERVAL_NANOS));
+        env.await(lock, released, Math.min(left, POLL_INTERVAL_NANOS));
       }
       return true;
     } catch (InterruptedException e) { // Only the end of a connection interrupts the thread.
@@ -176,10 +178,13 @@ final class SplitWriteRangeLock {
   }
 
   /** Releases the range of a write that has ended or will not continue. */
-  void leave(Range place) {
+  void release(Range range) {
     lock.lock();
     try {
-      places = places.stream().filter(one -> one != place).collect(ImmutableList.toImmutableList());
+      lockedRanges =
+          lockedRanges.stream()
+              .filter(one -> one != range)
+              .collect(ImmutableList.toImmutableList());
     } finally {
       lock.unlock();
     }
@@ -189,7 +194,7 @@ final class SplitWriteRangeLock {
   private void signal() {
     lock.lock();
     try {
-      ended.signalAll();
+      released.signalAll();
     } finally {
       lock.unlock();
     }

@@ -35,45 +35,46 @@ final class SupportedOpcodes {
     int action = cdb.u16(4);
     ByteBuffer data =
         switch (cdb.u8(2) & 7) {
-          case 0 -> all(unit, timeouts);
+          case 0 -> reportAll(unit, timeouts);
           case 1 -> {
-            check(!OpcodeTable.hasActions(opcode, unit), 3);
-            yield one(OpcodeTable.find(opcode, 0, unit), timeouts);
+            check(!OpcodeTable.hasServiceActions(opcode, unit), 3);
+            yield reportOne(OpcodeTable.find(opcode, 0, unit), timeouts);
           }
           case 2 -> {
             check(
-                OpcodeTable.find(opcode, 0, unit) == null || OpcodeTable.hasActions(opcode, unit),
+                OpcodeTable.find(opcode, 0, unit) == null
+                    || OpcodeTable.hasServiceActions(opcode, unit),
                 3);
-            yield one(OpcodeTable.find(opcode, action, unit), timeouts);
+            yield reportOne(OpcodeTable.find(opcode, action, unit), timeouts);
           }
-          case 3 -> one(OpcodeTable.find(opcode, action, unit), timeouts);
-          default -> throw new CheckCondition(Sense.inCdb(2, 2));
+          case 3 -> reportOne(OpcodeTable.find(opcode, action, unit), timeouts);
+          default -> throw new CheckCondition(Sense.invalidCdbField(2, 2));
         };
     return ScsiResult.of(data.flip(), cdb.u32(6));
   }
 
-  private static void check(boolean right, int field) throws CheckCondition {
-    if (!right) {
-      throw new CheckCondition(Sense.inCdb(field));
+  private static void check(boolean valid, int field) throws CheckCondition {
+    if (!valid) {
+      throw new CheckCondition(Sense.invalidCdbField(field));
     }
   }
 
-  private static ByteBuffer all(LogicalUnit unit, boolean timeouts) {
+  private static ByteBuffer reportAll(LogicalUnit unit, boolean timeouts) {
     List<ScsiCommandDefinition> rows =
         OpcodeTable.ALL.stream().filter(row -> row.isSupportedBy(unit)).toList();
     int bytes = rows.size() * (8 + (timeouts ? TIMEOUTS_BYTES : 0));
     ByteBuffer data = ByteBuffer.allocate(4 + bytes).putInt(bytes);
     for (ScsiCommandDefinition row : rows) {
       data.put((byte) row.code()).put((byte) 0);
-      data.putShort((short) row.action()).put((byte) 0);
-      data.put((byte) ((timeouts ? 2 : 0) | (row.hasAction() ? 1 : 0)));
+      data.putShort((short) row.serviceAction()).put((byte) 0);
+      data.put((byte) ((timeouts ? 2 : 0) | (row.hasServiceAction() ? 1 : 0)));
       data.putShort((short) row.length());
       putTimeouts(data, timeouts);
     }
     return data;
   }
 
-  private static ByteBuffer one(@Nullable ScsiCommandDefinition row, boolean timeouts) {
+  private static ByteBuffer reportOne(@Nullable ScsiCommandDefinition row, boolean timeouts) {
     ByteBuffer data = ByteBuffer.allocate(4 + 32 + TIMEOUTS_BYTES).put((byte) 0);
     if (row == null) {
       return data.put((byte) NOT_SUPPORTED).putShort((short) 0);

@@ -41,7 +41,7 @@ final class TargetPortGroupCommands {
                   TargetPortGroupCommands::set)
               .multiHeadOnly()
               .acceptedIn(AccessState.UNAVAILABLE)
-              .taking(TargetPortGroupCommands::listLength));
+              .withDataOut(TargetPortGroupCommands::listLength));
 
   private static final int EXTENDED = 1;
 
@@ -59,8 +59,8 @@ final class TargetPortGroupCommands {
    */
   private static final int SUPPORTED_STATES = 0x8f;
 
-  private static final int LENGTH_AT = 6;
-  private static final int DESCRIPTOR = 4;
+  private static final int LENGTH_OFFSET = 6;
+  private static final int DESCRIPTOR_BYTES = 4;
   private static final int MAX_DESCRIPTORS = 256;
 
   /** The sense data for "hardware error: SET TARGET PORT GROUPS command failed". */
@@ -71,9 +71,9 @@ final class TargetPortGroupCommands {
   private static ScsiResult report(ScsiTask task) throws CheckCondition {
     int format = task.cdb().u8(1) >> 5;
     if (format > EXTENDED) {
-      throw new CheckCondition(Sense.inCdb(1, 7));
+      throw new CheckCondition(Sense.invalidCdbField(1, 7));
     }
-    List<PortGroup> groups = task.unit().groups().by(task.unit().state().record());
+    List<PortGroup> groups = task.unit().groups().groupsFor(task.unit().state().record());
     int bytes = groups.stream().mapToInt(group -> 8 + 4 * group.ports().size()).sum();
     ByteBuffer data = ByteBuffer.allocate(8 + bytes);
     if (format == EXTENDED) {
@@ -91,9 +91,10 @@ final class TargetPortGroupCommands {
   }
 
   private static long listLength(ScsiTask task) throws CheckCondition {
-    long length = task.cdb().u32(LENGTH_AT);
-    if (length % DESCRIPTOR != 0 || length > DESCRIPTOR + MAX_DESCRIPTORS * DESCRIPTOR) {
-      throw new CheckCondition(Sense.inCdb(LENGTH_AT));
+    long length = task.cdb().u32(LENGTH_OFFSET);
+    if (length % DESCRIPTOR_BYTES != 0
+        || length > DESCRIPTOR_BYTES + MAX_DESCRIPTORS * DESCRIPTOR_BYTES) {
+      throw new CheckCondition(Sense.invalidCdbField(LENGTH_OFFSET));
     }
     return length;
   }
@@ -106,26 +107,26 @@ final class TargetPortGroupCommands {
   }
 
   private static ScsiResult set(ScsiTask task) throws ScsiStatusException {
-    List<RequestedState> wanted = read(task);
-    if (!wanted.isEmpty()) {
-      task.change(Cause.ROLES, record -> next(record, wanted, task));
+    List<RequestedState> requested = read(task);
+    if (!requested.isEmpty()) {
+      task.changeRecord(Cause.ROLES, record -> chooseMaster(record, requested, task));
     }
     return ScsiResult.GOOD;
   }
 
   private static List<RequestedState> read(ScsiTask task) throws CheckCondition {
     ByteBuffer list = task.parameters();
-    List<PortGroup> groups = task.unit().groups().by(task.unit().state().record());
-    List<RequestedState> wanted = new ArrayList<>();
-    for (int at = DESCRIPTOR; at < list.limit(); at += DESCRIPTOR) {
+    List<PortGroup> groups = task.unit().groups().groupsFor(task.unit().state().record());
+    List<RequestedState> requested = new ArrayList<>();
+    for (int at = DESCRIPTOR_BYTES; at < list.limit(); at += DESCRIPTOR_BYTES) {
       AccessState state = state(list, at);
       int tag = Short.toUnsignedInt(list.getShort(at + 2));
       if (groups.stream().noneMatch(group -> group.tag() == tag)) {
-        throw new CheckCondition(Sense.inParameters(at + 2));
+        throw new CheckCondition(Sense.invalidParameterField(at + 2));
       }
-      wanted.add(new RequestedState(tag, state));
+      requested.add(new RequestedState(tag, state));
     }
-    return wanted;
+    return requested;
   }
 
   private static AccessState state(ByteBuffer list, int at) throws CheckCondition {
@@ -133,39 +134,43 @@ final class TargetPortGroupCommands {
     return Arrays.stream(AccessState.values())
         .filter(state -> state.code() == code && state != AccessState.TRANSITIONING)
         .findFirst()
-        .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
+        .orElseThrow(() -> new CheckCondition(Sense.invalidParameterField(at)));
   }
 
   /**
    * Chooses a master so that every port group gets its requested state, and returns the updated LUN
    * record.
    */
-  private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
-      throws ScsiStatusException {
+  private static LunRecord chooseMaster(
+      LunRecord record, List<RequestedState> requested, ScsiTask task) throws ScsiStatusException {
     PortGroups groups = task.unit().groups();
-    boolean isAway = false;
-    for (PortGroup group : candidates(groups.by(record), wanted)) {
-      Optional<LunRecord> next = groups.master(record, group.tag());
-      List<PortGroup> then = next.map(groups::by).orElse(List.of());
-      if (wanted.stream().allMatch(one -> one.isSatisfiedBy(then))) {
-        boolean waits =
-            !next.get().equals(record) && task.unit().masterWish().blocks(task.nexus().initiator());
-        if (waits && !alreadyActive(groups.by(record), wanted)) {
+    boolean headUnavailable = false;
+    for (PortGroup group : candidates(groups.groupsFor(record), requested)) {
+      Optional<LunRecord> next = groups.withMaster(record, group.tag());
+      List<PortGroup> resulting = next.map(groups::groupsFor).orElse(List.of());
+      if (requested.stream().allMatch(one -> one.isSatisfiedBy(resulting))) {
+        boolean mustWait =
+            !next.get().equals(record)
+                && task.unit().masterChoice().blocks(task.nexus().initiator());
+        if (mustWait && !alreadyActive(groups.groupsFor(record), requested)) {
           throw new ScsiStatusException(ScsiStatus.BUSY);
         }
-        return waits ? record : next.get();
+        return mustWait ? record : next.get();
       }
-      isAway |= next.isEmpty() && isWantedOptimized(group, wanted);
+      headUnavailable |= next.isEmpty() && isRequestedOptimized(group, requested);
     }
-    throw new CheckCondition(isAway ? FAILED : Sense.inParameters(DESCRIPTOR));
+    throw new CheckCondition(
+        headUnavailable ? FAILED : Sense.invalidParameterField(DESCRIPTOR_BYTES));
   }
 
   /**
-   * Returns whether every port group that the initiator wants optimized is already active. If so, the command succeeds instead of returning BUSY, because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has completed.
+   * Returns whether every port group that the initiator wants optimized is already active. If so,
+   * the command succeeds instead of returning BUSY, because a host suspends all I/O to the disk
+   * until SET TARGET PORT GROUPS has completed.
    */
-  private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
+  private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> requested) {
     return now.stream()
-        .filter(group -> isWantedOptimized(group, wanted))
+        .filter(group -> isRequestedOptimized(group, requested))
         .allMatch(group -> group.state().isActive());
   }
 
@@ -174,16 +179,17 @@ final class TargetPortGroupCommands {
    * asked to make a group optimized, that group comes first. The groups that are currently
    * optimized come next.
    */
-  private static List<PortGroup> candidates(List<PortGroup> groups, List<RequestedState> wanted) {
+  private static List<PortGroup> candidates(
+      List<PortGroup> groups, List<RequestedState> requested) {
     return groups.stream()
         .sorted(
-            Comparator.comparing((PortGroup group) -> !isWantedOptimized(group, wanted))
+            Comparator.comparing((PortGroup group) -> !isRequestedOptimized(group, requested))
                 .thenComparing(PortGroup::state))
         .toList();
   }
 
-  private static boolean isWantedOptimized(PortGroup group, List<RequestedState> wanted) {
-    return wanted.contains(new RequestedState(group.tag(), AccessState.OPTIMIZED));
+  private static boolean isRequestedOptimized(PortGroup group, List<RequestedState> requested) {
+    return requested.contains(new RequestedState(group.tag(), AccessState.OPTIMIZED));
   }
 
   /**
@@ -200,7 +206,7 @@ final class TargetPortGroupCommands {
     private final Env env;
     private volatile @Nullable Choice last;
 
-    private record Choice(String initiator, long at) {}
+    private record Choice(String initiator, long timeNanos) {}
 
     MasterChoice(Env env) {
       this.env = env;
@@ -208,8 +214,8 @@ final class TargetPortGroupCommands {
 
     /** Records a change of the LUN record. Every head is notified of every change. */
     void onChange(LunRecord.Change change) {
-      if (change.cause() == LunRecord.Cause.ROLES && change.by().isPresent()) {
-        String initiator = change.by().get().registrant().initiator().name();
+      if (change.cause() == LunRecord.Cause.ROLES && change.originator().isPresent()) {
+        String initiator = change.originator().get().registrant().initiator().name();
         last = new Choice(initiator, env.ticker().read());
       }
     }
@@ -219,10 +225,10 @@ final class TargetPortGroupCommands {
      * different initiator chose the master recently.
      */
     boolean blocks(InitiatorPort initiator) {
-      Choice wish = last;
-      return wish != null
-          && !wish.initiator.equals(initiator.name())
-          && env.ticker().read() - wish.at < HOLD_NANOS;
+      Choice choice = last;
+      return choice != null
+          && !choice.initiator.equals(initiator.name())
+          && env.ticker().read() - choice.timeNanos < HOLD_NANOS;
     }
   }
 }

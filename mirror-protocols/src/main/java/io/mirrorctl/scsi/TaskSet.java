@@ -24,7 +24,7 @@ final class TaskSet {
   private static final long ABORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   private final AtomicInteger running = new AtomicInteger();
-  private volatile ScsiResult end = ScsiResult.GOOD;
+  private volatile ScsiResult abortResult = ScsiResult.GOOD;
 
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition progress = lock.newCondition();
@@ -35,12 +35,12 @@ final class TaskSet {
    * running commands end soon.
    */
   boolean isAborted() {
-    return end.status() != ScsiStatus.GOOD;
+    return abortResult.status() != ScsiStatus.GOOD;
   }
 
   /** Returns the result to report for the commands in this set if they are aborted. */
-  ScsiResult end() {
-    return end;
+  ScsiResult abortResult() {
+    return abortResult;
   }
 
   /**
@@ -65,10 +65,10 @@ final class TaskSet {
   /**
    * Prevents any further command from starting.
    *
-   * @param with the result with which the commands end
+   * @param result the result with which the commands end
    */
-  void abort(ScsiResult with) {
-    end = with;
+  void abort(ScsiResult result) {
+    abortResult = result;
   }
 
   /** Waits until no command is running. */

@@ -45,12 +45,12 @@ final class TaskState {
    * aborted in the meantime.
    */
   boolean pause() {
-    boolean goesOn = state.compareAndSet(State.RUNNING, State.WAITING);
-    if (!goesOn) {
+    boolean paused = state.compareAndSet(State.RUNNING, State.WAITING);
+    if (!paused) {
       state.set(State.ENDED);
     }
     tasks.leave();
-    return goesOn && !tasks.isAborted();
+    return paused && !tasks.isAborted();
   }
 
   /** Marks the command as ended. Returns false if the command was aborted in the meantime. */
@@ -73,7 +73,7 @@ final class TaskState {
   }
 
   /** Returns whether the command was aborted before it began, or has ended. */
-  boolean isOver() {
+  boolean isFinished() {
     return state.get() == State.ENDED || tasks.isAborted();
   }
 

@@ -8,7 +8,7 @@ import io.mirrorctl.scsi.state.LunRecord.Change;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.Reservations;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.Optional;
@@ -32,7 +32,7 @@ final class UnitAttentions {
   static final int MEDIUM_CHANGED = 0x2800;
   static final int LUNS_CHANGED = 0x3f0e;
 
-  private static final int RESETS = 0x29;
+  private static final int RESET_ASC = 0x29;
 
   /** The pending conditions, without duplicates and with any reset first. */
   private final Deque<Integer> pending = new ArrayDeque<>();
@@ -41,35 +41,36 @@ final class UnitAttentions {
    * Whether any unit attention is pending. The flag makes it unnecessary to inspect the queue,
    * which is nearly always empty.
    */
-  private volatile boolean any;
+  private volatile boolean hasPending;
 
   /**
    * Queues the unit attentions that a session must receive after the LUN record has changed.
    * Nothing is queued if the session made the change itself.
    */
-  void add(LunRecord old, LunRecord now, NexusSession session) {
-    Change change = now.change();
-    Registrant who = session.registrant();
+  void add(LunRecord old, LunRecord current, NexusSession session) {
+    Change change = current.change();
+    Registrant registrant = session.registrant();
     if (change.cause() == Cause.RESET || change.cause() == Cause.START) {
       add(RESET); // A reset is also reported to the session that requested it.
     }
     if (change.isBy(session)) {
       return;
     }
-    if (!now.modes().equals(old.modes())) {
+    if (!current.modes().equals(old.modes())) {
       add(MODES_CHANGED);
     }
-    if (old.holds().ejected().isPresent() && now.holds().ejected().isEmpty()) {
+    if (old.volatileState().ejected().isPresent() && current.volatileState().ejected().isEmpty()) {
       add(MEDIUM_CHANGED);
     }
-    if (old.reservations().isRegistered(who)) {
-      addReservations(old.reservations(), now.reservations(), who, change.cause());
+    if (old.reservations().isRegistered(registrant)) {
+      addReservations(old.reservations(), current.reservations(), registrant, change.cause());
     }
   }
 
-  private void addReservations(Reservations old, Reservations now, Registrant who, Cause cause) {
-    if (now.isRegistered(who)) {
-      if (isLoss(old.held(), now.held())) {
+  private void addReservations(
+      Reservations old, Reservations current, Registrant registrant, Cause cause) {
+    if (current.isRegistered(registrant)) {
+      if (revokesAccess(old.held(), current.held())) {
         add(RESERVATIONS_RELEASED);
       }
     } else if (cause == Cause.CLEAR) {
@@ -83,10 +84,10 @@ final class UnitAttentions {
    * Returns whether a change of the reservation has taken access away from the initiators that are
    * still registered.
    */
-  private static boolean isLoss(Optional<Held> old, Optional<Held> now) {
+  private static boolean revokesAccess(Optional<Reservation> old, Optional<Reservation> current) {
     return old.isPresent()
-        && (now.isPresent()
-            ? now.get().type() != old.get().type()
+        && (current.isPresent()
+            ? current.get().type() != old.get().type()
             : old.get().type().forRegistrants());
   }
 
@@ -95,36 +96,36 @@ final class UnitAttentions {
    * reported is reported only once.
    */
   synchronized void add(int code) {
-    if (code >> 8 == RESETS) {
-      pending.removeIf(other -> other >> 8 == RESETS);
+    if (code >> 8 == RESET_ASC) {
+      pending.removeIf(other -> other >> 8 == RESET_ASC);
       pending.addFirst(code);
     } else if (!pending.contains(code)) {
       pending.addLast(code);
     }
-    any = true;
+    hasPending = true;
   }
 
   /** Fails the command with the pending reset condition, if there is one. */
   void reportReset() throws CheckCondition {
-    if (any) {
+    if (hasPending) {
       report(true);
     }
   }
 
   /** Fails the command with the next pending condition, if there is one. */
   void reportNext() throws CheckCondition {
-    if (any) {
+    if (hasPending) {
       report(false);
     }
   }
 
   private synchronized void report(boolean resetOnly) throws CheckCondition {
     Integer code = pending.peek();
-    if (code == null || (resetOnly && code >> 8 != RESETS)) {
+    if (code == null || (resetOnly && code >> 8 != RESET_ASC)) {
       return;
     }
     pending.remove();
-    any = !pending.isEmpty();
+    hasPending = !pending.isEmpty();
     throw new CheckCondition(new Sense(0x6, code));
   }
 }

@@ -2,7 +2,7 @@ package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.READ;
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.BLOCKS;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.TransferLength.BLOCKS;
 
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CdbLayout;
@@ -22,28 +22,29 @@ final class VerifyCommands {
 
   static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          verifying("VERIFY(10)", "2f" + CDB_10, CdbLayout.TEN),
-          verifying("VERIFY(12)", "af" + CDB_12, CdbLayout.TWELVE),
-          verifying("VERIFY(16)", "8f" + CDB_16, CdbLayout.SIXTEEN),
-          writing("WRITE AND VERIFY(10)", "2e" + CDB_10, CdbLayout.TEN),
-          writing("WRITE AND VERIFY(12)", "ae" + CDB_12, CdbLayout.TWELVE),
-          writing("WRITE AND VERIFY(16)", "8e" + CDB_16, CdbLayout.SIXTEEN));
+          defineVerify("VERIFY(10)", "2f" + CDB_10, CdbLayout.TEN),
+          defineVerify("VERIFY(12)", "af" + CDB_12, CdbLayout.TWELVE),
+          defineVerify("VERIFY(16)", "8f" + CDB_16, CdbLayout.SIXTEEN),
+          defineWriteAndVerify("WRITE AND VERIFY(10)", "2e" + CDB_10, CdbLayout.TEN),
+          defineWriteAndVerify("WRITE AND VERIFY(12)", "ae" + CDB_12, CdbLayout.TWELVE),
+          defineWriteAndVerify("WRITE AND VERIFY(16)", "8e" + CDB_16, CdbLayout.SIXTEEN));
 
   /** The lower bit of BYTCHK, which means that the initiator sends the expected data. */
   private static final int COMPARE = 0x02;
 
   private VerifyCommands() {}
 
-  private static ScsiCommandDefinition verifying(String name, String usage, CdbLayout span) {
+  private static ScsiCommandDefinition defineVerify(String name, String usage, CdbLayout layout) {
     return ScsiCommandDefinition.of(name, usage, READ, VerifyCommands::verify)
-        .at(span)
-        .taking(task -> compares(task) ? BLOCKS.of(task) : 0);
+        .withLayout(layout)
+        .withDataOut(task -> compares(task) ? BLOCKS.of(task) : 0);
   }
 
-  private static ScsiCommandDefinition writing(String name, String usage, CdbLayout span) {
+  private static ScsiCommandDefinition defineWriteAndVerify(
+      String name, String usage, CdbLayout layout) {
     return ScsiCommandDefinition.of(name, usage, WRITE, VerifyCommands::writeAndVerify)
-        .at(span)
-        .taking(BLOCKS);
+        .withLayout(layout)
+        .withDataOut(BLOCKS);
   }
 
   private static boolean compares(ScsiTask task) {

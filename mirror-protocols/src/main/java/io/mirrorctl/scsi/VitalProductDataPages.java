@@ -21,14 +21,14 @@ import java.util.function.BiConsumer;
 final class VitalProductDataPages {
   private static final ImmutableSortedMap<Integer, BiConsumer<ByteBuffer, ScsiTask>> PAGES =
       ImmutableSortedMap.<Integer, BiConsumer<ByteBuffer, ScsiTask>>naturalOrder()
-          .put(0x00, (page, task) -> supported(page))
+          .put(0x00, (page, task) -> supportedPages(page))
           .put(0x80, (page, task) -> page.put(serialNumber(task)))
           .put(0x83, VitalProductDataPages::identification)
-          .put(0x86, (page, task) -> extended(page))
+          .put(0x86, (page, task) -> extendedInquiry(page))
           .put(0x87, (page, task) -> page.putInt(0x3fff0000)) // All mode pages are shared.
           .put(0x88, VitalProductDataPages::ports)
-          .put(0x8f, VitalProductDataPages::copying)
-          .put(0xb0, VitalProductDataPages::limits)
+          .put(0x8f, VitalProductDataPages::thirdPartyCopy)
+          .put(0xb0, VitalProductDataPages::blockLimits)
           .put(0xb1, (page, task) -> characteristics(page))
           .put(0xb2, VitalProductDataPages::provisioning)
           .build();
@@ -39,13 +39,13 @@ final class VitalProductDataPages {
   private static final int PORT_BYTES = 256;
 
   /** The standard length of certain fixed-size pages in bytes, excluding the header. */
-  private static final int LONG_PAGE = 0x3c;
+  private static final int FIXED_PAGE_BYTES = 0x3c;
 
   private static final int BINARY = 1;
   private static final int TEXT = 3;
 
-  private static final int OF_PORT = 0x10;
-  private static final int OF_TARGET = 0x20;
+  private static final int ASSOCIATION_PORT = 0x10;
+  private static final int ASSOCIATION_TARGET = 0x20;
 
   private static final int NAA = 3;
   private static final int RELATIVE_PORT = 4;
@@ -62,7 +62,7 @@ final class VitalProductDataPages {
   static ByteBuffer page(int code, ScsiTask task) throws CheckCondition {
     BiConsumer<ByteBuffer, ScsiTask> content = PAGES.get(code);
     if (content == null) {
-      throw new CheckCondition(Sense.inCdb(2));
+      throw new CheckCondition(Sense.invalidCdbField(2));
     }
     int ports = task.unit().ports(task.port().target()).size();
     ByteBuffer page =
@@ -71,7 +71,7 @@ final class VitalProductDataPages {
     return page.putShort(2, (short) (page.position() - 4)).flip();
   }
 
-  private static void supported(ByteBuffer page) {
+  private static void supportedPages(ByteBuffer page) {
     PAGES.keySet().forEach(code -> page.put(code.byteValue()));
   }
 
@@ -86,19 +86,19 @@ final class VitalProductDataPages {
   private static void identification(ByteBuffer page, ScsiTask task) {
     TargetPort port = task.port();
     LogicalUnit unit = task.unit();
-    int group = unit.shownGroups().of(unit.state().record(), port).tag();
+    int group = unit.groupStates().groupOf(unit.state().record(), port).tag();
     designator(page, BINARY, NAA, 8).putLong(task.unit().state().record().identity());
     name(page, NAME, "naa." + identity(task));
-    designator(page, BINARY, OF_PORT | RELATIVE_PORT, 4).putInt(port.group());
-    designator(page, BINARY, OF_PORT | PORT_GROUP, 4).putInt(group);
-    name(page, OF_PORT | NAME, port.toString());
-    name(page, OF_TARGET | NAME, port.target());
+    designator(page, BINARY, ASSOCIATION_PORT | RELATIVE_PORT, 4).putInt(port.group());
+    designator(page, BINARY, ASSOCIATION_PORT | PORT_GROUP, 4).putInt(group);
+    name(page, ASSOCIATION_PORT | NAME, port.toString());
+    name(page, ASSOCIATION_TARGET | NAME, port.target());
   }
 
   private static ByteBuffer designator(ByteBuffer page, int codeSet, int type, int length) {
-    boolean ofPath = (type & (OF_PORT | OF_TARGET)) != 0;
-    return page.put((byte) (codeSet | (ofPath ? PROTOCOL : 0)))
-        .put((byte) (type | (ofPath ? PROTOCOL_VALID : 0)))
+    boolean hasProtocol = (type & (ASSOCIATION_PORT | ASSOCIATION_TARGET)) != 0;
+    return page.put((byte) (codeSet | (hasProtocol ? PROTOCOL : 0)))
+        .put((byte) (type | (hasProtocol ? PROTOCOL_VALID : 0)))
         .put((byte) 0)
         .put((byte) length);
   }
@@ -117,11 +117,11 @@ final class VitalProductDataPages {
     return Arrays.copyOf(text, text.length / 4 * 4 + 4);
   }
 
-  private static void extended(ByteBuffer page) {
+  private static void extendedInquiry(ByteBuffer page) {
     int at = page.position() - 4;
     page.put(at + 5, (byte) 0x01); // Simple tasks are supported.
     page.put(at + 6, (byte) 0x01); // The cache is volatile.
-    skip(page, LONG_PAGE);
+    skip(page, FIXED_PAGE_BYTES);
   }
 
   private static ByteBuffer skip(ByteBuffer page, int bytes) {
@@ -133,7 +133,7 @@ final class VitalProductDataPages {
       page.putShort((short) 0).putShort((short) port.group()).putInt(0).putShort((short) 0);
       int lengthAt = page.position();
       page.putShort((short) 0);
-      name(page, OF_PORT | NAME, port.toString());
+      name(page, ASSOCIATION_PORT | NAME, port.toString());
       page.putShort(lengthAt, (short) (page.position() - lengthAt - Short.BYTES));
     }
   }
@@ -142,7 +142,7 @@ final class VitalProductDataPages {
    * Writes the third-party copy page. Each descriptor consists of a type, the length of the rest,
    * and its data.
    */
-  private static void copying(ByteBuffer page, ScsiTask task) {
+  private static void thirdPartyCopy(ByteBuffer page, ScsiTask task) {
     // Supported commands and their service actions
     page.putInt(0x00010008).putLong(0x07_830100_84020003L);
     page.putInt(0x0004001c).putInt(0);
@@ -162,33 +162,33 @@ final class VitalProductDataPages {
     skip(page, 19);
   }
 
-  private static void limits(ByteBuffer page, ScsiTask task) {
+  private static void blockLimits(ByteBuffer page, ScsiTask task) {
     int at = page.position() - 4;
-    LogicalUnitProperties shape = task.unit().shape();
-    int granularity = shape.physicalBlockSize() / shape.blockSize();
+    LogicalUnitProperties properties = task.unit().properties();
+    int granularity = properties.physicalBlockSize() / properties.blockSize();
     page.put(at + 5, (byte) BlockLimits.MAX_COMPARE_BLOCKS);
     page.putShort(at + 6, (short) granularity);
-    page.putInt(at + 8, BlockLimits.TRANSFER_BYTES / shape.blockSize());
-    if (shape.thin()) {
+    page.putInt(at + 8, BlockLimits.MAX_TRANSFER_BYTES / properties.blockSize());
+    if (properties.thin()) {
       page.putInt(at + 20, BlockLimits.MAX_UNMAP_BLOCKS);
-      page.putInt(at + 24, BlockLimits.UNMAP_DESCRIPTORS);
+      page.putInt(at + 24, BlockLimits.MAX_UNMAP_DESCRIPTORS);
       page.putInt(at + 28, granularity);
       page.putInt(at + 32, 0x80000000); // Aligned to block 0
     }
     page.putLong(at + 36, BlockLimits.MAX_WRITE_SAME_BLOCKS);
-    page.putInt(at + 44, shape.atomic() ? BlockLimits.MAX_ATOMIC_BLOCKS : 0);
-    skip(page, LONG_PAGE);
+    page.putInt(at + 44, properties.atomic() ? BlockLimits.MAX_ATOMIC_BLOCKS : 0);
+    skip(page, FIXED_PAGE_BYTES);
   }
 
   private static void characteristics(ByteBuffer page) {
     int at = page.position() - 4;
     page.putShort(at + 4, (short) 1); // Non-rotating medium
     page.put(at + 7, (byte) 0x50); // Blocks that SANITIZE has erased can be read.
-    skip(page, LONG_PAGE);
+    skip(page, FIXED_PAGE_BYTES);
   }
 
   private static void provisioning(ByteBuffer page, ScsiTask task) {
-    boolean thin = task.unit().shape().thin();
+    boolean thin = task.unit().properties().thin();
     // This byte means that there is no threshold. The next byte means that UNMAP, WRITE SAME(16)
     // and WRITE SAME(10) deallocate blocks, which then read as zeroes.
     page.put((byte) 0);

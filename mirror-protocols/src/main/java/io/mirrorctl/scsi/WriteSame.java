@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.exactly;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.TransferLength.exactly;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
@@ -27,12 +27,12 @@ final class WriteSame {
       List.of(
           ScsiCommandDefinition.of(
                   "WRITE SAME(10)", "41 08 ffffffff 1f ffff 00", WRITE, WriteSame::run)
-              .at(CdbLayout.TEN)
-              .taking(exactly(WriteSame::block)),
+              .withLayout(CdbLayout.TEN)
+              .withDataOut(exactly(WriteSame::dataOutLength)),
           ScsiCommandDefinition.of(
                   "WRITE SAME(16)", "93 09 ffffffffffffffff ffffffff 1f 00", WRITE, WriteSame::run)
-              .at(CdbLayout.SIXTEEN)
-              .taking(exactly(WriteSame::block)));
+              .withLayout(CdbLayout.SIXTEEN)
+              .withDataOut(exactly(WriteSame::dataOutLength)));
 
   private static final int UNMAP = 0x08;
   private static final int UNMAP_BIT = 3;
@@ -52,29 +52,29 @@ final class WriteSame {
   private static long bytes(ScsiTask task) throws CheckCondition {
     long blocks = task.blocks() > 0 ? task.blocks() : task.blocksToEnd();
     if (blocks > BlockLimits.MAX_WRITE_SAME_BLOCKS) {
-      throw task.wrongLength();
+      throw task.invalidLengthError();
     }
     return blocks * task.unit().blockSize();
   }
 
-  private static long block(ScsiTask task) throws CheckCondition {
+  private static long dataOutLength(ScsiTask task) throws CheckCondition {
     long _ = bytes(task); // Verify that the command does not cover too many blocks.
-    if (task.cdb().has(1, UNMAP) && !task.unit().shape().thin()) {
-      throw new CheckCondition(Sense.inCdb(1, UNMAP_BIT));
+    if (task.cdb().has(1, UNMAP) && !task.unit().properties().thin()) {
+      throw new CheckCondition(Sense.invalidCdbField(1, UNMAP_BIT));
     }
     return task.cdb().has(1, NDOB) ? 0 : task.unit().blockSize();
   }
 
   private static ScsiResult run(ScsiTask task) throws ScsiStatusException, IOException {
     ByteBuffer block = task.data();
-    boolean given = !task.cdb().has(1, NDOB);
-    if (given && block.limit() != task.unit().blockSize()) {
+    boolean hasData = !task.cdb().has(1, NDOB);
+    if (hasData && block.limit() != task.unit().blockSize()) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    if (!given || isZeroes(block)) {
+    if (!hasData || isZeroes(block)) {
       Set<WriteOption> options =
           task.cdb().has(1, UNMAP) ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED);
-      ScsiCommandBlockIo.inPieces(
+      ScsiCommandBlockIo.runInPieces(
           task,
           bytes(task),
           ZEROED_PIECE_BYTES,
@@ -89,18 +89,18 @@ final class WriteSame {
       throws ScsiStatusException, IOException {
     BlockDevice device = task.unit().device();
     int piece = Math.min(WRITTEN_PIECE_BYTES, device.blockSizes().maximum());
-    long all = bytes(task);
-    if (all == 0) {
+    long totalBytes = bytes(task);
+    if (totalBytes == 0) {
       return;
     }
-    ByteBuffer filled = AlignedBuffers.shared().acquire((int) Math.min(piece, all));
+    ByteBuffer filled = AlignedBuffers.shared().acquire((int) Math.min(piece, totalBytes));
     try {
       while (filled.hasRemaining()) {
         filled.put(block.rewind());
       }
-      ScsiCommandBlockIo.inPieces(
+      ScsiCommandBlockIo.runInPieces(
           task,
-          all,
+          totalBytes,
           piece,
           (at, length) ->
               device.write(task.offset() + at, filled.duplicate().position(0).limit(length)));

@@ -18,7 +18,10 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 
-/** A cluster member with real clocks, threads and ZooKeeper servers, but without the other parts of a node. */
+/**
+ * A cluster member with real clocks, threads and ZooKeeper servers, but without the other parts of
+ * a node.
+ */
 public final class RealMember implements AutoCloseable {
   private final Loop loop;
   private final Membership membership;
@@ -39,7 +42,7 @@ public final class RealMember implements AutoCloseable {
                     ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
                         .<Store>thenApply(store -> store),
                 new MembershipListener() {}));
-    assertThat(Await.done(membership.join(TestTimeout.AFTER), "joining"))
+    assertThat(Await.uninterruptibly(membership.join(TestTimeout.AFTER), "joining"))
         .isInstanceOf(JoinResult.Joined.class);
   }
 

@@ -11,7 +11,7 @@ import com.google.common.io.BaseEncoding;
 import io.mirrorctl.iscsi.ChapAuthenticator.ChapAlgorithm;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
-import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
@@ -34,10 +34,10 @@ class ChapAuthenticatorTest {
 
   /** Runs the login up to the challenge. */
   private Map<String, String> challenge(String algorithms) {
-    dialog.say(SECURITY_TO_OPERATIONAL, names("AuthMethod=None,CHAP"));
+    dialog.send(SECURITY_TO_OPERATIONAL, names("AuthMethod=None,CHAP"));
     assertThat(dialog.last().flags()).isEqualTo(SECURITY);
-    assertThat(dialog.keysBut("TargetPortalGroupTag")).isEqualTo(Map.of("AuthMethod", "CHAP"));
-    return dialog.say(SECURITY, "CHAP_A=" + algorithms).keys();
+    assertThat(dialog.keysExcept("TargetPortalGroupTag")).isEqualTo(Map.of("AuthMethod", "CHAP"));
+    return dialog.send(SECURITY, "CHAP_A=" + algorithms).keys();
   }
 
   private static byte[] response(Map<String, String> challenge, String secret) {
@@ -46,7 +46,7 @@ class ChapAuthenticatorTest {
         .response(
             Integer.parseInt(challenge.get("CHAP_I")),
             secret,
-            TextKeyValueCodec.bytes(challenge.get("CHAP_C")).orElseThrow());
+            TextKeyValueCodec.parseBytes(challenge.get("CHAP_C")).orElseThrow());
   }
 
   /** The expected values were computed with Python's hashlib. */
@@ -77,20 +77,20 @@ class ChapAuthenticatorTest {
     assertThat(challenge).containsEntry("CHAP_A", chosen);
     assertThat(challenge.get("CHAP_C")).matches("0x[0-9a-f]{64}");
 
-    dialog.say(
+    dialog.send(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
         "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())));
     assertThat(dialog.keys()).isEmpty();
     assertThat(dialog.last().flags()).isEqualTo(SECURITY_TO_OPERATIONAL);
-    assertThat(dialog.say(OPERATIONAL_TO_FULL).agreed()).isNotNull();
+    assertThat(dialog.send(OPERATIONAL_TO_FULL).agreed()).isNotNull();
   }
 
   @Test
   void binaryValuesMayBeInBase64() {
     byte[] response = response(challenge("7"), HOST.secret());
 
-    dialog.say(
+    dialog.send(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
         "CHAP_R=0b" + Base64.getEncoder().encodeToString(response));
@@ -101,7 +101,7 @@ class ChapAuthenticatorTest {
   @Test
   void theTargetAuthenticatesItselfOnRequest() {
     Map<String, String> challenge = challenge("7");
-    dialog.say(
+    dialog.send(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
         "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())),
@@ -137,7 +137,7 @@ class ChapAuthenticatorTest {
 
   /** A wrong user, a wrong secret, both, and missing credentials must be indistinguishable. */
   @Test
-  void failuresAreAllAlike() {
+  void failuresAreIndistinguishable() {
     byte[] right = response(challenge("5"), HOST.secret());
     String wrong = TextKeyValueCodec.hex(response(newChallenge(), "secret-of-root"));
 
@@ -152,7 +152,7 @@ class ChapAuthenticatorTest {
     for (String[] attempt : attempts) {
       dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
       challenge("5");
-      dialog.say(SECURITY_TO_OPERATIONAL, attempt);
+      dialog.send(SECURITY_TO_OPERATIONAL, attempt);
 
       assertFailed("wrong CHAP name or secret");
     }
@@ -169,18 +169,18 @@ class ChapAuthenticatorTest {
     String[] right = {
       "CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret()))
     };
-    dialog.say(SECURITY, right);
+    dialog.send(SECURITY, right);
     assertThat(dialog.last().isRefused()).isFalse();
 
-    dialog.say(SECURITY, right);
+    dialog.send(SECURITY, right);
     assertThat(dialog.last().isRefused()).isTrue();
   }
 
   @Test
-  void ourOwnChallengeIsNotAnswered() {
+  void aReflectedChallengeIsRejected() {
     Map<String, String> challenge = challenge("7");
 
-    dialog.say(
+    dialog.send(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
         "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())),
@@ -191,17 +191,17 @@ class ChapAuthenticatorTest {
   }
 
   @Test
-  void oneSecretForBothDirectionsProvesNothing() {
+  void theSameSecretForBothDirectionsIsRejected() {
     dialog = dialog(new Chap(HOST, Optional.of(new Credentials("disks", HOST.secret()))));
-    proveAndAsk("CHAP_I=1", "CHAP_C=0x0102");
+    respondAndChallenge("CHAP_I=1", "CHAP_C=0x0102");
 
     assertFailed("one secret for both directions");
   }
 
   @Test
-  void aTargetWithoutASecretCannotProveAnything() {
+  void aTargetWithoutASecretCannotAuthenticateItself() {
     dialog = dialog(new Chap(HOST, Optional.empty()));
-    proveAndAsk("CHAP_I=1", "CHAP_C=0x0102");
+    respondAndChallenge("CHAP_I=1", "CHAP_C=0x0102");
 
     assertFailed("the target has no secret");
   }
@@ -216,14 +216,14 @@ class ChapAuthenticatorTest {
         "CHAP_I=1 CHAP_C=zz"
       })
   void anInvalidRequestFails(String question) {
-    proveAndAsk(question.split(" ", -1));
+    respondAndChallenge(question.split(" ", -1));
 
     assertFailed("an invalid CHAP challenge");
   }
 
-  private void proveAndAsk(String... question) {
+  private void respondAndChallenge(String... question) {
     byte[] response = response(challenge("7"), HOST.secret());
-    dialog.say(
+    dialog.send(
         SECURITY_TO_OPERATIONAL,
         ObjectArrays.concat(
             new String[] {"CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response)},
@@ -232,20 +232,20 @@ class ChapAuthenticatorTest {
   }
 
   @Test
-  void stepsComeInTheirOrder() {
-    dialog.say(SECURITY, names("CHAP_A=5"));
+  void stepsMustBeInOrder() {
+    dialog.send(SECURITY, names("CHAP_A=5"));
     assertFailed("out of order");
 
     dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
-    dialog.say(SECURITY, names("AuthMethod=CHAP"));
-    dialog.say(SECURITY_TO_OPERATIONAL, "CHAP_N=host", "CHAP_R=0x00");
+    dialog.send(SECURITY, names("AuthMethod=CHAP"));
+    dialog.send(SECURITY_TO_OPERATIONAL, "CHAP_N=host", "CHAP_R=0x00");
     assertFailed("out of order");
   }
 
   @Test
   void anUnfinishedAuthenticationStaysInTheSecurityStage() {
     challenge("5");
-    dialog.say(SECURITY_TO_OPERATIONAL);
+    dialog.send(SECURITY_TO_OPERATIONAL);
 
     assertThat(dialog.last().isRefused()).isFalse();
     assertThat(dialog.last().flags()).isEqualTo(SECURITY);
@@ -253,18 +253,18 @@ class ChapAuthenticatorTest {
 
   @Test
   void aLoginWithoutACommonAlgorithmOrMethodFails() {
-    dialog.say(SECURITY, names("AuthMethod=CHAP")).say(SECURITY, "CHAP_A=3");
+    dialog.send(SECURITY, names("AuthMethod=CHAP")).send(SECURITY, "CHAP_A=3");
     assertFailed("no CHAP algorithm");
 
     dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
-    dialog.say(SECURITY, names("AuthMethod=KRB5,None"));
+    dialog.send(SECURITY, names("AuthMethod=KRB5,None"));
     assertFailed("the target requires CHAP");
   }
 
   @Test
-  void anInitiatorThatInsistsNeedsASecret() {
+  void anInitiatorThatOffersOnlyChapNeedsASecret() {
     dialog = new LoginDialog(TestTargets.offering(Optional.empty()));
-    dialog.say(SECURITY, names("AuthMethod=CHAP"));
+    dialog.send(SECURITY, names("AuthMethod=CHAP"));
 
     assertFailed("no secret for it");
   }
@@ -274,15 +274,15 @@ class ChapAuthenticatorTest {
     String[] first = {
       "InitiatorName=" + TestTargets.HOST, "SessionType=Discovery", "AuthMethod=CHAP"
     };
-    Map<String, String> challenge = dialog.say(SECURITY, first).say(SECURITY, "CHAP_A=8").keys();
-    dialog.say(
+    Map<String, String> challenge = dialog.send(SECURITY, first).send(SECURITY, "CHAP_A=8").keys();
+    dialog.send(
         0x83, "CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())));
 
     assertThat(dialog.agreed().isDiscovery()).isTrue();
 
     dialog = dialog(new Chap(HOST, Optional.empty()));
     first[2] = "AuthMethod=CHAP,None";
-    assertThat(dialog.say(0x83, first).agreed().isDiscovery()).isTrue();
+    assertThat(dialog.send(0x83, first).agreed().isDiscovery()).isTrue();
     assertThat(dialog.keys()).isEqualTo(Map.of("AuthMethod", "None"));
   }
 

@@ -13,7 +13,7 @@ class DigestTest {
   private final Digest digest = new Digest();
 
   @Test
-  void digestsAreThoseOfTheStandard() {
+  void digestsMatchTheStandard() {
     byte[] ones = new byte[32];
     Arrays.fill(ones, (byte) 0xff);
     byte[] rising = new byte[32];
@@ -36,16 +36,16 @@ class DigestTest {
   }
 
   @Test
-  void partsCountAsOne() {
+  void aDigestCanBeComputedIncrementally() {
     ByteBuffer zeroes = ByteBuffer.allocate(32);
     digest.add(zeroes.slice(0, 7)).add(zeroes.slice(7, 25));
 
-    assertThat(digest.end()).isEqualTo(0xaa36918a);
+    assertThat(digest.finish()).isEqualTo(0xaa36918a);
     assertThat(zeroes.remaining()).isEqualTo(32);
   }
 
   private String wire(byte[] bytes) {
-    int end = digest.add(ByteBuffer.wrap(bytes)).end();
+    int end = digest.add(ByteBuffer.wrap(bytes)).finish();
     return BaseEncoding.base16().lowerCase().encode(ByteBuffer.allocate(4).putInt(end).array());
   }
 }

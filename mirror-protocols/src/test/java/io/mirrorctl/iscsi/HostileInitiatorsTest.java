@@ -10,7 +10,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import java.io.IOException;
 import java.util.random.RandomGenerator;
 import org.junit.jupiter.api.AfterAll;
@@ -46,13 +46,13 @@ class HostileInitiatorsTest {
   }
 
   @Test
-  void manyStreams() throws Exception {
+  void theServerSurvivesManyMalformedStreams() throws Exception {
     run(Seeds.count(3_000));
   }
 
   @Test
   @Tag("nightly")
-  void aMillionStreams() throws Exception {
+  void theServerSurvivesAMillionMalformedStreams() throws Exception {
     run(1_000_000);
   }
 
@@ -62,27 +62,28 @@ class HostileInitiatorsTest {
         TestPortal.of(disk, config -> config.withLimits(8, 8, 4 << 20), Env.system())) {
       for (int seed = 0; seed < streams; seed++) {
         try {
-          talk(portal, Env.seeded(Seeds.first() + seed), seed);
+          sendRandomStream(portal, Env.seeded(Seeds.first() + seed), seed);
         } catch (IOException | AssertionError e) {
           throw new AssertionError("seed " + seed, e);
         }
       }
       try (RawInitiator good = RawInitiator.login(portal.address(), 1)) {
-        assertThat(good.ask(good.read(0, 1)).bytes()).hasSize(512);
+        assertThat(good.exchange(good.read(0, 1)).bytes()).hasSize(512);
       }
     }
   }
 
-  private static void talk(TestPortal portal, RandomGenerator random, int seed) throws IOException {
+  private static void sendRandomStream(TestPortal portal, RandomGenerator random, int seed)
+      throws IOException {
     String digests = seed % 4 == 0 ? "DataDigest=CRC32C" : "DataDigest=None";
-    String unasked = seed % 3 == 0 ? "InitialR2T=Yes" : "InitialR2T=No";
-    try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, digests, unasked)) {
+    String initialR2t = seed % 3 == 0 ? "InitialR2T=Yes" : "InitialR2T=No";
+    try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, digests, initialR2t)) {
       try {
         int messages = 1 + random.nextInt(12);
         for (int i = 0; i < messages; i++) {
           initiator.send(message(initiator, random));
         }
-        initiator.sendNoMore();
+        initiator.shutdownOutput();
       } catch (IOException e) {
         // The server may close the connection before everything is sent.
       }
@@ -96,12 +97,12 @@ class HostileInitiatorsTest {
   }
 
   /** Returns a message that is mostly valid, so that it passes the early checks. */
-  private static Sent message(RawInitiator initiator, RandomGenerator random) {
+  private static OutgoingPdu message(RawInitiator initiator, RandomGenerator random) {
     int opcode = OPCODES[random.nextInt(OPCODES.length)];
     int blocks = random.nextInt(4) == 0 ? random.nextInt(600) : random.nextInt(8);
-    Sent message =
+    OutgoingPdu message =
         opcode != 0x01
-            ? new Sent(opcode | random.nextInt(2) << 6).u32(16, random.nextInt(1, 12))
+            ? new OutgoingPdu(opcode | random.nextInt(2) << 6).u32(16, random.nextInt(1, 12))
             : initiator
                 .command(
                     "%02x 00 %08x 00 %04x 00"

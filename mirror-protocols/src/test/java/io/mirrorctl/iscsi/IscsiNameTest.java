@@ -23,7 +23,7 @@ class IscsiNameTest {
         "naa.52004567ba64678d",
         "naa.62004567ba64678d0123456789abcdef"
       })
-  void namesOfRealInitiatorsAreNames(String name) {
+  void namesOfRealInitiatorsAreValid(String name) {
     assertThat(IscsiName.of(name)).isEqualTo(name);
     assertThat(IscsiName.ofInitiator(name)).isEqualTo(name);
   }

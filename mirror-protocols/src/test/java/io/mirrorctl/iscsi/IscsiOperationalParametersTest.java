@@ -5,7 +5,7 @@ import static io.mirrorctl.iscsi.LoginTest.OPERATIONAL_TO_FULL;
 import static io.mirrorctl.iscsi.LoginTest.names;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import java.util.Map;
 import java.util.Optional;
 import org.junit.jupiter.api.Test;
@@ -59,16 +59,16 @@ class IscsiOperationalParametersTest {
           X#NodeArchitecture       | vax             | NotUnderstood
           RDMAExtensions           | Yes             | NotUnderstood
           """)
-  void offersAreAnsweredAsTheStandardSays(String key, String offered, String answer) {
-    dialog.say(OPERATIONAL, names("%s=%s".formatted(key, offered)));
+  void offersAreNegotiatedAccordingToTheStandard(String key, String offered, String answer) {
+    dialog.send(OPERATIONAL, names("%s=%s".formatted(key, offered)));
 
-    assertThat(dialog.keysBut("TargetPortalGroupTag", "MaxRecvDataSegmentLength=262144"))
+    assertThat(dialog.keysExcept("TargetPortalGroupTag", "MaxRecvDataSegmentLength=262144"))
         .isEqualTo(Map.of(key, answer));
   }
 
   @Test
   void negotiatedValuesTakeEffect() {
-    dialog.say(
+    dialog.send(
         OPERATIONAL_TO_FULL,
         names(
             "FirstBurstLength=8192", // This key precedes the key that limits it.
@@ -95,14 +95,14 @@ class IscsiOperationalParametersTest {
 
   @Test
   void aWrongDeclarationEndsTheLogin() {
-    dialog.say(OPERATIONAL_TO_FULL, names("MaxRecvDataSegmentLength=511"));
+    dialog.send(OPERATIONAL_TO_FULL, names("MaxRecvDataSegmentLength=511"));
 
     assertThat(dialog.last().status()).isEqualTo(LoginStatus.INITIATOR_ERROR);
   }
 
   @Test
   void aRejectedKeyChangesNothing() {
-    dialog.say(
+    dialog.send(
         OPERATIONAL_TO_FULL,
         names("HeaderDigest=X-md5", "MaxBurstLength=1", "InitialR2T=no", "MaxOutstandingR2T=none"));
 
@@ -114,7 +114,7 @@ class IscsiOperationalParametersTest {
 
   @Test
   void unsolicitedAnswersAreIgnored() {
-    dialog.say(OPERATIONAL_TO_FULL, names("MaxConnections=Irrelevant", "X-a=NotUnderstood"));
+    dialog.send(OPERATIONAL_TO_FULL, names("MaxConnections=Irrelevant", "X-a=NotUnderstood"));
 
     assertThat(dialog.agreed()).isNotNull();
     assertThat(dialog.keys()).doesNotContainKeys("MaxConnections", "X-a");

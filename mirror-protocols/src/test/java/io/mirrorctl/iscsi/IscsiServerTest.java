@@ -12,8 +12,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.ScsiTarget;
@@ -60,12 +60,12 @@ class IscsiServerTest {
   void returnsWhatWasWritten() throws Exception {
     byte[] data = random(8 * 512);
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
-      Received written = initiator.ask(initiator.write(16, 8, data));
+      IncomingPdu written = initiator.exchange(initiator.write(16, 8, data));
       assertThat(written.opcode()).isEqualTo(0x21);
       assertThat(written.u8(3)).isZero();
       assertThat(disk.peek(16 * 512, data.length)).isEqualTo(data);
 
-      Received read = initiator.ask(initiator.read(16, 8));
+      IncomingPdu read = initiator.exchange(initiator.read(16, 8));
       assertThat(read.opcode()).isEqualTo(0x25);
       assertThat(read.u8(1)).describedAs("final, with status").isEqualTo(0x81);
       assertThat(read.bytes()).isEqualTo(data);
@@ -83,7 +83,7 @@ class IscsiServerTest {
   }
 
   @Test
-  void takesMoreThan64SessionsByDefault() throws Exception {
+  void acceptsMoreThan64SessionsByDefault() throws Exception {
     try (Closer all = Closer.create()) {
       for (int isid = 1; isid <= 65; isid++) {
         all.register(RawInitiator.login(portal.address(), isid));
@@ -100,22 +100,23 @@ class IscsiServerTest {
     try (TestPortal other = TestPortal.of(disk, _ -> six, StallTolerantClock.env());
         RawInitiator initiator = RawInitiator.connect("::1", other.address())) {
       assertThat(initiator.tryLogin(1).u16(36)).isZero();
-      Sent question = new Sent(0x44).u32(16, 77).u32(20, -1).data("SendTargets=\0".getBytes(UTF_8));
-      assertThat(initiator.ask(question).text()).contains("TargetAddress=[::1]:3260,1");
-      assertThat(initiator.ask(initiator.read(0, 1)).u8(3)).as("a new session").isEqualTo(2);
-      assertThat(initiator.ask(initiator.read(0, 1)).bytes()).hasSize(512);
+      OutgoingPdu question =
+          new OutgoingPdu(0x44).u32(16, 77).u32(20, -1).data("SendTargets=\0".getBytes(UTF_8));
+      assertThat(initiator.exchange(question).text()).contains("TargetAddress=[::1]:3260,1");
+      assertThat(initiator.exchange(initiator.read(0, 1)).u8(3)).as("a new session").isEqualTo(2);
+      assertThat(initiator.exchange(initiator.read(0, 1)).bytes()).hasSize(512);
     }
   }
 
   @Test
-  void asksForDataInBursts() throws Exception {
+  void requestsDataInBursts() throws Exception {
     byte[] data = random(2048 * 512);
     try (RawInitiator initiator =
         RawInitiator.login(portal.address(), 1, "MaxBurstLength=524288", "ImmediateData=No")) {
-      Sent write = initiator.write(0, 2048, new byte[0]);
+      OutgoingPdu write = initiator.write(0, 2048, new byte[0]);
       initiator.send(write);
       for (int sequence = 0; sequence < 2; sequence++) {
-        Received ready = initiator.answer();
+        IncomingPdu ready = initiator.nextResponse();
         assertThat(ready.opcode()).isEqualTo(0x31);
         assertThat(ready.u32(36)).isEqualTo(sequence);
         assertThat(ready.u32(40)).isEqualTo(sequence << 19);
@@ -127,7 +128,7 @@ class IscsiServerTest {
                   .u8(1, part == 3 ? 0x80 : 0));
         }
       }
-      Received written = initiator.answer();
+      IncomingPdu written = initiator.nextResponse();
       assertThat(written.tag()).isEqualTo(write.tag());
       assertThat(written.u8(3)).isZero();
     }
@@ -141,8 +142,9 @@ class IscsiServerTest {
       String writeSame = "93 00 0000000000000000 00000008 00 00";
       for (int blocks = 1; blocks <= 2; blocks++) {
         byte[] data = random(blocks * 512);
-        Received answer =
-            initiator.ask(initiator.command(writeSame).u8(1, 0xa0).u32(20, data.length).data(data));
+        IncomingPdu answer =
+            initiator.exchange(
+                initiator.command(writeSame).u8(1, 0xa0).u32(20, data.length).data(data));
         assertThat(answer.u8(3)).isEqualTo(blocks == 1 ? 0 : 2);
       }
     }
@@ -157,16 +159,16 @@ class IscsiServerTest {
       int firstNumber, int firstOffset, int secondNumber, int secondOffset) throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       initiator.send(initiator.write(0, 2, new byte[0]));
-      Received ready = initiator.answer();
+      IncomingPdu ready = initiator.nextResponse();
       initiator.send(
           RawInitiator.data(ready, firstNumber, firstOffset, random(512)).u8(1, 0),
           RawInitiator.data(ready, secondNumber, secondOffset, random(512)));
 
-      Received answer = initiator.answer();
+      IncomingPdu answer = initiator.nextResponse();
       assertThat(answer.opcode()).isEqualTo(0x21);
       assertThat(answer.sense()).isEqualTo("b/4705");
       assertThat(disk.peek(0, 1024)).containsOnly(0);
-      assertThat(initiator.ask(initiator.command("00 00000000 00")).u8(3)).isZero();
+      assertThat(initiator.exchange(initiator.command("00 00000000 00")).u8(3)).isZero();
     }
   }
 
@@ -179,10 +181,10 @@ class IscsiServerTest {
             portal.address(), 1, "MaxRecvDataSegmentLength=3072", "MaxBurstLength=8192")) {
       initiator.send(initiator.read(0, blocks));
       ByteBuffer all = ByteBuffer.allocate(blocks * 512);
-      Received part;
+      IncomingPdu part;
       int number = 0;
       do {
-        part = initiator.answer();
+        part = initiator.nextResponse();
         assertThat(part.u32(36)).isEqualTo(number++);
         assertThat(part.u32(40)).isEqualTo(all.position());
         all.put(part.bytes());
@@ -198,39 +200,39 @@ class IscsiServerTest {
     try (RawInitiator initiator =
         RawInitiator.login(
             portal.address(), 1, "InitialR2T=No", "FirstBurstLength=16384", "ImmediateData=Yes")) {
-      Sent write = initiator.write(0, 64, Arrays.copyOf(data, 4096)).u8(1, 0x20);
-      Sent more =
-          new Sent(0x05)
+      OutgoingPdu write = initiator.write(0, 64, Arrays.copyOf(data, 4096)).u8(1, 0x20);
+      OutgoingPdu more =
+          new OutgoingPdu(0x05)
               .u32(16, write.tag())
               .u32(20, -1)
               .u32(40, 4096)
               .data(Arrays.copyOfRange(data, 4096, 16384));
       initiator.send(write, more);
-      Received ready = initiator.answer();
+      IncomingPdu ready = initiator.nextResponse();
       assertThat(ready.u32(40)).isEqualTo(16384);
       assertThat(ready.u32(44)).isEqualTo(16384);
       initiator.send(
           RawInitiator.data(ready, 0, 16384, Arrays.copyOfRange(data, 16384, data.length)));
-      assertThat(initiator.answer().u8(3)).isZero();
+      assertThat(initiator.nextResponse().u8(3)).isZero();
     }
     assertThat(disk.peek(0, data.length)).isEqualTo(data);
   }
 
   @Test
-  void digestsGuardBothWays() throws Exception {
+  void digestsProtectBothDirections() throws Exception {
     byte[] data = random(512);
     String[] digests = {"HeaderDigest=CRC32C", "DataDigest=CRC32C"};
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, digests)) {
-      assertThat(initiator.ask(initiator.write(0, 1, data)).u8(3)).isZero();
-      assertThat(initiator.ask(initiator.read(0, 1)).bytes()).isEqualTo(data);
+      assertThat(initiator.exchange(initiator.write(0, 1, data)).u8(3)).isZero();
+      assertThat(initiator.exchange(initiator.read(0, 1)).bytes()).isEqualTo(data);
 
       initiator.send(initiator.write(0, 1, new byte[512]).withWrongDataDigest());
-      Received rejection = initiator.answer();
+      IncomingPdu rejection = initiator.nextResponse();
       assertThat(rejection.opcode()).isEqualTo(0x3f);
       assertThat(rejection.u8(2)).describedAs("data digest error").isEqualTo(2);
       assertThat(rejection.bytes()).hasSize(48);
-      assertThat(initiator.answer().sense()).isEqualTo("b/4705");
-      assertThat(initiator.ask(initiator.read(0, 1)).bytes()).isEqualTo(data);
+      assertThat(initiator.nextResponse().sense()).isEqualTo("b/4705");
+      assertThat(initiator.exchange(initiator.read(0, 1)).bytes()).isEqualTo(data);
 
       initiator.send(initiator.read(0, 1).withWrongHeaderDigest());
       initiator.awaitClosed();
@@ -242,57 +244,60 @@ class IscsiServerTest {
   void damagedDataOfAWriteIsReportedOnce() throws Exception {
     String[] keys = {"DataDigest=CRC32C", "InitialR2T=No"};
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, keys)) {
-      Sent write = initiator.write(0, 1, new byte[0]).u8(1, 0x20);
+      OutgoingPdu write = initiator.write(0, 1, new byte[0]).u8(1, 0x20);
       initiator.send(write);
       for (int i = 0; i < 128; i++) {
-        Sent part = new Sent(0x05).u32(16, write.tag()).u32(20, -1).u32(36, i).u32(40, 4 * i);
+        OutgoingPdu part =
+            new OutgoingPdu(0x05).u32(16, write.tag()).u32(20, -1).u32(36, i).u32(40, 4 * i);
         initiator.send(part.u8(1, i == 127 ? 0x80 : 0).data(new byte[4]).withWrongDataDigest());
       }
-      assertThat(initiator.answer().opcode()).isEqualTo(PduConstants.REJECT);
-      assertThat(initiator.answer().sense()).isEqualTo("b/4705");
+      assertThat(initiator.nextResponse().opcode()).isEqualTo(PduConstants.REJECT);
+      assertThat(initiator.nextResponse().sense()).isEqualTo("b/4705");
     }
   }
 
   @Test
   void respondsToUnsupportedRequests() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
-      initiator.send(new Sent(0x50).u32(16, 5));
-      Received rejection = initiator.answer();
+      initiator.send(new OutgoingPdu(0x50).u32(16, 5));
+      IncomingPdu rejection = initiator.nextResponse();
       assertThat(rejection.opcode()).isEqualTo(0x3f);
       assertThat(rejection.u8(2)).describedAs("not supported").isEqualTo(5);
 
-      Sent bothWays = initiator.read(0, 1).u8(1, 0xe0);
-      assertThat(initiator.ask(bothWays).sense()).isEqualTo("5/2400");
+      OutgoingPdu bothWays = initiator.read(0, 1).u8(1, 0xe0);
+      assertThat(initiator.exchange(bothWays).sense()).isEqualTo("5/2400");
 
       byte[] text = {1, 2, 3};
-      Received echo = initiator.ask(new Sent(0x40).u32(16, 77).u32(20, -1).data(text));
+      IncomingPdu echo =
+          initiator.exchange(new OutgoingPdu(0x40).u32(16, 77).u32(20, -1).data(text));
       assertThat(echo.opcode()).isEqualTo(0x20);
       assertThat(echo.bytes()).isEqualTo(text);
     }
   }
 
   @Test
-  void noMessageIsLongerThanTheInitiatorTakesByNow() throws Exception {
+  void pdusRespectARenegotiatedMaxRecvDataSegmentLength() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
       byte[] less = "MaxRecvDataSegmentLength=512\0".getBytes(UTF_8);
-      Sent text = new Sent(0x44).u32(16, 76).u32(20, -1).data(less);
-      assertThat(initiator.ask(text).opcode()).isEqualTo(0x24);
-      Sent ping = new Sent(0x40).u32(16, 77).u32(20, -1).data(new byte[1000]);
-      assertThat(initiator.ask(ping).bytes()).hasSize(512);
-      assertThat(initiator.ask(initiator.read(0, 2)).bytes()).hasSize(512);
+      OutgoingPdu text = new OutgoingPdu(0x44).u32(16, 76).u32(20, -1).data(less);
+      assertThat(initiator.exchange(text).opcode()).isEqualTo(0x24);
+      OutgoingPdu ping = new OutgoingPdu(0x40).u32(16, 77).u32(20, -1).data(new byte[1000]);
+      assertThat(initiator.exchange(ping).bytes()).hasSize(512);
+      assertThat(initiator.exchange(initiator.read(0, 2)).bytes()).hasSize(512);
     }
   }
 
   @Test
   void commandsOutsideTheWindowAreIgnored() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
-      Received first = initiator.ask(initiator.read(0, 1));
+      IncomingPdu first = initiator.exchange(initiator.read(0, 1));
       int next = initiator.commandNumber();
       assertThat(first.u32(28)).isEqualTo(next);
       assertThat(first.u32(32)).isEqualTo(next + 127);
       initiator.send(
-          new Sent(0x01).u32(16, 900).u32(24, next + 128), new Sent(0x01).u32(24, next - 1));
-      assertThat(initiator.ask(initiator.read(0, 1)).u32(28)).isEqualTo(next + 1);
+          new OutgoingPdu(0x01).u32(16, 900).u32(24, next + 128),
+          new OutgoingPdu(0x01).u32(24, next - 1));
+      assertThat(initiator.exchange(initiator.read(0, 1)).u32(28)).isEqualTo(next + 1);
     }
   }
 
@@ -312,14 +317,14 @@ class IscsiServerTest {
       for (int i = 0; i < commands; i++) {
         boolean reads = i % 3 == 0;
         int block = i % 32 * blocks;
-        Sent command =
+        OutgoingPdu command =
             reads ? initiator.read(block, blocks) : initiator.write(block, blocks, new byte[512]);
         places.put(command.tag(), i);
         initiator.send(command);
       }
       while (!places.isEmpty()) {
-        Received answer = initiator.answer();
-        if (answer.opcode() == PduConstants.READY) {
+        IncomingPdu answer = initiator.nextResponse();
+        if (answer.opcode() == PduConstants.R2T) {
           int length = answer.u32(44);
           initiator.send(RawInitiator.data(answer, 0, answer.u32(40), new byte[length]));
         } else if (answer.opcode() == PduConstants.RESPONSE || (answer.u8(1) & 1) != 0) {
@@ -336,12 +341,12 @@ class IscsiServerTest {
     try (RawInitiator other = RawInitiator.login(portal.address(), 1)) {
       for (int isid = 2; isid < 50; isid++) {
         try (RawInitiator initiator = RawInitiator.login(portal.address(), isid)) {
-          assertThat(initiator.ask(initiator.command(reserve)).u8(3)).isZero();
-          assertThat(other.ask(other.command(reserve)).u8(3)).isEqualTo(0x18);
-          assertThat(initiator.ask(initiator.logout()).opcode()).isEqualTo(0x26);
+          assertThat(initiator.exchange(initiator.command(reserve)).u8(3)).isZero();
+          assertThat(other.exchange(other.command(reserve)).u8(3)).isEqualTo(0x18);
+          assertThat(initiator.exchange(initiator.logout()).opcode()).isEqualTo(0x26);
 
-          assertThat(other.ask(other.command(reserve)).u8(3)).isZero();
-          assertThat(other.ask(other.command("17 00 000000 00")).u8(3)).isZero();
+          assertThat(other.exchange(other.command(reserve)).u8(3)).isZero();
+          assertThat(other.exchange(other.command("17 00 000000 00")).u8(3)).isZero();
         }
       }
     }
@@ -368,30 +373,30 @@ class IscsiServerTest {
       Env env, Function<Runnable, CompletableFuture<Void>> end) throws IOException {
     var copy = new LunRecordReplica(new NoOpLunStore(), 1, env);
     var gate = new SingleHeadLunAdmissionGate(copy);
-    gate.begin(_ -> {});
+    gate.start(_ -> {});
     return new LunRecordAccessor(copy, gate) {
       @Override
-      public CompletableFuture<Void> ended(NexusSession session) {
-        return end.apply(() -> super.ended(session).join());
+      public CompletableFuture<Void> onSessionEnded(NexusSession session) {
+        return end.apply(() -> super.onSessionEnded(session).join());
       }
     };
   }
 
   @Test
-  void holdsAreReleasedByThenEvenIfTheEndOfASessionDoesNotWait() throws Exception {
+  void holdsAreReleasedBeforeTheLogoutResponseEvenIfCleanupIsAsynchronous() throws Exception {
     Env env = StallTolerantClock.env();
     var target = new ScsiTarget(TestPortal.TARGET);
     var state = slowToEnd(env);
-    target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
+    target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.PROPERTIES, state, env));
     try (TestPortal shared = TestPortal.of(target, env);
         RawInitiator other = RawInitiator.login(shared.address(), 1);
         RawInitiator initiator = RawInitiator.login(shared.address(), 2)) {
       String reserve = "16 00 000000 00";
-      assertThat(initiator.ask(initiator.command(reserve)).u8(3)).isZero();
-      assertThat(initiator.ask(initiator.logout()).opcode())
+      assertThat(initiator.exchange(initiator.command(reserve)).u8(3)).isZero();
+      assertThat(initiator.exchange(initiator.logout()).opcode())
           .isEqualTo(PduConstants.LOGOUT_RESPONSE);
 
-      assertThat(other.ask(other.command(reserve)).u8(3)).isZero();
+      assertThat(other.exchange(other.command(reserve)).u8(3)).isZero();
     }
   }
 
@@ -400,11 +405,11 @@ class IscsiServerTest {
     Env env = StallTolerantClock.env();
     var target = new ScsiTarget(TestPortal.TARGET);
     var state = slowToEnd(env);
-    target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
+    target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.PROPERTIES, state, env));
     try (TestPortal shared = TestPortal.of(target, env)) {
       for (int isid = 1; isid < 10; isid++) {
         try (RawInitiator initiator = RawInitiator.login(shared.address(), isid)) {
-          assertThat(initiator.ask(initiator.command("16 00 000000 00")).u8(3)).isZero();
+          assertThat(initiator.exchange(initiator.command("16 00 000000 00")).u8(3)).isZero();
         }
       }
     }
@@ -428,11 +433,12 @@ class IscsiServerTest {
     for (var end : ends) {
       var target = new ScsiTarget(TestPortal.TARGET);
       var state = endingAs(env, end);
-      target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
+      target.map(
+          0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.PROPERTIES, state, env));
       try (TestPortal shared = TestPortal.of(target, env)) {
         for (int i = 0; i < 3; i++) {
           try (RawInitiator initiator = RawInitiator.login(shared.address(), 1)) {
-            assertThat(initiator.ask(initiator.command("00 00 000000 00")).opcode())
+            assertThat(initiator.exchange(initiator.command("00 00 000000 00")).opcode())
                 .isEqualTo(PduConstants.RESPONSE);
           }
         }
@@ -445,7 +451,7 @@ class IscsiServerTest {
     String reserve = "16 00 000000 00";
     for (int isid = 1; isid < 100; isid++) {
       try (RawInitiator initiator = RawInitiator.login(portal.address(), isid)) {
-        assertThat(initiator.ask(initiator.command(reserve)).u8(3)).isZero();
+        assertThat(initiator.exchange(initiator.command(reserve)).u8(3)).isZero();
       }
     }
   }

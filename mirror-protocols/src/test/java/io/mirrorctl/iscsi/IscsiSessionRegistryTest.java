@@ -8,7 +8,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.iscsi.RawInitiator.Received;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -40,7 +40,7 @@ class IscsiSessionRegistryTest {
   }
 
   private void holdWrites() {
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
         writing.countDown();
         Uninterruptibles.awaitUninterruptibly(thaw);
@@ -59,7 +59,7 @@ class IscsiSessionRegistryTest {
       assertThat(next).isNotDone();
       thaw.countDown();
       try (RawInitiator initiator = next.get()) {
-        assertThat(initiator.ask(initiator.read(0, 1)).bytes()).hasSize(512);
+        assertThat(initiator.exchange(initiator.read(0, 1)).bytes()).hasSize(512);
         assertThat(portal.server.sessions()).hasSize(1);
       }
     }
@@ -99,11 +99,11 @@ class IscsiSessionRegistryTest {
         RawInitiator fourth = RawInitiator.connect(portal.address())) {
       assertThat(fourth.tryLogin(4).u16(36)).describedAs("out of resources").isEqualTo(0x0302);
       for (RawInitiator one : new RawInitiator[] {first, second, third}) {
-        assertThat(one.ask(one.read(0, 1)).bytes()).hasSize(512);
+        assertThat(one.exchange(one.read(0, 1)).bytes()).hasSize(512);
       }
       try (RawInitiator again = RawInitiator.login(portal.address(), 1)) {
         first.awaitClosed(); // An initiator that reconnects does not count against the limit again.
-        assertThat(again.ask(again.read(0, 1)).bytes()).hasSize(512);
+        assertThat(again.exchange(again.read(0, 1)).bytes()).hasSize(512);
       }
     }
   }
@@ -123,16 +123,16 @@ class IscsiSessionRegistryTest {
   }
 
   @Test
-  void aServerThatClosesAnswersFirstAndSaysGoodbye() throws Exception {
+  void aClosingServerCompletesCommandsAndNotifiesInitiators() throws Exception {
     holdWrites();
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
-      RawInitiator.Sent write = initiator.write(0, 1, new byte[512]);
+      RawInitiator.OutgoingPdu write = initiator.write(0, 1, new byte[512]);
       initiator.send(write);
       writing.await();
       var closed = CompletableFuture.runAsync(portal::close, threads);
       thaw.countDown();
-      assertThat(initiator.answer().tag()).isEqualTo(write.tag());
-      Received event = initiator.answer();
+      assertThat(initiator.nextResponse().tag()).isEqualTo(write.tag());
+      IncomingPdu event = initiator.nextResponse();
       assertThat(event.opcode()).isEqualTo(PduConstants.ASYNC);
       assertThat(event.u8(36)).describedAs("session dropped").isEqualTo(3);
       initiator.awaitClosed();
@@ -143,7 +143,7 @@ class IscsiSessionRegistryTest {
   @Test
   void aLogoutIsAnsweredAndCloses() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
-      Received answer = initiator.ask(new RawInitiator.Sent(0x46).u32(16, 50));
+      IncomingPdu answer = initiator.exchange(new RawInitiator.OutgoingPdu(0x46).u32(16, 50));
       assertThat(answer.opcode()).isEqualTo(PduConstants.LOGOUT_RESPONSE);
       assertThat(answer.u8(2)).isZero();
       initiator.awaitClosed();
@@ -153,7 +153,7 @@ class IscsiSessionRegistryTest {
   }
 
   @Test
-  void aHostThatConnectsAgainAndAgainLeavesPlacesToLogInToOthers() throws Exception {
+  void aHostThatConnectsRepeatedlyDoesNotExhaustTheLoginSlots() throws Exception {
     try (TestPortal roomy =
             TestPortal.of(disk, config -> config.withLimits(4, 4, 4 << 20), Env.system());
         RawInitiator oldest = RawInitiator.connect(roomy.address());
@@ -180,7 +180,7 @@ class IscsiSessionRegistryTest {
         curious.awaitClosed();
         forgetful.awaitClosed();
         for (RawInitiator one : new RawInitiator[] {first, second, third}) {
-          assertThat(one.ask(one.read(0, 1)).bytes()).hasSize(512);
+          assertThat(one.exchange(one.read(0, 1)).bytes()).hasSize(512);
         }
       }
     }
@@ -196,11 +196,11 @@ class IscsiSessionRegistryTest {
   /** Other initiators could use the memory that is reserved for those writes. */
   @ParameterizedTest
   @ValueSource(strings = {"InitialR2T=Yes", "InitialR2T=No"})
-  void anInitiatorThatDoesNotSendItsWriteDataIsDisconnected(String unasked) throws Exception {
-    try (RawInitiator silent = RawInitiator.login(portal.address(), 1, unasked)) {
+  void anInitiatorThatDoesNotSendItsWriteDataIsDisconnected(String initialR2t) throws Exception {
+    try (RawInitiator silent = RawInitiator.login(portal.address(), 1, initialR2t)) {
       silent.send(silent.write(0, 16, new byte[512]).u8(1, 0x20));
-      if (unasked.equals("InitialR2T=Yes")) {
-        assertThat(silent.answer().opcode()).isEqualTo(PduConstants.READY);
+      if (initialR2t.equals("InitialR2T=Yes")) {
+        assertThat(silent.nextResponse().opcode()).isEqualTo(PduConstants.R2T);
       } else {
         await().until(() -> portal.server.bytesInFlight() > 0);
       }
@@ -215,17 +215,17 @@ class IscsiSessionRegistryTest {
     holdWrites();
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
       initiator.send(initiator.write(0, 2, new byte[512]));
-      Received ready = initiator.answer();
+      IncomingPdu ready = initiator.nextResponse();
       initiator.send(initiator.write(8, 1, new byte[512]));
       writing.await();
       byte[] late = new byte[512];
       late[0] = 1;
-      RawInitiator.Sent echo = new RawInitiator.Sent(0x40).u32(16, 77).u32(20, -1);
+      RawInitiator.OutgoingPdu echo = new RawInitiator.OutgoingPdu(0x40).u32(16, 77).u32(20, -1);
       initiator.send(initiator.logout(), RawInitiator.data(ready, 0, 512, late), echo);
-      Received answer = initiator.answer();
+      IncomingPdu answer = initiator.nextResponse();
       if (answer.tag() == ready.tag()) {
         assertThat(answer.u8(3)).describedAs("busy").isEqualTo(8);
-        answer = initiator.answer();
+        answer = initiator.nextResponse();
       }
       assertThat(answer.tag()).isEqualTo(echo.tag());
       thaw.countDown();

@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.iscsi.Login.LoginAnswer;
-import io.mirrorctl.iscsi.Login.LoginRequest;
-import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginRequest;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginResponse;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import java.nio.ByteBuffer;
 import java.util.LinkedHashMap;
 import java.util.Map;
@@ -17,37 +17,37 @@ final class LoginDialog {
   static final long ISID = 0x23d_000001L;
   static final int CID = 3;
 
-  private final Login login;
-  private LoginAnswer last = LoginAnswer.refused(LoginStatus.SUCCESS, "");
+  private final LoginStateMachine login;
+  private LoginResponse last = LoginResponse.refused(LoginStatus.SUCCESS, "");
 
   LoginDialog(IscsiTargetLookup targets) {
     this(targets, 1);
   }
 
   LoginDialog(IscsiTargetLookup targets, long seed) {
-    login = new Login(targets, Env.seeded(seed));
+    login = new LoginStateMachine(targets, Env.seeded(seed));
   }
 
   /** Sends keys and values as pairs in one text. */
-  LoginDialog say(int flags, String... pairs) {
-    return sayText(flags, String.join("\0", pairs) + (pairs.length == 0 ? "" : "\0"));
+  LoginDialog send(int flags, String... pairs) {
+    return sendText(flags, String.join("\0", pairs) + (pairs.length == 0 ? "" : "\0"));
   }
 
-  LoginDialog sayText(int flags, String text) {
-    last = login.answer(new LoginRequest(flags, 0, ISID, 0, CID, UTF_8.encode(text)));
+  LoginDialog sendText(int flags, String text) {
+    last = login.handle(new LoginRequest(flags, 0, ISID, 0, CID, UTF_8.encode(text)));
     return this;
   }
 
-  LoginAnswer answer(LoginRequest request) {
-    last = login.answer(request);
+  LoginResponse answer(LoginRequest request) {
+    last = login.handle(request);
     return last;
   }
 
-  LoginAnswer last() {
+  LoginResponse last() {
     return last;
   }
 
-  /** See {@link Login#initiator}. */
+  /** See {@link LoginStateMachine#initiator}. */
   String initiator() {
     return login.initiator();
   }
@@ -62,7 +62,7 @@ final class LoginDialog {
    * Returns the keys of the last response except the given ones, each of which is a key or a key
    * with its value.
    */
-  Map<String, String> keysBut(String... expected) {
+  Map<String, String> keysExcept(String... expected) {
     Map<String, String> keys = keys();
     for (String one : expected) {
       keys.entrySet().removeIf(pair -> one.equals(pair.getKey()) || one.equals(pair.toString()));
@@ -81,6 +81,6 @@ final class LoginDialog {
 
   LoginParameters agreed() {
     assertThat(last.status()).as(last.reason()).isEqualTo(LoginStatus.SUCCESS);
-    return last.agreed().orElseThrow();
+    return last.parameters().orElseThrow();
   }
 }

@@ -11,10 +11,10 @@ import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.iscsi.ChapAuthenticator.ChapAlgorithm;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
-import io.mirrorctl.iscsi.Login.LoginAnswer;
-import io.mirrorctl.iscsi.Login.LoginRequest;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginRequest;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginResponse;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
-import io.mirrorctl.iscsi.TextRequestHandler.TextAnswer;
+import io.mirrorctl.iscsi.TextRequestHandler.TextResponse;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
@@ -67,21 +67,21 @@ class LoginFuzzTest {
    * required authentication.
    */
   static void loginRequests(byte[] input) {
-    var login = new Login(TARGETS, Env.seeded(1));
+    var login = new LoginStateMachine(TARGETS, Env.seeded(1));
     for (ByteBuffer request : requests(input)) {
       int flags = request.hasRemaining() ? Byte.toUnsignedInt(request.get()) : 0;
-      LoginAnswer answer = login.answer(new LoginRequest(flags, 0, 1, 0, 1, request));
+      LoginResponse answer = login.handle(new LoginRequest(flags, 0, 1, 0, 1, request));
 
       assertThat(answer.text().remaining()).isLessThanOrEqualTo(8192);
       if (answer.isRefused()) {
         assertThat(answer.reason()).isNotBlank().matches("\\P{Cntrl}*");
         assertThat(answer.text().hasRemaining()).isFalse();
-        assertThat(answer.agreed()).isEmpty();
+        assertThat(answer.parameters()).isEmpty();
         return;
       }
       LoginDialog.keys(answer.text());
-      if (answer.agreed().isPresent()) {
-        check(answer.agreed().get(), input);
+      if (answer.parameters().isPresent()) {
+        check(answer.parameters().get(), input);
         return;
       }
     }
@@ -120,7 +120,8 @@ class LoginFuzzTest {
   /** Each request consists of its flags and text. The tag is the one that the target assigned. */
   static void textRequests(byte[] input) {
     LoginParameters agreed =
-        new IscsiOperationalParameters().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
+        new IscsiOperationalParameters()
+            .toLoginParameters(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);
     var session = new TextRequestHandler(TARGETS, agreed, reached);
     int tag = PduConstants.NO_TAG;
@@ -128,13 +129,14 @@ class LoginFuzzTest {
       int flags = request.hasRemaining() ? request.get() : 0;
       int most = session.segmentToInitiator();
       try {
-        TextAnswer answer = session.answer((flags & 0x80) != 0, (flags & 0x40) != 0, tag, request);
+        TextResponse answer =
+            session.handle((flags & 0x80) != 0, (flags & 0x40) != 0, tag, request);
 
         assertThat(answer.text().remaining())
             .isLessThanOrEqualTo(Math.max(most, session.segmentToInitiator()));
         assertThat(answer.isFinal()).isEqualTo(answer.tag() == PduConstants.NO_TAG);
         tag = answer.tag();
-      } catch (TextInput.Malformed e) {
+      } catch (TextInput.MalformedException e) {
         assertThat(e).hasMessageMatching("\\P{Cntrl}+");
         tag = PduConstants.NO_TAG;
       }

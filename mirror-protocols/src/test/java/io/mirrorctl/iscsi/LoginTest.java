@@ -7,9 +7,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
-import io.mirrorctl.iscsi.Login.LoginAnswer;
-import io.mirrorctl.iscsi.Login.LoginRequest;
-import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginRequest;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginResponse;
+import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -40,7 +40,7 @@ class LoginTest {
 
   @Test
   void aLoginOfOneRequestAgreesOnTheDefaults() {
-    LoginParameters agreed = dialog.say(OPERATIONAL_TO_FULL, names()).agreed();
+    LoginParameters agreed = dialog.send(OPERATIONAL_TO_FULL, names()).agreed();
 
     assertThat(dialog.last().flags()).isEqualTo(OPERATIONAL_TO_FULL);
     assertThat(dialog.keys())
@@ -65,20 +65,20 @@ class LoginTest {
 
   @Test
   void aLoginGoesThroughBothStages() {
-    dialog.say(SECURITY_TO_OPERATIONAL, names("AuthMethod=CHAP,None", "InitiatorAlias=Host 1"));
+    dialog.send(SECURITY_TO_OPERATIONAL, names("AuthMethod=CHAP,None", "InitiatorAlias=Host 1"));
 
     assertThat(dialog.last().flags()).isEqualTo(SECURITY_TO_OPERATIONAL);
     assertThat(dialog.keys()).isEqualTo(Map.of("TargetPortalGroupTag", "7", "AuthMethod", "None"));
 
     // The names are repeated, as libiscsi does.
-    dialog.say(OPERATIONAL, names("HeaderDigest=CRC32C,None"));
+    dialog.send(OPERATIONAL, names("HeaderDigest=CRC32C,None"));
 
     assertThat(dialog.last().flags()).isEqualTo(OPERATIONAL);
-    assertThat(dialog.last().agreed()).isEmpty();
+    assertThat(dialog.last().parameters()).isEmpty();
     assertThat(dialog.keys())
         .isEqualTo(Map.of("HeaderDigest", "CRC32C", "MaxRecvDataSegmentLength", "262144"));
 
-    dialog.say(OPERATIONAL_TO_FULL);
+    dialog.send(OPERATIONAL_TO_FULL);
 
     assertThat(dialog.keys()).isEmpty();
     assertThat(dialog.agreed().headerDigest()).isTrue();
@@ -86,27 +86,27 @@ class LoginTest {
   }
 
   @Test
-  void theOperationalStageMayBeLeftOut() {
-    LoginParameters agreed = dialog.say(0x83, names("AuthMethod=None")).agreed();
+  void theOperationalStageMayBeSkipped() {
+    LoginParameters agreed = dialog.send(0x83, names("AuthMethod=None")).agreed();
 
     assertThat(dialog.last().flags()).isEqualTo(0x83);
     assertThat(agreed.segmentToTarget()).isEqualTo(8192);
   }
 
   @Test
-  void keysThatComeTooEarlyMayComeAgain() {
-    dialog.say(SECURITY_TO_OPERATIONAL, names("DataDigest=CRC32C", "X-a=1"));
+  void keysSentTooEarlyMayBeRepeated() {
+    dialog.send(SECURITY_TO_OPERATIONAL, names("DataDigest=CRC32C", "X-a=1"));
     assertThat(dialog.keys())
         .containsEntry("DataDigest", "Reject")
         .containsEntry("X-a", "NotUnderstood");
 
-    dialog.say(OPERATIONAL_TO_FULL, "DataDigest=CRC32C");
+    dialog.send(OPERATIONAL_TO_FULL, "DataDigest=CRC32C");
     assertThat(dialog.agreed().dataDigest()).isTrue();
   }
 
   @Test
-  void targetsAreFoundWhateverTheCaseOfTheirLetters() {
-    dialog.say(
+  void targetNamesAreCaseInsensitive() {
+    dialog.send(
         OPERATIONAL_TO_FULL,
         "InitiatorName=IQN.1993-08.org.Debian:01:Host",
         "TargetName=iqn.2026-01.com.example:DISKS");
@@ -120,7 +120,7 @@ class LoginTest {
     String text = String.join("\0", names("HeaderDigest=CRC32C")) + "\0";
     for (int i = 0; i < text.length(); i += 10) {
       boolean ends = i + 10 >= text.length();
-      dialog.sayText(
+      dialog.sendText(
           ends ? OPERATIONAL_TO_FULL : OPERATIONAL | CONTINUE,
           text.substring(i, Math.min(i + 10, text.length())));
 
@@ -134,13 +134,13 @@ class LoginTest {
   void anAnswerThatIsTooLongForOneResponseContinuesInTheNext() {
     String[] strange = new String[1500];
     Arrays.setAll(strange, i -> "X%d=".formatted(i));
-    dialog.say(OPERATIONAL_TO_FULL, names(strange));
+    dialog.send(OPERATIONAL_TO_FULL, names(strange));
 
     Map<String, String> answered = new HashMap<>();
     while (dialog.last().flags() == (OPERATIONAL | CONTINUE)) {
       assertThat(dialog.last().text().remaining()).isBetween(8000, 8192);
       answered.putAll(dialog.keys());
-      dialog.say(OPERATIONAL_TO_FULL);
+      dialog.send(OPERATIONAL_TO_FULL);
     }
     answered.putAll(dialog.keys());
 
@@ -169,7 +169,7 @@ class LoginTest {
           InitiatorName=a,InitiatorName=a                                 | 0200 | InitiatorName was sent twice
           """)
   void invalidKeysAreRejectedWithAReason(String text, String status, String reason) {
-    dialog.say(OPERATIONAL_TO_FULL, text.split(",", -1));
+    dialog.send(OPERATIONAL_TO_FULL, text.split(",", -1));
 
     assertRefused(status, reason);
   }
@@ -182,8 +182,8 @@ class LoginTest {
     "0x8f, 020B", // a stage after the login
     "0x08, 020B"
   })
-  void stagesComeInTheirOrder(String flags, String status) {
-    dialog.say(Integer.decode(flags), names());
+  void stagesMustBeInOrder(String flags, String status) {
+    dialog.send(Integer.decode(flags), names());
 
     assertRefused(status, "stage");
   }
@@ -196,42 +196,44 @@ class LoginTest {
     "host, SessionType=Discovery",
     "other, SessionType=Discovery"
   })
-  void inAnOutageEveryInitiatorIsToTryLaterForThatReason(String host, String wish) {
+  void duringAnOutageEveryLoginGetsARetryableErrorWithTheReason(String host, String wish) {
     TestTargets targets = TestTargets.offering(Optional.empty());
     targets.outage = Optional.of("ZooKeeper is away");
     var late = new LoginDialog(targets);
 
-    late.say(OPERATIONAL_TO_FULL, "InitiatorName=iqn.1993-08.org.debian:01:" + host, wish);
+    late.send(OPERATIONAL_TO_FULL, "InitiatorName=iqn.1993-08.org.debian:01:" + host, wish);
 
     assertThat(late.last().status().code()).isEqualTo(0x0301);
     assertThat(late.last().reason()).isEqualTo("ZooKeeper is away");
   }
 
   @Test
-  void aStageDoesNotComeBack() {
-    dialog.say(SECURITY_TO_OPERATIONAL, names());
-    dialog.say(SECURITY_TO_OPERATIONAL);
+  void aLoginCannotReturnToAnEarlierStage() {
+    dialog.send(SECURITY_TO_OPERATIONAL, names());
+    dialog.send(SECURITY_TO_OPERATIONAL);
 
     assertRefused("020B", "unexpected login stage 0");
   }
 
   @Test
-  void keysAreGivenOnce() {
-    dialog.say(OPERATIONAL, names("MaxConnections=1")).say(OPERATIONAL, "MaxConnections=1");
+  void aRepeatedKeyIsRejected() {
+    dialog.send(OPERATIONAL, names("MaxConnections=1")).send(OPERATIONAL, "MaxConnections=1");
 
     assertRefused("0200", "MaxConnections was sent twice");
   }
 
   @Test
   void namesCannotChangeDuringALogin() {
-    dialog.say(OPERATIONAL, names()).say(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:root");
+    dialog
+        .send(OPERATIONAL, names())
+        .send(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:root");
 
     assertRefused("0200", "InitiatorName was sent twice");
   }
 
   @Test
-  void headersStayTheSame() {
-    dialog.say(OPERATIONAL, names());
+  void headerFieldsCannotChangeDuringALogin() {
+    dialog.send(OPERATIONAL, names());
     dialog.answer(
         new LoginRequest(OPERATIONAL, 0, LoginDialog.ISID + 1, 0, LoginDialog.CID, NO_TEXT));
 
@@ -251,24 +253,24 @@ class LoginTest {
 
   @Test
   void textHasALimit() {
-    dialog.sayText(OPERATIONAL | CONTINUE, "X-a=" + "a".repeat(8000));
-    dialog.sayText(OPERATIONAL | CONTINUE, "a".repeat(8000));
+    dialog.sendText(OPERATIONAL | CONTINUE, "X-a=" + "a".repeat(8000));
+    dialog.sendText(OPERATIONAL | CONTINUE, "a".repeat(8000));
     assertThat(dialog.last().isRefused()).isFalse();
 
-    dialog.sayText(OPERATIONAL | CONTINUE, "a".repeat(8000));
+    dialog.sendText(OPERATIONAL | CONTINUE, "a".repeat(8000));
     assertRefused("0200", "more than 16384 bytes");
   }
 
   @Test
   void malformedTextIsRefused() {
-    dialog.sayText(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:a\nb\0");
+    dialog.sendText(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:a\nb\0");
     assertRefused("0200", "control characters");
   }
 
   /** The name is written to the log and to terminals. */
   @Test
   void anInvalidNameIsReportedTruncatedAndEscaped() {
-    dialog.sayText(OPERATIONAL, "InitiatorName=iqn.x\u202e\u2028y" + "z".repeat(4000) + "\0");
+    dialog.sendText(OPERATIONAL, "InitiatorName=iqn.x\u202e\u2028y" + "z".repeat(4000) + "\0");
     assertRefused("0200", "not a valid iSCSI name");
     assertThat(dialog.initiator()).startsWith("iqn.x??yz").hasSize(223);
   }
@@ -279,17 +281,17 @@ class LoginTest {
     var guarded = TestTargets.offering(Optional.of(secret));
 
     for (int flags : new int[] {OPERATIONAL, OPERATIONAL_TO_FULL, SECURITY_TO_OPERATIONAL, 0x83}) {
-      var sneaky = new LoginDialog(guarded).say(flags, names());
+      var sneaky = new LoginDialog(guarded).send(flags, names());
 
       assertThat(sneaky.last().status()).isEqualTo(LoginStatus.AUTHENTICATION_FAILED);
     }
   }
 
   private void assertRefused(String status, String reason) {
-    LoginAnswer answer = dialog.last();
+    LoginResponse answer = dialog.last();
     assertThat("%04X".formatted(answer.status().code())).as(answer.reason()).isEqualTo(status);
     assertThat(answer.reason()).contains(reason);
-    assertThat(answer.agreed()).isEmpty();
+    assertThat(answer.parameters()).isEmpty();
     assertThat(UTF_8.decode(answer.text()).toString()).isEmpty();
   }
 }

@@ -10,8 +10,8 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -52,7 +52,7 @@ class LongTransfersTest {
   private final class Disk extends ForwardingDevice {
     private final byte[] content = new byte[64 * MEBIBYTE];
     private final List<String> writes = new CopyOnWriteArrayList<>();
-    private volatile long mostMemory;
+    private volatile long peakMemory;
     private volatile boolean isFull;
 
     Disk() {
@@ -61,7 +61,7 @@ class LongTransfersTest {
 
     @Override
     public void read(long offset, ByteBuffer into) {
-      mostMemory = Math.max(mostMemory, portal.server.bytesInFlight());
+      peakMemory = Math.max(peakMemory, portal.server.bytesInFlight());
       into.put(content, (int) offset, into.remaining());
     }
 
@@ -72,7 +72,7 @@ class LongTransfersTest {
       if (isFull) {
         throw new DeviceException(IoFailure.NO_SPACE, "full");
       }
-      mostMemory = Math.max(mostMemory, portal.server.bytesInFlight());
+      peakMemory = Math.max(peakMemory, portal.server.bytesInFlight());
       writes.add("%d at %d".formatted(from.get(from.position()), offset / MEBIBYTE));
       from.get(content, (int) offset, from.remaining());
     }
@@ -83,47 +83,50 @@ class LongTransfersTest {
         portal.address(), isid, "ImmediateData=No", "MaxBurstLength=" + BURST);
   }
 
-  private static Sent longWrite(RawInitiator by, int first, int blocks) {
-    return by.command("8a 00 %016x %08x 00 00".formatted(first, blocks))
+  private static OutgoingPdu longWrite(RawInitiator initiator, int first, int blocks) {
+    return initiator
+        .command("8a 00 %016x %08x 00 00".formatted(first, blocks))
         .u8(1, 0xa0)
         .u32(20, 512 * blocks);
   }
 
   /** Sends the requested data, filled with one value. */
-  private static void send(RawInitiator by, Received ready, int value) throws IOException {
-    assertThat(ready.opcode()).isEqualTo(PduConstants.READY);
+  private static void send(RawInitiator initiator, IncomingPdu ready, int value)
+      throws IOException {
+    assertThat(ready.opcode()).isEqualTo(PduConstants.R2T);
     int from = ready.u32(40);
     int end = from + ready.u32(44);
-    int longest = IscsiOperationalParameters.OUR_SEGMENT;
+    int longest = IscsiOperationalParameters.TARGET_SEGMENT_BYTES;
     byte[] data = new byte[longest];
     Arrays.fill(data, (byte) value);
     for (int number = 0, at = from; at < end; number++, at += longest) {
       int length = Math.min(longest, end - at);
       byte[] part = length == longest ? data : Arrays.copyOf(data, length);
-      by.send(RawInitiator.data(ready, number, at, part).u8(1, at + length == end ? 0x80 : 0));
+      initiator.send(
+          RawInitiator.data(ready, number, at, part).u8(1, at + length == end ? 0x80 : 0));
     }
   }
 
   /** Sends all requested data until a command completes, and returns its response. */
-  private static Received sendAll(RawInitiator by, int value) throws IOException {
-    Received answer = by.answer();
-    while (answer.opcode() == PduConstants.READY) {
-      send(by, answer, value);
-      answer = by.answer();
+  private static IncomingPdu sendAll(RawInitiator initiator, int value) throws IOException {
+    IncomingPdu answer = initiator.nextResponse();
+    while (answer.opcode() == PduConstants.R2T) {
+      send(initiator, answer, value);
+      answer = initiator.nextResponse();
     }
     return answer;
   }
 
   @ParameterizedTest
   @CsvSource({"28 00 00000001 00 ffff 00, 65535", "88 00 0000000000000000 00020000 00 00, 131072"})
-  void readsOfAnyLengthAreCarriedOut(String cdb, int blocks) throws Exception {
+  void readsOfAnyLengthAreExecuted(String cdb, int blocks) throws Exception {
     new Random(1).nextBytes(disk.content);
     int first = blocks == 65535 ? 512 : 0;
     try (RawInitiator firmware = login(1)) {
       firmware.send(firmware.command(cdb).u8(1, 0xc0).u32(20, 512 * blocks));
       int read = 0;
       for (int number = 0; read < 512 * blocks; number++) {
-        Received data = firmware.answer();
+        IncomingPdu data = firmware.nextResponse();
         assertThat(data.opcode()).isEqualTo(PduConstants.DATA_IN);
         assertThat(data.u32(36)).isEqualTo(number);
         assertThat(data.u32(40)).isEqualTo(read);
@@ -136,40 +139,41 @@ class LongTransfersTest {
         assertThat(data.u8(1)).isEqualTo(isLast ? 0x81 : read % BURST == 0 ? 0x80 : 0);
         assertThat(data.u8(3)).isZero();
       }
-      assertThat(firmware.ask(firmware.read(0, 1)).bytes()).hasSize(512);
+      assertThat(firmware.exchange(firmware.read(0, 1)).bytes()).hasSize(512);
     }
-    assertThat(disk.mostMemory).isLessThanOrEqualTo(PIECE);
+    assertThat(disk.peakMemory).isLessThanOrEqualTo(PIECE);
   }
 
   /** Sends the data of a long write until the given number of pieces have reached the disk. */
-  private void sendPieces(RawInitiator by, Sent write, int value, int pieces) throws IOException {
-    by.send(write);
+  private void sendPieces(RawInitiator initiator, OutgoingPdu write, int value, int pieces)
+      throws IOException {
+    initiator.send(write);
     for (int burst = 0; burst < pieces * PIECE / BURST; burst++) {
-      send(by, by.answer(), value);
+      send(initiator, initiator.nextResponse(), value);
     }
     await().until(() -> disk.writes.size() == pieces);
   }
 
   @ParameterizedTest
   @ValueSource(ints = {20, 64})
-  void noOtherWriteComesBetweenThePiecesOfOne(int mebibytes) throws Exception {
+  void aLongWriteIsNotInterleavedWithOtherWrites(int mebibytes) throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       sendPieces(one, longWrite(one, 0, mebibytes * BLOCKS), 1, 1);
       byte[] data = new byte[8 * 512];
       Arrays.fill(data, (byte) 2);
       // This write overlaps the end of one piece and the start of the next.
-      Sent overlapping = other.write(4 * BLOCKS - 4, 8, data);
-      Sent longer = longWrite(other, 2 * BLOCKS, 17 * BLOCKS);
+      OutgoingPdu overlapping = other.write(4 * BLOCKS - 4, 8, data);
+      OutgoingPdu longer = longWrite(other, 2 * BLOCKS, 17 * BLOCKS);
       other.send(overlapping, longer);
-      Received asked = other.answer();
+      IncomingPdu r2t = other.nextResponse();
       if (mebibytes == 20) { // Otherwise there is no range outside the write.
-        assertThat(other.ask(other.write(60 * BLOCKS, 8, data)).u8(3)).isZero();
+        assertThat(other.exchange(other.write(60 * BLOCKS, 8, data)).u8(3)).isZero();
       }
 
       assertThat(sendAll(one, 1).u8(3)).isZero();
 
-      send(other, asked, 3);
+      send(other, r2t, 3);
       assertThat(sendAll(other, 3).u8(3)).isZero();
       assertThat(sendAll(other, 3).u8(3)).isZero();
     }
@@ -180,13 +184,13 @@ class LongTransfersTest {
     assertThat(others).hasSize(6).contains("2 at 3");
     others.remove("2 at 3");
     assertThat(others).containsExactly("3 at 2", "3 at 6", "3 at 10", "3 at 14", "3 at 18");
-    assertThat(disk.mostMemory).isLessThanOrEqualTo(3L * PIECE);
+    assertThat(disk.peakMemory).isLessThanOrEqualTo(3L * PIECE);
   }
 
-  private static Sent overlapping(RawInitiator by) {
+  private static OutgoingPdu overlapping(RawInitiator initiator) {
     byte[] data = new byte[512];
     Arrays.fill(data, (byte) 2);
-    return by.write(10 * BLOCKS, 1, data);
+    return initiator.write(10 * BLOCKS, 1, data);
   }
 
   /** The data of the long write has to be read while the later writes wait. */
@@ -199,7 +203,7 @@ class LongTransfersTest {
       }
       assertThat(sendAll(one, 1).u8(3)).isZero();
       for (int i = 0; i < 8; i++) {
-        assertThat(one.answer().u8(3)).isZero();
+        assertThat(one.nextResponse().u8(3)).isZero();
       }
     }
     assertThat(disk.writes).hasSize(13);
@@ -211,23 +215,23 @@ class LongTransfersTest {
   void anAbortEndsALongWriteBetweenPieces(int function) throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
-      Sent write = longWrite(one, 0, 20 * BLOCKS);
+      OutgoingPdu write = longWrite(one, 0, 20 * BLOCKS);
       sendPieces(one, write, 1, 2);
-      Received asked = one.answer();
-      Sent waits = overlapping(other);
+      IncomingPdu r2t = one.nextResponse();
+      OutgoingPdu waits = overlapping(other);
       other.send(waits);
 
-      assertThat(one.ask(one.manage(function, write.tag())).u8(2)).isZero();
-      send(one, asked, 1); // This data was already in flight.
+      assertThat(one.exchange(one.manage(function, write.tag())).u8(2)).isZero();
+      send(one, r2t, 1); // This data was already in flight.
 
-      Received written = other.answer();
+      IncomingPdu written = other.nextResponse();
       if (function == TaskManagementRequest.ABORT_TASK) {
         assertThat(written.u8(3)).isZero();
         assertThat(disk.writes).containsExactly("1 at 0", "1 at 4", "2 at 10");
       }
       // This command receives the unit attention for the reset.
-      Received _ = one.ask(one.command("00 0000000000"));
-      assertThat(one.ask(one.read(0, 1)).bytes()).containsOnly(1);
+      IncomingPdu _ = one.exchange(one.command("00 0000000000"));
+      assertThat(one.exchange(one.read(0, 1)).bytes()).containsOnly(1);
       await().until(() -> portal.server.bytesInFlight() == 0);
     }
   }
@@ -239,7 +243,7 @@ class LongTransfersTest {
         sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 2);
         other.send(overlapping(other));
       }
-      assertThat(other.answer().u8(3)).isZero();
+      assertThat(other.nextResponse().u8(3)).isZero();
     }
     assertThat(disk.writes).containsExactly("1 at 0", "1 at 4", "2 at 10");
     await().until(() -> portal.server.bytesInFlight() == 0);
@@ -260,7 +264,7 @@ class LongTransfersTest {
       silent.awaitClosed();
     }
     try (RawInitiator other = RawInitiator.login(portal.address(), 2)) {
-      assertThat(other.ask(overlapping(other)).u8(3)).isZero();
+      assertThat(other.exchange(overlapping(other)).u8(3)).isZero();
     }
   }
 
@@ -268,16 +272,16 @@ class LongTransfersTest {
    * Data that was delayed in the network takes effect only after its initiator has responded again.
    */
   @Test
-  void eachPieceNeedsAnInitiatorThatCountsOnIt() throws Exception {
+  void aDelayedPieceIsWrittenOnlyAfterTheInitiatorRespondsToAPing() throws Exception {
     try (RawInitiator one = login(1)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
       for (int burst = 1; burst < PIECE / BURST; burst++) {
-        send(one, one.answer(), 1);
+        send(one, one.nextResponse(), 1);
       }
-      Received asked = one.answer();
+      IncomingPdu r2t = one.nextResponse();
       clock.forward(Duration.ofSeconds(5));
-      send(one, asked, 1);
-      Received ping = one.receive();
+      send(one, r2t, 1);
+      IncomingPdu ping = one.receive();
       assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       assertThat(disk.writes).hasSize(1);
       one.pong(ping);
@@ -288,13 +292,13 @@ class LongTransfersTest {
 
   /** The CDB specifies 64 MiB. */
   @Test
-  void noMoreIsMovedThanTheInitiatorExpects() throws Exception {
+  void noMoreIsTransferredThanTheInitiatorExpects() throws Exception {
     int expected = 18 * MEBIBYTE + 512;
     int missing = 64 * MEBIBYTE - expected;
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       one.send(longWrite(one, 0, 64 * BLOCKS).u32(20, expected));
-      Received written = sendAll(one, 1);
+      IncomingPdu written = sendAll(one, 1);
       assertThat(written.u8(3)).isZero();
       assertThat(written.u8(1)).isEqualTo(0x80 | PduConstants.OVERFLOW);
       assertThat(written.u32(44)).isEqualTo(missing);
@@ -303,15 +307,15 @@ class LongTransfersTest {
 
       one.send(one.command("a8 00 00000000 00020000 00 00").u8(1, 0xc0).u32(20, expected));
       int read = 0;
-      Received data;
+      IncomingPdu data;
       do {
-        data = one.answer();
+        data = one.nextResponse();
         read += data.data().remaining();
       } while ((data.u8(1) & PduConstants.WITH_STATUS) == 0);
       assertThat(read).isEqualTo(expected);
       assertThat(data.u8(1)).isEqualTo(0x80 | PduConstants.WITH_STATUS | PduConstants.OVERFLOW);
       assertThat(data.u32(44)).isEqualTo(missing);
-      assertThat(other.ask(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
+      assertThat(other.exchange(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
     }
   }
 
@@ -320,7 +324,7 @@ class LongTransfersTest {
     try (RawInitiator one = login(1)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
       disk.isFull = true;
-      Received failed = sendAll(one, 1);
+      IncomingPdu failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("7/2707");
       assertThat(failed.u8(1)).isEqualTo(0x80 | PduConstants.UNDERFLOW);
       assertThat(failed.u32(44)).isEqualTo(20 * MEBIBYTE - 2 * PIECE);
@@ -332,14 +336,14 @@ class LongTransfersTest {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
-      Received asked = one.answer();
+      IncomingPdu r2t = one.nextResponse();
       // The first data message is missing.
-      one.send(RawInitiator.data(asked, 1, asked.u32(40), new byte[512]));
-      Received failed = sendAll(one, 1);
+      one.send(RawInitiator.data(r2t, 1, r2t.u32(40), new byte[512]));
+      IncomingPdu failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("b/4705");
       assertThat(failed.u8(1)).isEqualTo(0x80 | PduConstants.UNDERFLOW);
       assertThat(failed.u32(44)).as("residual").isEqualTo(20 * MEBIBYTE - PIECE);
-      assertThat(other.ask(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
+      assertThat(other.exchange(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
     }
   }
 }

@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.EOFException;
@@ -27,7 +27,7 @@ public final class PlainInitiator implements Closeable {
   private static final int RESERVE = 1;
 
   private final RawInitiator raw;
-  private boolean patient;
+  private boolean retries;
 
   private PlainInitiator(RawInitiator raw) {
     this.raw = raw;
@@ -54,25 +54,26 @@ public final class PlainInitiator implements Closeable {
    * Sends a command and returns the response. Throws an exception if the target requests the end of
    * the session.
    */
-  private Received ask(Supplier<Sent> command) throws IOException {
+  private IncomingPdu exchange(Supplier<OutgoingPdu> command) throws IOException {
     while (true) {
-      Sent message = command.get();
+      OutgoingPdu message = command.get();
       raw.send(message);
-      Received answer = raw.answer();
+      IncomingPdu answer = raw.nextResponse();
       if (answer.opcode() == ASYNC_MESSAGE) {
         throw new EOFException("the target ends the session");
       }
       assertThat(answer.tag()).isEqualTo(message.tag());
-      boolean isNews = answer.opcode() == 0x21 && answer.u8(3) == 2 && answer.bytes()[4] == 6;
+      boolean isUnitAttention =
+          answer.opcode() == 0x21 && answer.u8(3) == 2 && answer.bytes()[4] == 6;
       boolean isBusy = answer.opcode() == 0x21 && answer.u8(3) == 8;
-      if (!patient || !(isNews || isBusy)) {
+      if (!retries || !(isUnitAttention || isBusy)) {
         return answer;
       }
       LockSupport.parkNanos(isBusy ? TimeUnit.MILLISECONDS.toNanos(20) : 0);
     }
   }
 
-  private static void check(Received answer) throws IOException {
+  private static void check(IncomingPdu answer) throws IOException {
     if (answer.opcode() == 0x21 && answer.u8(3) != 0) {
       String sense = answer.u8(3) == 2 ? ", sense " + answer.sense() : "";
       throw new IOException("status %d%s".formatted(answer.u8(3), sense));
@@ -80,15 +81,15 @@ public final class PlainInitiator implements Closeable {
   }
 
   /** Logs in as an initiator that retries commands that end with a unit attention or BUSY. */
-  public static PlainInitiator loginPatiently(Endpoint portal) throws IOException {
+  public static PlainInitiator loginWithRetries(Endpoint portal) throws IOException {
     PlainInitiator initiator = login(portal);
-    initiator.patient = true;
+    initiator.retries = true;
     return initiator;
   }
 
   /** Sends TEST UNIT READY, which does not access any disk. */
   public void testReady() throws IOException {
-    check(ask(() -> raw.command("00 00000000 00").u8(1, 0x80)));
+    check(exchange(() -> raw.command("00 00000000 00").u8(1, 0x80)));
   }
 
   /** Fills a block durably (FUA). */
@@ -105,7 +106,7 @@ public final class PlainInitiator implements Closeable {
     byte[] data = new byte[BLOCK];
     Arrays.fill(data, (byte) content);
     check(
-        ask(() ->
+        exchange(() ->
             raw.command("2a %02x %08x 00 0001 00".formatted(flags, block))
                 .u8(1, 0xa0)
                 .u32(20, BLOCK)
@@ -114,12 +115,12 @@ public final class PlainInitiator implements Closeable {
 
   /** Makes all earlier writes durable (SYNCHRONIZE CACHE). */
   public void flush() throws IOException {
-    check(ask(() -> raw.command("35 00 00000000 00 0000 00").u8(1, 0x80)));
+    check(exchange(() -> raw.command("35 00 00000000 00 0000 00").u8(1, 0x80)));
   }
 
   /** Returns the first byte of a block. */
   public int read(int block) throws IOException {
-    Received answer = ask(() -> raw.read(block, 1));
+    IncomingPdu answer = exchange(() -> raw.read(block, 1));
     check(answer);
     return answer.bytes()[0];
   }
@@ -127,14 +128,14 @@ public final class PlainInitiator implements Closeable {
   /** Registers a key, and reserves the disk for the registered initiators. */
   public void reserve(long key) throws IOException {
     register(key);
-    check(ask(() -> out(RESERVE, key, 0)));
+    check(exchange(() -> out(RESERVE, key, 0)));
   }
 
   public void register(long key) throws IOException {
-    check(ask(() -> out(REGISTER, 0, key)));
+    check(exchange(() -> out(REGISTER, 0, key)));
   }
 
-  private Sent out(int action, long key, long newKey) {
+  private OutgoingPdu out(int action, long key, long newKey) {
     return raw.command("5f %02x 05 00000000 0018 00".formatted(action))
         .u8(1, 0xa0)
         .u32(20, 24)
@@ -152,8 +153,8 @@ public final class PlainInitiator implements Closeable {
   }
 
   private List<Long> longs(int action) throws IOException {
-    Received answer =
-        ask(() ->
+    IncomingPdu answer =
+        exchange(() ->
             raw.command("5e %02x 00 00000000 0100 00".formatted(action)).u8(1, 0xc0).u32(20, 256));
     check(answer);
     ByteBuffer data = ByteBuffer.wrap(answer.bytes());

@@ -11,8 +11,8 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.TestHead;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.StaleWritesTest.Queued;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.StaleWritesTest.QueueingDevice;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LunMasterCommandForwarder;
@@ -47,7 +47,7 @@ class ProxiedStaleWritesTest {
   private final ShiftedClock clock = new ShiftedClock();
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
-  private final Queued queued = new Queued(disk);
+  private final QueueingDevice queued = new QueueingDevice(disk);
   private final LunRecordAccessor state = TestPortal.newState(StallTolerantClock.env());
   private TestHead master;
   private TestHead slave;
@@ -71,8 +71,8 @@ class ProxiedStaleWritesTest {
     atSlave.map(0, unit(new SimDisk("nothing", 1 << 20), 2, toMaster));
     master = new TestHead(1, certificates, toSlave);
     slave = new TestHead(2, certificates, toMaster);
-    slave.meet(master);
-    master.meet(slave);
+    slave.setPeer(master);
+    master.setPeer(slave);
     await().until(toMaster::isUp);
     portal = TestPortal.of(atSlave, clock.env());
   }
@@ -81,11 +81,11 @@ class ProxiedStaleWritesTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             return proxy;
           }
         };
-    return new LogicalUnit(device, TestPortal.SHAPE, state, heads, StallTolerantClock.env());
+    return new LogicalUnit(device, TestPortal.PROPERTIES, state, heads, StallTolerantClock.env());
   }
 
   @AfterEach
@@ -107,7 +107,7 @@ class ProxiedStaleWritesTest {
       patient.send(patient.write(0, 1, new byte[SECTOR]));
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(26));
-      CompletableFuture<Received> end = CompletableFuture.supplyAsync(() -> answer(patient));
+      CompletableFuture<IncomingPdu> end = CompletableFuture.supplyAsync(() -> answer(patient));
       long before = master.receivedCount(COUNTS);
       await().until(() -> master.receivedCount(COUNTS) >= before + 2);
       queued.turn.countDown();
@@ -116,9 +116,9 @@ class ProxiedStaleWritesTest {
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
 
-  private static Received answer(RawInitiator initiator) {
+  private static IncomingPdu answer(RawInitiator initiator) {
     try {
-      return initiator.answer();
+      return initiator.nextResponse();
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }

@@ -49,7 +49,7 @@ final class RawInitiator implements Closeable {
   /** Connects and logs in. Each concurrent session needs its own ISID. */
   static RawInitiator login(Endpoint address, int isid, String... keys) throws IOException {
     RawInitiator initiator = connect(address);
-    Received answer = initiator.tryLogin(isid, keys);
+    IncomingPdu answer = initiator.tryLogin(isid, keys);
     assertThat(answer.u16(36)).describedAs("status").isZero();
     initiator.headerDigest = answer.text().contains("HeaderDigest=CRC32C");
     initiator.dataDigest = answer.text().contains("DataDigest=CRC32C");
@@ -60,21 +60,21 @@ final class RawInitiator implements Closeable {
             .mapToInt(key -> Integer.parseInt(key.substring(firstBurst.length())))
             .findAny()
             .orElse(64 << 10);
-    Received ready = initiator.ask(initiator.command("00 00000000 00").u8(1, 0x80));
+    IncomingPdu ready = initiator.exchange(initiator.command("00 00000000 00").u8(1, 0x80));
     assertThat(ready.u8(3)).describedAs("tells that the session is new").isEqualTo(2);
     return initiator;
   }
 
   /** Sends a login that consists of one request, and returns the response. */
-  Received tryLogin(int isid, String... keys) throws IOException {
+  IncomingPdu tryLogin(int isid, String... keys) throws IOException {
     String names = "InitiatorName=%s\0TargetName=%s\0".formatted(NAME, TestPortal.TARGET);
     return tryLogin(isid, names + String.join("\0", keys) + "\0");
   }
 
   /** Sends a login request that contains only the given text, and returns the response. */
-  Received tryLogin(int isid, String text) throws IOException {
+  IncomingPdu tryLogin(int isid, String text) throws IOException {
     send(
-        new Sent(0x43)
+        new OutgoingPdu(0x43)
             .u8(1, 0x87)
             .u64(8, (long) isid << 16)
             .u32(16, tag++)
@@ -84,49 +84,49 @@ final class RawInitiator implements Closeable {
   }
 
   /** A builder for an outgoing message. */
-  static final class Sent {
+  static final class OutgoingPdu {
     private final ByteBuffer header = ByteBuffer.allocate(48);
     private byte[] data = {};
     private boolean damagesHeader;
     private boolean damagesData;
 
-    Sent(int opcode) {
+    OutgoingPdu(int opcode) {
       header.put(0, (byte) opcode).put(1, (byte) 0x80);
     }
 
-    Sent u8(int at, int value) {
+    OutgoingPdu u8(int at, int value) {
       header.put(at, (byte) value);
       return this;
     }
 
-    Sent u32(int at, int value) {
+    OutgoingPdu u32(int at, int value) {
       header.putInt(at, value);
       return this;
     }
 
-    Sent u64(int at, long value) {
+    OutgoingPdu u64(int at, long value) {
       header.putLong(at, value);
       return this;
     }
 
-    Sent cdb(String hex) {
+    OutgoingPdu cdb(String hex) {
       header.put(32, HexFormat.of().parseHex(hex.replace(" ", "")));
       return this;
     }
 
-    Sent data(byte[] bytes) {
+    OutgoingPdu data(byte[] bytes) {
       data = bytes;
       int extra = header.get(4);
       header.putInt(4, bytes.length).put(4, (byte) extra);
       return this;
     }
 
-    Sent withWrongHeaderDigest() {
+    OutgoingPdu withWrongHeaderDigest() {
       damagesHeader = true;
       return this;
     }
 
-    Sent withWrongDataDigest() {
+    OutgoingPdu withWrongDataDigest() {
       damagesData = true;
       return this;
     }
@@ -136,23 +136,23 @@ final class RawInitiator implements Closeable {
     }
   }
 
-  void send(Sent... messages) throws IOException {
+  void send(OutgoingPdu... messages) throws IOException {
     int size = 0;
-    for (Sent one : messages) {
+    for (OutgoingPdu one : messages) {
       size += 60 + one.data.length;
     }
     ByteBuffer all = ByteBuffer.allocate(size);
-    for (Sent one : messages) {
+    for (OutgoingPdu one : messages) {
       all.put(one.header.array());
       if (headerDigest) {
-        int digest = new Digest().add(one.header.duplicate().clear()).end();
+        int digest = new Digest().add(one.header.duplicate().clear()).finish();
         all.putInt(one.damagesHeader ? ~digest : digest);
       }
       if (one.data.length > 0) {
         int begin = all.position();
         all.put(one.data).put(new byte[-one.data.length & 3]);
         if (dataDigest) {
-          int digest = new Digest().add(all.duplicate().flip().position(begin)).end();
+          int digest = new Digest().add(all.duplicate().flip().position(begin)).finish();
           all.putInt(one.damagesData ? ~digest : digest);
         }
       }
@@ -167,12 +167,12 @@ final class RawInitiator implements Closeable {
   }
 
   /** Closes this side of the stream. */
-  void sendNoMore() throws IOException {
+  void shutdownOutput() throws IOException {
     socket.shutdownOutput();
   }
 
   /** A message that was received. */
-  record Received(ByteBuffer header, ByteBuffer data) {
+  record IncomingPdu(ByteBuffer header, ByteBuffer data) {
     int opcode() {
       return header.get(0) & 0x3f;
     }
@@ -210,17 +210,17 @@ final class RawInitiator implements Closeable {
   }
 
   /** Returns the next message, whose digests must be correct. */
-  Received receive() throws IOException {
+  IncomingPdu receive() throws IOException {
     ByteBuffer header = read(48);
     if (headerDigest) {
-      assertThat(read(4).getInt()).isEqualTo(new Digest().add(header.duplicate()).end());
+      assertThat(read(4).getInt()).isEqualTo(new Digest().add(header.duplicate()).finish());
     }
     int length = header.getInt(4) & 0xffffff;
     ByteBuffer data = read(length + (-length & 3));
     if (dataDigest && length > 0) {
-      assertThat(read(4).getInt()).isEqualTo(new Digest().add(data.duplicate()).end());
+      assertThat(read(4).getInt()).isEqualTo(new Digest().add(data.duplicate()).finish());
     }
-    return new Received(header, data.limit(length));
+    return new IncomingPdu(header, data.limit(length));
   }
 
   private ByteBuffer read(int bytes) throws IOException {
@@ -261,18 +261,18 @@ final class RawInitiator implements Closeable {
    * Returns a command for LUN 0 that transfers no data, with the next sequence number and a new
    * tag.
    */
-  Sent command(String cdb) {
-    return new Sent(0x01).u32(16, tag++).u32(24, commandNumber++).cdb(cdb);
+  OutgoingPdu command(String cdb) {
+    return new OutgoingPdu(0x01).u32(16, tag++).u32(24, commandNumber++).cdb(cdb);
   }
 
-  Sent read(int block, int blocks) {
+  OutgoingPdu read(int block, int blocks) {
     return command("28 00 %08x 00 %04x 00".formatted(block, blocks))
         .u8(1, 0xc0)
         .u32(20, 512 * blocks);
   }
 
   /** Returns a write command with the given immediate data. */
-  Sent write(int block, int blocks, byte[] data) {
+  OutgoingPdu write(int block, int blocks, byte[] data) {
     return command("2a 00 %08x 00 %04x 00".formatted(block, blocks))
         .u8(1, 0xa0)
         .u32(20, 512 * blocks)
@@ -280,8 +280,8 @@ final class RawInitiator implements Closeable {
   }
 
   /** Returns a data message that is, or claims to be, solicited. */
-  static Sent data(Received ready, int number, int offset, byte[] bytes) {
-    return new Sent(0x05)
+  static OutgoingPdu data(IncomingPdu ready, int number, int offset, byte[] bytes) {
+    return new OutgoingPdu(0x05)
         .u32(16, ready.tag())
         .u32(20, ready.u32(20))
         .u32(36, number)
@@ -290,8 +290,8 @@ final class RawInitiator implements Closeable {
   }
 
   /** Returns a task management request, which is delivered ahead of all commands. */
-  Sent manage(int function, int referenced) {
-    return new Sent(0x42)
+  OutgoingPdu manage(int function, int referenced) {
+    return new OutgoingPdu(0x42)
         .u8(1, 0x80 | function)
         .u32(16, tag++)
         .u32(20, referenced)
@@ -300,22 +300,22 @@ final class RawInitiator implements Closeable {
   }
 
   /** Returns a logout request. */
-  Sent logout() {
-    return new Sent(0x46).u32(16, tag++).u32(24, commandNumber);
+  OutgoingPdu logout() {
+    return new OutgoingPdu(0x46).u32(16, tag++).u32(24, commandNumber);
   }
 
   /** Sends one message and returns its response. Answers any pings in between. */
-  Received ask(Sent message) throws IOException {
+  IncomingPdu exchange(OutgoingPdu message) throws IOException {
     send(message);
-    Received answer = answer();
+    IncomingPdu answer = nextResponse();
     assertThat(answer.tag()).isEqualTo(message.tag());
     return answer;
   }
 
   /** Returns the next message that is not a ping, and answers any pings before it. */
-  Received answer() throws IOException {
+  IncomingPdu nextResponse() throws IOException {
     while (true) {
-      Received received = receive();
+      IncomingPdu received = receive();
       if (received.opcode() != 0x20 || received.u32(20) == -1) {
         return received;
       }
@@ -323,9 +323,9 @@ final class RawInitiator implements Closeable {
     }
   }
 
-  void pong(Received ping) throws IOException {
+  void pong(IncomingPdu ping) throws IOException {
     send(
-        new Sent(0x40)
+        new OutgoingPdu(0x40)
             .u64(8, ping.header().getLong(8))
             .u32(16, -1)
             .u32(20, ping.u32(20))

@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -22,7 +22,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /**
- * Tests that the memory for command data stays bounded under any load, and that no command is refused.
+ * Tests that the memory for command data stays bounded under any load, and that no command is
+ * refused.
  */
 @Timeout(TestTimeout.SECONDS)
 class SessionMemoryTest {
@@ -40,7 +41,7 @@ class SessionMemoryTest {
   }
 
   @Test
-  void reservationsAreMadeWhileDataHasAllTheMemory() throws Exception {
+  void registrationsSucceedWhileWritesExhaustTheMemoryBudget() throws Exception {
     List<RawInitiator> greedy = new ArrayList<>();
     try (RawInitiator other = RawInitiator.login(portal.address(), 99, "ImmediateData=No")) {
       for (int isid = 1; isid <= 8; isid++) {
@@ -49,7 +50,7 @@ class SessionMemoryTest {
         for (int i = 0; i < 32; i++) {
           one.send(one.write(i * BLOCKS, BLOCKS, new byte[0]));
         }
-        assertThat(one.answer().opcode()).isEqualTo(PduConstants.READY);
+        assertThat(one.nextResponse().opcode()).isEqualTo(PduConstants.R2T);
       }
       await().until(() -> portal.server.bytesInFlight() >= LIMIT / 2);
 
@@ -69,19 +70,19 @@ class SessionMemoryTest {
    * solicited data.
    */
   private static void register(RawInitiator initiator) throws Exception {
-    Sent register =
+    OutgoingPdu register =
         initiator.command("5f 06 00 00 00 00000018 00").u8(1, 0xa0).u32(20, 24).data(new byte[0]);
     initiator.send(register);
-    Received answer = initiator.answer();
+    IncomingPdu answer = initiator.nextResponse();
     while (answer.tag() != register.tag()) {
-      answer = initiator.answer(); // The target has requested the data of a write.
+      answer = initiator.nextResponse(); // The target has requested the data of a write.
     }
-    assertThat(answer.opcode()).isEqualTo(PduConstants.READY);
+    assertThat(answer.opcode()).isEqualTo(PduConstants.R2T);
     byte[] key = new byte[24];
     key[15] = 1;
     initiator.send(RawInitiator.data(answer, 0, 0, key));
     do {
-      answer = initiator.answer();
+      answer = initiator.nextResponse();
     } while (answer.tag() != register.tag());
     assertThat(answer.u8(3)).isZero();
   }
@@ -89,25 +90,25 @@ class SessionMemoryTest {
   /** The initiator reuses its tag, and relies on receiving nothing for the old task. */
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
-  void aReadThatWaitsForMemoryIsOverWhenItsAbortIsAnswered(int function) throws Exception {
+  void aReadThatWaitsForMemoryHasEndedWhenItsAbortCompletes(int function) throws Exception {
     List<RawInitiator> greedy = new ArrayList<>();
     try (RawInitiator one = RawInitiator.login(portal.address(), 99)) {
       for (int isid = 1; isid <= 3; isid++) {
         RawInitiator other = RawInitiator.login(portal.address(), isid, "ImmediateData=No");
         greedy.add(other);
         for (int i = 0; i < 8; i++) {
-          assertThat(other.ask(other.write(i * BLOCKS, BLOCKS, new byte[0])).opcode())
-              .isEqualTo(PduConstants.READY);
+          assertThat(other.exchange(other.write(i * BLOCKS, BLOCKS, new byte[0])).opcode())
+              .isEqualTo(PduConstants.R2T);
         }
       }
-      Sent read = one.read(0, 2 * BLOCKS);
-      Sent abort = one.manage(function, read.tag());
+      OutgoingPdu read = one.read(0, 2 * BLOCKS);
+      OutgoingPdu abort = one.manage(function, read.tag());
       one.send(read, abort);
-      Received aborted = one.answer();
+      IncomingPdu aborted = one.nextResponse();
       assertThat(aborted.tag()).isEqualTo(abort.tag());
       assertThat(aborted.u8(2)).isZero();
 
-      Received answer = one.ask(one.command("00 0000000000").u32(16, read.tag()));
+      IncomingPdu answer = one.exchange(one.command("00 0000000000").u32(16, read.tag()));
       assertThat(answer.opcode()).isEqualTo(PduConstants.RESPONSE);
 
       clock.forward(Duration.ofSeconds(26));
@@ -115,7 +116,8 @@ class SessionMemoryTest {
         other.close();
       }
       await().until(() -> portal.server.bytesInFlight() == 0);
-      assertThat(one.ask(one.command("00 0000000000")).opcode()).isEqualTo(PduConstants.RESPONSE);
+      assertThat(one.exchange(one.command("00 0000000000")).opcode())
+          .isEqualTo(PduConstants.RESPONSE);
     } finally {
       for (RawInitiator other : greedy) {
         other.close();
@@ -142,15 +144,15 @@ class SessionMemoryTest {
         for (int i = 0; i < 96; i++) {
           int at = i % 32 * MEBIBYTE;
           byte[] first = Arrays.copyOfRange(data, at, at + one.firstBurst());
-          Sent write = one.write(i % 32 * BLOCKS, BLOCKS, first);
+          OutgoingPdu write = one.write(i % 32 * BLOCKS, BLOCKS, first);
           places.put(write.tag(), at);
           one.send(write);
         }
       }
       for (RawInitiator one : all) {
         for (int left = 96; left > 0; ) {
-          Received answer = one.answer();
-          if (answer.opcode() == PduConstants.READY) {
+          IncomingPdu answer = one.nextResponse();
+          if (answer.opcode() == PduConstants.R2T) {
             sendAll(one, answer, data, places.get(answer.tag()));
           } else {
             assertThat(answer.u8(3)).describedAs("status").isZero();
@@ -166,11 +168,11 @@ class SessionMemoryTest {
     assertThat(disk.peek(0, data.length)).isEqualTo(data);
   }
 
-  private static void sendAll(RawInitiator to, Received ready, byte[] data, int command)
+  private static void sendAll(RawInitiator to, IncomingPdu ready, byte[] data, int command)
       throws Exception {
     int from = ready.u32(40);
     int end = from + ready.u32(44);
-    int longest = IscsiOperationalParameters.OUR_SEGMENT;
+    int longest = IscsiOperationalParameters.TARGET_SEGMENT_BYTES;
     for (int number = 0, at = from; at < end; number++, at += longest) {
       int next = Math.min(end, at + longest);
       byte[] part = Arrays.copyOfRange(data, command + at, command + next);

@@ -10,8 +10,8 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -33,7 +33,7 @@ class StaleWritesTest {
 
   private final ShiftedClock clock = new ShiftedClock();
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
-  private final Queued queued = new Queued(disk);
+  private final QueueingDevice queued = new QueueingDevice(disk);
   private final TestPortal portal = TestPortal.of(queued, config -> config, clock.env());
 
   @AfterEach
@@ -46,12 +46,12 @@ class StaleWritesTest {
    * A device whose writes to the first sector wait in a queue, as an array's writes wait for a
    * range lock.
    */
-  static final class Queued extends ForwardingDevice {
+  static final class QueueingDevice extends ForwardingDevice {
     final CountDownLatch waiting = new CountDownLatch(1);
     final CountDownLatch turn = new CountDownLatch(1);
     volatile boolean queues;
 
-    Queued(BlockDevice device) {
+    QueueingDevice(BlockDevice device) {
       super(device);
     }
 
@@ -86,11 +86,11 @@ class StaleWritesTest {
     try (RawInitiator cut = RawInitiator.login(portal.address(), 1, "ImmediateData=No");
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       cut.send(cut.write(0, 1, new byte[0]));
-      Received ready = cut.answer();
+      IncomingPdu ready = cut.nextResponse();
       clock.forward(Duration.ofSeconds(5));
-      assertThat(other.ask(other.write(0, 1, filled(2))).u8(3)).isZero();
+      assertThat(other.exchange(other.write(0, 1, filled(2))).u8(3)).isZero();
       cut.send(RawInitiator.data(ready, 0, 0, filled(1)));
-      Received ping = cut.receive();
+      IncomingPdu ping = cut.receive();
       assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofSeconds(10));
       cut.awaitClosed();
@@ -107,7 +107,7 @@ class StaleWritesTest {
       frozen.send(frozen.write(0, 1, filled(1)));
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(5));
-      assertThat(other.ask(other.write(0, 1, filled(2))).u8(3)).isZero();
+      assertThat(other.exchange(other.write(0, 1, filled(2))).u8(3)).isZero();
       queued.turn.countDown();
       assertThat(frozen.receive().opcode()).isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofSeconds(10));
@@ -121,14 +121,14 @@ class StaleWritesTest {
    * ping.
    */
   @Test
-  void aWriteDoesNotBeginAnyMoreWhenItsInitiatorIsAboutToTakeAnotherPath() throws Exception {
+  void aWriteDoesNotStartWhenItsInitiatorIsAboutToFailOver() throws Exception {
     queued.queues = true;
     try (RawInitiator cut = RawInitiator.login(portal.address(), 1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       cut.send(cut.write(0, 1, filled(1)));
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(1));
-      Received ping = cut.receive();
+      IncomingPdu ping = cut.receive();
       assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       cut.pong(ping);
       clock.forward(Duration.ofMillis(4100));
@@ -136,7 +136,7 @@ class StaleWritesTest {
       assertThat(cut.receive().opcode()).as("it is asked first").isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofMillis(900));
       for (int newer = 2; newer <= 3; newer++) {
-        assertThat(other.ask(other.write(0, 1, filled(newer))).u8(3)).isZero();
+        assertThat(other.exchange(other.write(0, 1, filled(newer))).u8(3)).isZero();
       }
       clock.forward(Duration.ofSeconds(10));
       cut.awaitClosed();
@@ -146,15 +146,15 @@ class StaleWritesTest {
   }
 
   @Test
-  void anInitiatorThatIsStillThereHasItsWriteDone() throws Exception {
+  void theWriteOfAResponsiveInitiatorIsExecuted() throws Exception {
     queued.queues = true;
     try (RawInitiator slow = RawInitiator.login(portal.address(), 1)) {
-      Sent write = slow.write(0, 1, filled(1));
+      OutgoingPdu write = slow.write(0, 1, filled(1));
       slow.send(write);
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(5));
       queued.turn.countDown();
-      Received written = slow.answer(); // Pings are answered in the meantime.
+      IncomingPdu written = slow.nextResponse(); // Pings are answered in the meantime.
       assertThat(written.tag()).isEqualTo(write.tag());
       assertThat(written.u8(3)).isZero();
     }
@@ -163,12 +163,12 @@ class StaleWritesTest {
 
   /** Firmware that boots over iSCSI does not answer pings. */
   @Test
-  void solicitedDataProvesAsMuchAsAnAnsweredPing() throws Exception {
+  void solicitedDataProvesLivenessLikeAPingResponse() throws Exception {
     try (RawInitiator firmware = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       for (int value = 1; value <= 3; value++) {
         clock.forward(Duration.ofSeconds(6));
         firmware.send(firmware.write(0, 1, new byte[0]));
-        Received ready = receiveNoPing(firmware);
+        IncomingPdu ready = receiveNoPing(firmware);
         firmware.send(RawInitiator.data(ready, 0, 0, filled(value)));
         assertThat(receiveNoPing(firmware).u8(3)).isZero();
         assertThat(disk.peek(0, SECTOR)).containsOnly(value);
@@ -177,10 +177,10 @@ class StaleWritesTest {
   }
 
   @Test
-  void aWriteThatWaitsForAProofContinuesWithTheProofOfTheNext() throws Exception {
+  void aWaitingWriteContinuesWhenTheNextWriteProvesLiveness() throws Exception {
     try (RawInitiator firmware = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       firmware.send(firmware.write(0, 1, new byte[0]));
-      Received first = receiveNoPing(firmware);
+      IncomingPdu first = receiveNoPing(firmware);
       clock.forward(Duration.ofSeconds(6));
       firmware.send(RawInitiator.data(first, 0, 0, filled(1)));
       firmware.send(firmware.write(1, 1, new byte[0]));
@@ -198,22 +198,22 @@ class StaleWritesTest {
     try (RawInitiator host = RawInitiator.login(portal.address(), 1)) {
       clock.forward(Duration.ofSeconds(6));
       host.send(host.write(0, 1, new byte[0]));
-      assertThat(receiveNoPing(host).opcode()).isEqualTo(PduConstants.READY);
-      Sent unproven = host.write(1, 1, filled(2));
+      assertThat(receiveNoPing(host).opcode()).isEqualTo(PduConstants.R2T);
+      OutgoingPdu unproven = host.write(1, 1, filled(2));
       host.send(unproven);
-      Sent later = host.command("00 00000000 00");
+      OutgoingPdu later = host.command("00 00000000 00");
       host.send(later);
       assertThat(host.receive().tag()).as("no ping before this answer").isEqualTo(later.tag());
 
-      clock.forward(InitiatorLivenessLease.LENGTH);
+      clock.forward(InitiatorLivenessLease.DURATION);
 
-      assertThat(host.answer().tag()).as("after a ping").isEqualTo(unproven.tag());
+      assertThat(host.nextResponse().tag()).as("after a ping").isEqualTo(unproven.tag());
       assertThat(disk.peek(SECTOR, SECTOR)).containsOnly(2);
     }
   }
 
-  private static Received receiveNoPing(RawInitiator firmware) throws IOException {
-    Received received = firmware.receive();
+  private static IncomingPdu receiveNoPing(RawInitiator firmware) throws IOException {
+    IncomingPdu received = firmware.receive();
     while (received.opcode() == PduConstants.NOP_IN) {
       received = firmware.receive();
     }
@@ -228,7 +228,7 @@ class StaleWritesTest {
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(26));
       queued.turn.countDown();
-      assertThat(patient.answer().u8(3)).isEqualTo(8);
+      assertThat(patient.nextResponse().u8(3)).isEqualTo(8);
     }
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
@@ -237,7 +237,7 @@ class StaleWritesTest {
   @Test
   void aLongCommandContinuesForAsLongAsItTakes() throws Exception {
     var large = new SimDisk("large", 16 << 20);
-    large.hook(operation -> {
+    large.setHook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
         clock.forward(Duration.ofSeconds(5));
         awaitLease();
@@ -245,8 +245,8 @@ class StaleWritesTest {
     });
     try (TestPortal other = TestPortal.of(large, config -> config, clock.env());
         RawInitiator only = RawInitiator.login(other.address(), 1)) {
-      Sent same = only.command("93 00 0000000000000000 00003000 00 00").u8(1, 0xa0);
-      assertThat(only.ask(same.u32(20, SECTOR).data(filled(7))).u8(3)).isZero();
+      OutgoingPdu same = only.command("93 00 0000000000000000 00003000 00 00").u8(1, 0xa0);
+      assertThat(only.exchange(same.u32(20, SECTOR).data(filled(7))).u8(3)).isZero();
     }
     assertThat(large.count(SimOperation.Kind.WRITE)).isEqualTo(6);
     assertThat(large.peek((6 << 20) - SECTOR, SECTOR)).containsOnly(7);
@@ -254,12 +254,12 @@ class StaleWritesTest {
 
   /** Waits for the length of a lease, or for as long as a ping may take on an idle machine. */
   private static void awaitLease() throws IOException {
-    for (int looks = 1000; ; looks--) {
+    for (int attemptsLeft = 1000; ; attemptsLeft--) {
       try {
         ClientLivenessCheck.check();
         return;
       } catch (ClientLivenessCheck.ExpiredException e) {
-        if (looks == 0) {
+        if (attemptsLeft == 0) {
           throw e;
         }
         LockSupport.parkNanos(10_000_000);
@@ -271,13 +271,14 @@ class StaleWritesTest {
   @Test
   void noDataIsAcceptedAfterTheEndOfUnsolicitedData() throws Exception {
     try (RawInitiator hasty = RawInitiator.login(portal.address(), 1, "InitialR2T=No")) {
-      Sent write = hasty.write(0, 1, new byte[0]).u8(1, 0x20);
+      OutgoingPdu write = hasty.write(0, 1, new byte[0]).u8(1, 0x20);
       hasty.send(write);
       clock.forward(Duration.ofSeconds(5));
-      Sent all = new Sent(0x05).u32(16, write.tag()).u32(20, -1).data(filled(1));
-      Sent nothing = new Sent(0x05).u32(16, write.tag()).u32(20, -1).u32(36, 1).u32(40, SECTOR);
+      OutgoingPdu all = new OutgoingPdu(0x05).u32(16, write.tag()).u32(20, -1).data(filled(1));
+      OutgoingPdu nothing =
+          new OutgoingPdu(0x05).u32(16, write.tag()).u32(20, -1).u32(36, 1).u32(40, SECTOR);
       hasty.send(all, nothing);
-      assertThatThrownBy(hasty::answer).isInstanceOf(IOException.class);
+      assertThatThrownBy(hasty::nextResponse).isInstanceOf(IOException.class);
     }
     assertThat(portal.lost.take()).contains("data that was not requested");
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
@@ -286,11 +287,11 @@ class StaleWritesTest {
   @Test
   void anIdleInitiatorIsNotDisconnected() throws Exception {
     try (RawInitiator idle = RawInitiator.login(portal.address(), 1)) {
-      assertThat(idle.ask(idle.read(0, 1)).bytes()).containsOnly(0);
+      assertThat(idle.exchange(idle.read(0, 1)).bytes()).containsOnly(0);
       clock.forward(Duration.ofSeconds(2));
       assertThat(idle.receive().opcode()).describedAs("a ping behind the read").isEqualTo(0x20);
       clock.forward(Duration.ofMinutes(5)); // The ping is not answered during this time.
-      assertThat(idle.ask(idle.write(0, 1, filled(1))).u8(3)).isZero();
+      assertThat(idle.exchange(idle.write(0, 1, filled(1))).u8(3)).isZero();
     }
   }
 }

@@ -6,8 +6,8 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.iscsi.RawInitiator.Received;
-import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.iscsi.RawInitiator.IncomingPdu;
+import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
 import java.io.IOException;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.AfterEach;
@@ -44,7 +44,7 @@ class TaskManagementRequestTest {
   }
 
   private void holdWrites() {
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
         writing.countDown();
         Uninterruptibles.awaitUninterruptibly(thaw);
@@ -53,30 +53,32 @@ class TaskManagementRequestTest {
   }
 
   private int manage(int function, int referenced) throws IOException {
-    Received answer = initiator.ask(initiator.manage(function, referenced));
+    IncomingPdu answer = initiator.exchange(initiator.manage(function, referenced));
     assertThat(answer.opcode()).isEqualTo(PduConstants.MANAGEMENT_RESPONSE);
     return answer.u8(2);
   }
 
   private void assertAnswers() throws IOException {
     // This command receives the unit attention for the reset, if there was one.
-    initiator.ask(initiator.command(TEST_UNIT_READY));
-    assertThat(initiator.ask(initiator.command(TEST_UNIT_READY)).u8(3)).isZero();
+    initiator.exchange(initiator.command(TEST_UNIT_READY));
+    assertThat(initiator.exchange(initiator.command(TEST_UNIT_READY)).u8(3)).isZero();
   }
 
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
   void aTaskAtTheDeviceHasEndedWhenTheResponseArrives(int function) throws Exception {
     holdWrites();
-    Sent write = initiator.write(0, 1, new byte[512]);
+    OutgoingPdu write = initiator.write(0, 1, new byte[512]);
     initiator.send(write);
     writing.await();
-    Sent abort = initiator.manage(function, write.tag());
-    Sent behind = initiator.command(TEST_UNIT_READY);
+    OutgoingPdu abort = initiator.manage(function, write.tag());
+    OutgoingPdu behind = initiator.command(TEST_UNIT_READY);
     initiator.send(abort, behind);
-    assertThat(initiator.answer().tag()).describedAs("not ended by it").isEqualTo(behind.tag());
+    assertThat(initiator.nextResponse().tag())
+        .describedAs("not ended by it")
+        .isEqualTo(behind.tag());
     thaw.countDown();
-    Received answer = initiator.answer();
+    IncomingPdu answer = initiator.nextResponse();
     assertThat(answer.tag()).isEqualTo(abort.tag());
     assertThat(answer.u8(2)).isZero();
     assertThat(disk.log()).isNotEmpty();
@@ -87,13 +89,13 @@ class TaskManagementRequestTest {
   @CsvSource({"1", "2", "4", "5", "6"})
   void nothingIsSentForATaskAfterTheResponseToItsAbort(int function) throws Exception {
     for (int i = 0; i < 1000; i++) {
-      Sent read = initiator.read(0, 1);
-      Sent abort = initiator.manage(function, read.tag());
+      OutgoingPdu read = initiator.read(0, 1);
+      OutgoingPdu abort = initiator.manage(function, read.tag());
       initiator.send(read, abort);
-      Received answer = initiator.answer();
+      IncomingPdu answer = initiator.nextResponse();
       boolean tooLate = answer.tag() == read.tag();
       if (tooLate) {
-        answer = initiator.answer();
+        answer = initiator.nextResponse();
       }
       assertThat(answer.tag()).isEqualTo(abort.tag());
       assertThat(answer.u8(2)).describedAs("run " + i).isEqualTo(tooLate && function == 1 ? 1 : 0);
@@ -103,10 +105,10 @@ class TaskManagementRequestTest {
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
   void aCommandThatWaitsForItsDataIsForgotten(int function) throws Exception {
-    Sent write = initiator.write(0, 16, new byte[512]);
+    OutgoingPdu write = initiator.write(0, 16, new byte[512]);
     initiator.send(write);
-    Received ready = initiator.answer();
-    assertThat(ready.opcode()).isEqualTo(PduConstants.READY);
+    IncomingPdu ready = initiator.nextResponse();
+    assertThat(ready.opcode()).isEqualTo(PduConstants.R2T);
     assertThat(manage(function, write.tag())).isZero();
     initiator.send(RawInitiator.data(ready, 0, 512, new byte[15 * 512]));
     assertThat(manage(1, write.tag())).describedAs("no such task").isEqualTo(1);
@@ -117,14 +119,15 @@ class TaskManagementRequestTest {
   /** Initiators do this when they abandon commands that are still in their own queue. */
   @Test
   void commandsThatAreAbortedBeforeTheyWereSentAreNotWaitedFor() throws Exception {
-    Sent first = initiator.write(0, 1, new byte[512]);
-    Sent second = initiator.write(0, 1, new byte[512]);
+    OutgoingPdu first = initiator.write(0, 1, new byte[512]);
+    OutgoingPdu second = initiator.write(0, 1, new byte[512]);
     assertThat(manage(1, second.tag())).isZero();
-    Sent abortFirst = initiator.manage(1, first.tag()).u32(32, initiator.commandNumber() - 2);
-    assertThat(initiator.ask(abortFirst).u8(2)).isZero();
+    OutgoingPdu abortFirst =
+        initiator.manage(1, first.tag()).u32(32, initiator.commandNumber() - 2);
+    assertThat(initiator.exchange(abortFirst).u8(2)).isZero();
     // The command arrives after all. It already counts as received, and is ignored.
     initiator.send(first);
-    Received answer = initiator.ask(initiator.command(TEST_UNIT_READY));
+    IncomingPdu answer = initiator.exchange(initiator.command(TEST_UNIT_READY));
     assertThat(answer.u8(3)).isZero();
     assertThat(answer.u32(28)).isEqualTo(initiator.commandNumber());
     assertThat(answer.u32(32)).isEqualTo(initiator.commandNumber() + 127);
@@ -133,15 +136,15 @@ class TaskManagementRequestTest {
 
   @Test
   void aTaskThatHasEndedDoesNotExist() throws Exception {
-    Sent write = initiator.write(0, 1, new byte[512]);
-    assertThat(initiator.ask(write).u8(3)).isZero();
+    OutgoingPdu write = initiator.write(0, 1, new byte[512]);
+    assertThat(initiator.exchange(write).u8(3)).isZero();
     assertThat(manage(1, write.tag())).isEqualTo(1);
   }
 
   @Test
   void unsupportedFunctionsAreReported() throws Exception {
-    Sent elsewhere = initiator.manage(5, 0).u64(8, 7L << 48);
-    assertThat(initiator.ask(elsewhere).u8(2)).describedAs("no such unit").isEqualTo(2);
+    OutgoingPdu elsewhere = initiator.manage(5, 0).u64(8, 7L << 48);
+    assertThat(initiator.exchange(elsewhere).u8(2)).describedAs("no such unit").isEqualTo(2);
     assertThat(manage(8, 0)).describedAs("not supported").isEqualTo(5);
   }
 

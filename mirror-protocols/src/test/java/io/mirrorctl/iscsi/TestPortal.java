@@ -26,7 +26,7 @@ import java.util.function.UnaryOperator;
 final class TestPortal implements Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
-  static final LogicalUnitProperties SHAPE =
+  static final LogicalUnitProperties PROPERTIES =
       new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, true, false, false);
 
   final IscsiServer server;
@@ -38,7 +38,7 @@ final class TestPortal implements Closeable {
       throws IOException {
     IscsiConfig config =
         IscsiConfig.on(new Endpoint.Tcp("127.0.0.1", 0))
-            .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
+            .withTimeouts(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
     server = IscsiServer.start(changes.apply(config), new OneTarget(target), _ -> {}, env);
   }
 
@@ -49,7 +49,7 @@ final class TestPortal implements Closeable {
   static TestPortal of(BlockDevice device, UnaryOperator<IscsiConfig> changes, Env env) {
     try {
       var target = new ScsiTarget(TARGET);
-      target.map(0, new LogicalUnit(device, SHAPE, newState(env), env));
+      target.map(0, new LogicalUnit(device, PROPERTIES, newState(env), env));
       return new TestPortal(target, changes, env);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
@@ -93,7 +93,7 @@ final class TestPortal implements Closeable {
     }
 
     @Override
-    public void lost(String name, InitiatorPort initiator, String why) {
+    public void onSessionLost(String name, InitiatorPort initiator, String why) {
       lost.add(why);
     }
   }

@@ -35,11 +35,11 @@ final class TestTargets implements IscsiTargetLookup {
   }
 
   /** The name of a target that other nodes currently serve. */
-  static final String AWAY = "iqn.2026-01.com.example:away";
+  static final String UNAVAILABLE = "iqn.2026-01.com.example:away";
 
   @Override
   public boolean isTemporarilyUnavailable(String target, String initiator) {
-    return target.equals(AWAY) && initiator.equals(HOST);
+    return target.equals(UNAVAILABLE) && initiator.equals(HOST);
   }
 
   @Override
@@ -54,7 +54,7 @@ final class TestTargets implements IscsiTargetLookup {
 
   @Override
   public Nexus connect(String target, InitiatorPort initiator, int group, Runnable disconnect)
-      throws Unavailable {
-    throw new Unavailable("the login ends here");
+      throws UnavailableException {
+    throw new UnavailableException("the login ends here");
   }
 }

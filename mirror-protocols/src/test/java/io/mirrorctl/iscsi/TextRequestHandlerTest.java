@@ -11,7 +11,7 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Offer;
 import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
-import io.mirrorctl.iscsi.TextRequestHandler.TextAnswer;
+import io.mirrorctl.iscsi.TextRequestHandler.TextResponse;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.util.ArrayList;
@@ -41,7 +41,7 @@ class TextRequestHandlerTest {
   private TextRequestHandler session(Optional<String> target, String reached) {
     LoginParameters agreed =
         new IscsiOperationalParameters()
-            .agreed(
+            .toLoginParameters(
                 new InitiatorPort(HOST, 1),
                 1,
                 target.map(name -> TestTargets.offer(name, Optional.empty())));
@@ -50,21 +50,21 @@ class TextRequestHandlerTest {
   }
 
   private static List<String> ask(TextRequestHandler session, String text)
-      throws TextInput.Malformed {
-    TextAnswer answer = session.answer(true, false, NO_TAG, UTF_8.encode(text));
+      throws TextInput.MalformedException {
+    TextResponse answer = session.handle(true, false, NO_TAG, UTF_8.encode(text));
     assertThat(answer.isFinal()).isTrue();
     assertThat(answer.continues()).isFalse();
     assertThat(answer.tag()).isEqualTo(NO_TAG);
     return lines(answer);
   }
 
-  private static List<String> lines(TextAnswer answer) {
+  private static List<String> lines(TextResponse answer) {
     String text = UTF_8.decode(answer.text()).toString();
     return text.isEmpty() ? List.of() : List.of(text.split("\0"));
   }
 
   @Test
-  void discoveryListsTheTargetsThatTheInitiatorMaySee() throws TextInput.Malformed {
+  void discoveryListsTheTargetsThatTheInitiatorMaySee() throws TextInput.MalformedException {
     TextRequestHandler discovery = session(Optional.empty(), "10.0.0.7");
 
     assertThat(ask(discovery, "SendTargets=All\0"))
@@ -81,7 +81,7 @@ class TextRequestHandlerTest {
   }
 
   @Test
-  void theAddressIsTheOneThatWasReached() throws TextInput.Malformed {
+  void theAddressIsTheOneThatWasReached() throws TextInput.MalformedException {
     assertThat(ask(session(Optional.empty(), "fd00::7"), "SendTargets=" + DISKS + "\0"))
         .contains("TargetAddress=[fd00::7]:3260,1");
     assertThat(ask(session(Optional.empty(), "fe80::7%1"), "SendTargets=" + DISKS + "\0"))
@@ -89,7 +89,7 @@ class TextRequestHandlerTest {
   }
 
   @Test
-  void otherSessionsSeeOnlyTheirOwnTarget() throws TextInput.Malformed {
+  void otherSessionsSeeOnlyTheirOwnTarget() throws TextInput.MalformedException {
     TextRequestHandler session = session(Optional.of(DISKS), "10.0.0.7");
 
     assertThat(ask(session, "SendTargets=\0"))
@@ -100,18 +100,18 @@ class TextRequestHandlerTest {
   }
 
   @Test
-  void otherKeysAreAnsweredToo() throws TextInput.Malformed {
+  void otherKeysAreAnsweredToo() throws TextInput.MalformedException {
     TextRequestHandler session = session(Optional.of(DISKS), "10.0.0.7");
 
     assertThat(ask(session, "MaxRecvDataSegmentLength=1024\0MaxBurstLength=4096\0X-a=b\0"))
         .containsExactly("MaxBurstLength=Reject", "X-a=NotUnderstood");
     assertThat(session.segmentToInitiator()).isEqualTo(1024);
     assertThatThrownBy(() -> ask(session, "MaxRecvDataSegmentLength=1\0"))
-        .isInstanceOf(TextInput.Malformed.class);
+        .isInstanceOf(TextInput.MalformedException.class);
   }
 
   @Test
-  void longListsComeInPieces() throws TextInput.Malformed {
+  void aLongListIsSplitAcrossResponses() throws TextInput.MalformedException {
     Offer[] many =
         IntStream.range(0, 500)
             .mapToObj(i -> TestTargets.offer(DISKS + i, Optional.empty()))
@@ -119,12 +119,12 @@ class TextRequestHandlerTest {
     targets.to(HOST, many);
     TextRequestHandler discovery = session(Optional.empty(), "10.0.0.7");
 
-    TextAnswer answer = discovery.answer(true, false, NO_TAG, UTF_8.encode("SendTargets=All\0"));
+    TextResponse answer = discovery.handle(true, false, NO_TAG, UTF_8.encode("SendTargets=All\0"));
     List<String> all = new ArrayList<>(lines(answer));
     while (!answer.isFinal()) {
       assertThat(answer.continues()).isTrue();
       assertThat(answer.tag()).isNotEqualTo(NO_TAG);
-      answer = discovery.answer(true, false, answer.tag(), UTF_8.encode(""));
+      answer = discovery.handle(true, false, answer.tag(), UTF_8.encode(""));
       all.addAll(lines(answer));
     }
 
@@ -132,27 +132,27 @@ class TextRequestHandlerTest {
   }
 
   @Test
-  void questionsMayComeInPieces() throws TextInput.Malformed {
+  void aRequestMaySpanSeveralPdus() throws TextInput.MalformedException {
     TextRequestHandler discovery = session(Optional.empty(), "10.0.0.7");
 
-    TextAnswer first = discovery.answer(false, true, NO_TAG, UTF_8.encode("SendTarg"));
+    TextResponse first = discovery.handle(false, true, NO_TAG, UTF_8.encode("SendTarg"));
     assertThat(lines(first)).isEmpty();
     assertThat(first.isFinal()).isFalse();
     assertThat(first.continues()).isFalse();
 
-    TextAnswer second = discovery.answer(true, false, first.tag(), UTF_8.encode("ets=All\0"));
+    TextResponse second = discovery.handle(true, false, first.tag(), UTF_8.encode("ets=All\0"));
     assertThat(lines(second)).hasSize(5);
     assertThat(second.isFinal()).isTrue();
   }
 
   @Test
-  void aNewQuestionForgetsTheOldOne() throws TextInput.Malformed {
+  void aNewRequestDiscardsAnUnfinishedOne() throws TextInput.MalformedException {
     TextRequestHandler discovery = session(Optional.empty(), "10.0.0.7");
-    int tag = discovery.answer(false, true, NO_TAG, UTF_8.encode("X-a=")).tag();
+    int tag = discovery.handle(false, true, NO_TAG, UTF_8.encode("X-a=")).tag();
 
     assertThat(ask(discovery, "SendTargets=All\0")).hasSize(5);
-    assertThatThrownBy(() -> discovery.answer(true, false, tag, UTF_8.encode("b\0")))
-        .isInstanceOf(TextInput.Malformed.class)
+    assertThatThrownBy(() -> discovery.handle(true, false, tag, UTF_8.encode("b\0")))
+        .isInstanceOf(TextInput.MalformedException.class)
         .hasMessageContaining("no text exchange is in progress with target transfer tag");
   }
 }

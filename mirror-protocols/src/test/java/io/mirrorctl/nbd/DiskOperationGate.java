@@ -31,7 +31,7 @@ public final class DiskOperationGate {
   private static DiskOperationGate on(
       SimDisk disk, Predicate<SimOperation> which, boolean interruptible) {
     var hold = new DiskOperationGate();
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (!which.test(operation)) {
         return;
       }

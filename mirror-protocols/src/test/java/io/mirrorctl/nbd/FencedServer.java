@@ -30,7 +30,7 @@ public final class FencedServer implements Closeable {
   private final List<Endpoint> addresses = new ArrayList<>();
   private final BlockDevice disk;
   private boolean anonymousWriters;
-  private Duration limit = Duration.ofSeconds(20);
+  private Duration drainTimeout = Duration.ofSeconds(20);
   private UUID storage = STORAGE;
   private NbdServer server;
 
@@ -52,8 +52,8 @@ public final class FencedServer implements Closeable {
     return this;
   }
 
-  public FencedServer waitingForRequests(Duration time) {
-    limit = time;
+  public FencedServer withDrainTimeout(Duration time) {
+    drainTimeout = time;
     return this;
   }
 
@@ -69,12 +69,12 @@ public final class FencedServer implements Closeable {
 
   public FencedServer start(Env env) throws IOException {
     DiskFencingEnforcer fences =
-        DiskFencingEnforcer.load(state, storage, anonymousWriters, env.ticker(), limit);
+        DiskFencingEnforcer.load(state, storage, anonymousWriters, env.ticker(), drainTimeout);
     var exports = new NbdExports();
     exports.add("disk", disk, "");
     NbdServerConfig config =
         NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
-            .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ZERO);
+            .withTimeouts(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ZERO);
     server = NbdServer.start(config, exports, Optional.of(fences), env);
     return this;
   }
@@ -101,9 +101,9 @@ public final class FencedServer implements Closeable {
   }
 
   /** Returns a client in the handshake phase that has identified itself. */
-  public RawClient identified(NodeIdentity who) throws IOException {
+  public RawClient identified(NodeIdentity identity) throws IOException {
     RawClient client = greeted();
-    List<OptionReply> replies = identify(client, who);
+    List<OptionReply> replies = identify(client, identity);
     if (replies.getLast().type() != NbdProtocolConstants.REP_ACK) {
       client.close();
       throw new IOException(replies.getLast().text());
@@ -112,8 +112,8 @@ public final class FencedServer implements Closeable {
   }
 
   /** Returns a client in the transmission phase that has identified itself. */
-  public RawClient using(NodeIdentity who) throws IOException {
-    RawClient client = identified(who);
+  public RawClient using(NodeIdentity identity) throws IOException {
+    RawClient client = identified(identity);
     OptionReply last = client.go("disk").getLast();
     if (last.type() != NbdProtocolConstants.REP_ACK) {
       client.close();
@@ -122,18 +122,19 @@ public final class FencedServer implements Closeable {
     return client;
   }
 
-  public static List<OptionReply> identify(RawClient client, NodeIdentity who) throws IOException {
-    return client.option(NbdProtocolConstants.OPT_IDENTIFY, bytes(who));
+  public static List<OptionReply> identify(RawClient client, NodeIdentity identity)
+      throws IOException {
+    return client.option(NbdProtocolConstants.OPT_IDENTIFY, bytes(identity));
   }
 
   /** Sends a fence request and returns its only reply. */
-  public static OptionReply fence(RawClient asker, NodeIdentity victim) throws IOException {
-    return asker.option(NbdProtocolConstants.OPT_FENCE, bytes(victim)).getFirst();
+  public static OptionReply fence(RawClient requester, NodeIdentity victim) throws IOException {
+    return requester.option(NbdProtocolConstants.OPT_FENCE, bytes(victim)).getFirst();
   }
 
-  public static byte[] bytes(NodeIdentity who) {
+  public static byte[] bytes(NodeIdentity identity) {
     ByteBuffer bytes = ByteBuffer.allocate(NodeIdentity.BYTES);
-    who.put(bytes);
+    identity.writeTo(bytes);
     return bytes.array();
   }
 

@@ -33,14 +33,14 @@ public final class HostProgram {
 
   /** Runs a program that must succeed, and returns its standard output. */
   public static String run(Object... command) throws Exception {
-    return toAnyEnd(command).mustSucceed().out();
+    return runUnchecked(command).mustSucceed().out();
   }
 
   /**
    * Runs a program and returns its result regardless of the exit status. The arguments are
    * converted to strings.
    */
-  public static Result toAnyEnd(Object... command) throws Exception {
+  public static Result runUnchecked(Object... command) throws Exception {
     List<String> words = Arrays.stream(command).map(Object::toString).toList();
     Path out = Files.createTempFile("nbd", ".out");
     Path err = Files.createTempFile("nbd", ".err");

@@ -63,7 +63,7 @@ class NbdUriTest {
         "nbd+unix:///?socket=/run/x.sock",
         "nbds+unix:///disk%201?socket=/run/%C3%A4%26.sock&tls-hostname=a.b"
       })
-  void whatIsWrittenOutIsReadBack(String text) {
+  void aFormattedUriCanBeParsed(String text) {
     assertThat(NbdUri.parse(text)).hasToString(text);
     assertThat(NbdUri.parse(NbdUri.parse(text).toString())).isEqualTo(NbdUri.parse(text));
   }
@@ -103,7 +103,7 @@ class NbdUriTest {
         "nbds://h/x?tls-verify-peer=0|always verified",
         "nbds://h/x?tls-hostname=|tls-hostname is empty"
       })
-  void mistakesAreNamed(String text, String words) {
+  void anInvalidUriIsRejectedWithTheReason(String text, String words) {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> NbdUri.parse(text))
         .withMessageStartingWith("not an NBD disk: " + text + ": ")
@@ -111,7 +111,7 @@ class NbdUriTest {
   }
 
   @Test
-  void anEndlessExportNameIsRefused() {
+  void anOverlongExportNameIsRejected() {
     assertThat(NbdUri.parse("nbd://h/" + "x".repeat(4096)).export()).hasSize(4096);
     assertThatIllegalArgumentException()
         .isThrownBy(() -> NbdUri.parse("nbd://h/" + "ö".repeat(2049)))

@@ -44,24 +44,25 @@ public final class OtherHost implements Closeable {
     HostProgram.run("ip", "netns", "add", host.name);
     HostProgram.run(
         "ip", "link", "add", host.cable, "type", "veth", "peer", "eth0", "netns", host.name);
-    HostProgram.run("ip", "addr", "add", host.near() + "/24", "dev", host.cable);
+    HostProgram.run("ip", "addr", "add", host.localAddress() + "/24", "dev", host.cable);
     HostProgram.run("ip", "link", "set", host.cable, "up");
-    HostProgram.run("ip", "-n", host.name, "addr", "add", host.far() + "/24", "dev", "eth0");
+    HostProgram.run(
+        "ip", "-n", host.name, "addr", "add", host.remoteAddress() + "/24", "dev", "eth0");
     host.plugIn();
     return host;
   }
 
   /** Returns the address at which the other host reaches this process. */
-  public String near() {
+  public String localAddress() {
     return net + "1";
   }
 
   /** Returns the address of the other host. */
-  public String far() {
+  public String remoteAddress() {
     return net + "2";
   }
 
-  public void pullOut() throws Exception {
+  public void unplug() throws Exception {
     HostProgram.run("ip", "-n", name, "link", "set", "eth0", "down");
   }
 

@@ -83,7 +83,7 @@ public final class RawClient implements Closeable {
    * Returns a client that completed the handshake within its time limit, which a busy machine can
    * miss.
    */
-  public static RawClient inTime(Callable<RawClient> handshake) throws Exception {
+  public static RawClient retryHandshake(Callable<RawClient> handshake) throws Exception {
     while (true) {
       try {
         return handshake.call();
@@ -98,7 +98,7 @@ public final class RawClient implements Closeable {
    * to it.
    */
   public static RawClient refused(Endpoint address, String export, String why) throws Exception {
-    return inTime(() -> {
+    return retryHandshake(() -> {
       RawClient client = greeted(address);
       OptionReply refusal = client.go(export).getLast();
       assertThat(refusal.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
@@ -125,7 +125,7 @@ public final class RawClient implements Closeable {
   }
 
   /** Closes this side of the stream. */
-  public void sendNoMore() throws IOException {
+  public void shutdownOutput() throws IOException {
     socket.shutdownOutput();
   }
 

@@ -32,31 +32,31 @@ class ConnectionThreadPoolTest {
   }
 
   /** A worker that takes its tasks from a queue and runs them. */
-  private static class Work implements ConnectionThreadPool.Worker<Runnable> {
+  private static class QueueWorker implements ConnectionThreadPool.Worker<Runnable> {
     /** The queued tasks. An empty entry marks the end. */
-    final LinkedBlockingQueue<Optional<Runnable>> coming = new LinkedBlockingQueue<>();
+    final LinkedBlockingQueue<Optional<Runnable>> tasks = new LinkedBlockingQueue<>();
 
     final AtomicInteger readers = new AtomicInteger();
-    final AtomicInteger mostReaders = new AtomicInteger();
-    final AtomicInteger overs = new AtomicInteger();
+    final AtomicInteger peakReaders = new AtomicInteger();
+    final AtomicInteger terminations = new AtomicInteger();
     volatile boolean expectMore;
-    volatile Random chance;
+    volatile Random random;
 
     @Override
     public Runnable next() {
-      mostReaders.accumulateAndGet(readers.incrementAndGet(), Math::max);
-      Optional<Runnable> next = Uninterruptibles.takeUninterruptibly(coming);
+      peakReaders.accumulateAndGet(readers.incrementAndGet(), Math::max);
+      Optional<Runnable> next = Uninterruptibles.takeUninterruptibly(tasks);
       readers.decrementAndGet();
       return next.orElse(null);
     }
 
     void add(Runnable piece) {
-      coming.add(Optional.of(piece));
+      tasks.add(Optional.of(piece));
     }
 
     @Override
     public boolean expectMore(Runnable work) {
-      return chance == null ? expectMore : chance.nextBoolean();
+      return random == null ? expectMore : random.nextBoolean();
     }
 
     @Override
@@ -65,27 +65,27 @@ class ConnectionThreadPoolTest {
     }
 
     @Override
-    public void over() {
-      overs.incrementAndGet();
+    public void onTerminated() {
+      terminations.incrementAndGet();
     }
   }
 
   private ConnectionThreadPool<Runnable> start(
-      Work work, Executor executor, int limit, ResourceUsageLimiter extras) {
+      QueueWorker work, Executor executor, int limit, ResourceUsageLimiter extras) {
     var pool = new ConnectionThreadPool<>(work, "pool", executor, limit, extras);
-    threads.execute(pool::lead);
+    threads.execute(pool::runFirstThread);
     return pool;
   }
 
-  private static void end(ConnectionThreadPool<Runnable> pool, Work work) {
+  private static void end(ConnectionThreadPool<Runnable> pool, QueueWorker work) {
     pool.shutdown(false);
-    work.coming.add(Optional.empty());
-    await().until(() -> work.overs.get() == 1);
+    work.tasks.add(Optional.empty());
+    await().until(() -> work.terminations.get() == 1);
   }
 
   @Test
   void oneThreadDoesEverythingIfNoMoreWorkIsExpected() {
-    var work = new Work();
+    var work = new QueueWorker();
     ResourceUsageLimiter extras = new ResourceUsageLimiter(10);
     ConnectionThreadPool<Runnable> pool = start(work, threads, 10, extras);
     Set<Thread> seen = ConcurrentHashMap.newKeySet();
@@ -103,8 +103,8 @@ class ConnectionThreadPoolTest {
   }
 
   @Test
-  void aBlockedThreadGetsHelpAtTheNextCheck() {
-    var work = new Work();
+  void anotherThreadTakesOverFromABlockedOneAtTheNextCheck() {
+    var work = new QueueWorker();
     ConnectionThreadPool<Runnable> pool = start(work, threads, 10, new ResourceUsageLimiter(10));
     var gate = new CountDownLatch(1);
     var passed = new CountDownLatch(1);
@@ -124,9 +124,9 @@ class ConnectionThreadPoolTest {
   void aThreadIsNotifiedWhenItLosesTheReaderRole() throws Exception {
     Set<Thread> relieved = ConcurrentHashMap.newKeySet();
     var work =
-        new Work() {
+        new QueueWorker() {
           @Override
-          public void relieved() {
+          public void onIdle() {
             relieved.add(Thread.currentThread());
           }
         };
@@ -144,7 +144,7 @@ class ConnectionThreadPoolTest {
 
   @Test
   void concurrencyReachesButNeverExceedsTheLimit() {
-    var work = new Work();
+    var work = new QueueWorker();
     work.expectMore = true;
     ResourceUsageLimiter extras = new ResourceUsageLimiter(100);
     ConnectionThreadPool<Runnable> pool = start(work, threads, 5, extras);
@@ -160,16 +160,16 @@ class ConnectionThreadPoolTest {
     pool.wakeReaderIfStalled();
     pool.wakeReaderIfStalled();
     assertThat(extras.used()).isEqualTo(4);
-    assertThat(work.coming).hasSize(15);
+    assertThat(work.tasks).hasSize(15);
     gate.countDown();
-    await().until(work.coming::isEmpty);
+    await().until(work.tasks::isEmpty);
     end(pool, work);
     assertThat(extras.used()).isZero();
   }
 
   @Test
   void theFirstThreadContinuesAloneIfNoOtherCanStart() {
-    var work = new Work();
+    var work = new QueueWorker();
     work.expectMore = true;
     ResourceUsageLimiter extras = new ResourceUsageLimiter(100);
     ConnectionThreadPool<Runnable> pool =
@@ -191,7 +191,7 @@ class ConnectionThreadPoolTest {
 
   @Test
   void interruptsReachOnlyRunningTasks() throws Exception {
-    var work = new Work();
+    var work = new QueueWorker();
     work.expectMore = true;
     var leftInterrupted = new AtomicInteger();
     ConnectionThreadPool<Runnable> pool =
@@ -219,16 +219,16 @@ class ConnectionThreadPoolTest {
     started.await();
     await().until(() -> work.readers.get() == 1);
     pool.shutdown(true);
-    work.coming.add(Optional.empty());
-    await().until(() -> work.overs.get() == 1);
+    work.tasks.add(Optional.empty());
+    await().until(() -> work.terminations.get() == 1);
     assertThat(interrupted).isTrue();
     assertThat(leftInterrupted).hasValue(0);
   }
 
   @Test
   void everyTaskRunsOnceWhileThreadsStartAndStop() {
-    var work = new Work();
-    work.chance = new Random(1);
+    var work = new QueueWorker();
+    work.random = new Random(1);
     ResourceUsageLimiter extras = new ResourceUsageLimiter(6);
     ConnectionThreadPool<Runnable> pool = start(work, threads, 8, extras);
     int pieces = 20_000;
@@ -253,22 +253,22 @@ class ConnectionThreadPoolTest {
           pool.wakeReaderIfStalled();
           return done.get() == pieces;
         });
-    assertThat(work.mostReaders.get()).isEqualTo(1);
+    assertThat(work.peakReaders.get()).isEqualTo(1);
     end(pool, work);
     assertThat(done.get()).isEqualTo(pieces);
     assertThat(extras.used()).isZero();
-    assertThat(work.overs.get()).isEqualTo(1);
+    assertThat(work.terminations.get()).isEqualTo(1);
   }
 
   @Test
-  void aPoolDismissedBeforeItStartsEndsOnceItsFirstThreadRuns() {
-    var work = new Work();
-    work.coming.add(Optional.empty());
+  void aPoolShutDownBeforeItStartsEndsOnceItsFirstThreadRuns() {
+    var work = new QueueWorker();
+    work.tasks.add(Optional.empty());
     var pool = new ConnectionThreadPool<>(work, "pool", threads, 5, new ResourceUsageLimiter(10));
     pool.shutdown(true);
-    assertThat(work.overs).hasValue(0);
-    pool.lead();
-    assertThat(work.overs).hasValue(1);
+    assertThat(work.terminations).hasValue(0);
+    pool.runFirstThread();
+    assertThat(work.terminations).hasValue(1);
   }
 
   /**
@@ -280,14 +280,14 @@ class ConnectionThreadPoolTest {
     var lends = new AtomicBoolean(true);
     var lent = new CountDownLatch(1);
     var work =
-        new Work() {
+        new QueueWorker() {
           @Override
-          public boolean lendsRole() {
+          public boolean shouldHandOffReading() {
             return lends.get();
           }
 
           @Override
-          public void lent() {
+          public void onReadingHandedOff() {
             lent.countDown();
           }
         };
@@ -310,22 +310,22 @@ class ConnectionThreadPoolTest {
   void aPoolEndsWhenItsLentRoleIsReturned() throws InterruptedException {
     var lent = new CountDownLatch(1);
     var work =
-        new Work() {
+        new QueueWorker() {
           @Override
-          public boolean lendsRole() {
+          public boolean shouldHandOffReading() {
             return true;
           }
 
           @Override
-          public void lent() {
+          public void onReadingHandedOff() {
             lent.countDown();
           }
         };
     ConnectionThreadPool<Runnable> pool = start(work, threads, 10, new ResourceUsageLimiter(10));
     lent.await();
     pool.shutdown(true);
-    assertThat(work.overs).hasValue(0);
+    assertThat(work.terminations).hasValue(0);
     pool.resumeReading();
-    assertThat(work.overs).hasValue(1);
+    assertThat(work.terminations).hasValue(1);
   }
 }

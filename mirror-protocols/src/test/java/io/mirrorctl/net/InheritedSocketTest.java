@@ -9,9 +9,12 @@ class InheritedSocketTest {
 
   @Test
   void onlyASingleSocketForThisProcessIsAccepted() {
-    assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 7)).isTrue();
-    assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 8)).isFalse();
-    assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "2"), 7)).isFalse();
-    assertThat(InheritedSocket.isOurs(Map.of(), 7)).isFalse();
+    assertThat(InheritedSocket.hasInheritedSocket(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 7))
+        .isTrue();
+    assertThat(InheritedSocket.hasInheritedSocket(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 8))
+        .isFalse();
+    assertThat(InheritedSocket.hasInheritedSocket(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "2"), 7))
+        .isFalse();
+    assertThat(InheritedSocket.hasInheritedSocket(Map.of(), 7)).isFalse();
   }
 }

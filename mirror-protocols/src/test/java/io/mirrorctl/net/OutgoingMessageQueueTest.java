@@ -24,17 +24,17 @@ import org.junit.jupiter.api.io.TempDir;
 
 @Timeout(TestTimeout.SECONDS)
 class OutgoingMessageQueueTest {
-  private static final ByteBuffer TOO_MUCH = ByteBuffer.allocate(1);
+  private static final ByteBuffer UNENCODABLE = ByteBuffer.allocate(1);
 
   @TempDir private Path directory;
 
   private final AtomicInteger broken = new AtomicInteger();
-  private final BlockingQueue<ByteBuffer> gone = new LinkedBlockingQueue<>();
+  private final BlockingQueue<ByteBuffer> released = new LinkedBlockingQueue<>();
   private final BlockingQueue<Runnable> handedOver = new LinkedBlockingQueue<>();
-  private volatile Runnable whenOneIsGone = () -> {};
+  private volatile Runnable afterRelease = () -> {};
   private SocketChannel peer;
-  private PeerSocket line;
-  private Packed batch;
+  private PeerSocket socket;
+  private PassThroughEncoder batch;
   private OutgoingMessageQueue<ByteBuffer> outbox;
 
   @BeforeEach
@@ -43,26 +43,26 @@ class OutgoingMessageQueueTest {
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(address);
       peer = SocketChannel.open(address);
-      line = new PeerSocket(listener.accept(), Ticker.systemTicker());
+      socket = new PeerSocket(listener.accept(), Ticker.systemTicker());
     }
-    batch = new Packed();
+    batch = new PassThroughEncoder();
     outbox =
         new OutgoingMessageQueue<>(
-            BlockingByteStream.plain(line),
+            BlockingByteStream.plain(socket),
             batch,
             handedOver::add,
             new OutgoingMessageQueue.SendListener<>() {
               @Override
-              public void gone(ByteBuffer reply) {
-                gone.add(reply);
-                whenOneIsGone.run();
+              public void onSendFinished(ByteBuffer reply) {
+                released.add(reply);
+                afterRelease.run();
               }
 
               @Override
-              public void writing(long bytes) {}
+              public void onWriteProgress(long bytes) {}
 
               @Override
-              public void broken(IOException cause) {
+              public void onSendFailed(IOException cause) {
                 broken.incrementAndGet();
               }
             });
@@ -70,13 +70,14 @@ class OutgoingMessageQueueTest {
 
   @AfterEach
   void close() throws IOException {
-    line.abort();
+    socket.abort();
     peer.close();
     batch.close();
   }
 
   /** An encoder that sends each reply's bytes unchanged. */
-  private static final class Packed implements OutgoingMessageQueue.BatchEncoder<ByteBuffer> {
+  private static final class PassThroughEncoder
+      implements OutgoingMessageQueue.BatchEncoder<ByteBuffer> {
     private final GatheringWriteBuffer out = new GatheringWriteBuffer(AlignedBuffers.shared());
 
     @Override
@@ -86,7 +87,7 @@ class OutgoingMessageQueueTest {
 
     @Override
     public void add(ByteBuffer reply) {
-      if (reply.capacity() == TOO_MUCH.capacity()) {
+      if (reply.capacity() == UNENCODABLE.capacity()) {
         throw new OutOfMemoryError("no memory to encode it");
       }
       out.addData(reply);
@@ -124,18 +125,18 @@ class OutgoingMessageQueueTest {
   @Test
   void aNonBlockingSenderReturnsWhileRepliesKeepArriving() {
     int all = 100; // The socket buffers this many replies even if the peer does not read.
-    var brought = new AtomicInteger();
-    whenOneIsGone =
+    var added = new AtomicInteger();
+    afterRelease =
         () -> {
-          if (brought.incrementAndGet() < all) {
+          if (added.incrementAndGet() < all) {
             outbox.add(reply());
           }
         };
     outbox.add(reply());
     outbox.sendWithoutWaiting();
-    assertThat(gone).hasSizeLessThan(all);
+    assertThat(released).hasSizeLessThan(all);
     handedOver.remove().run();
-    assertThat(gone).hasSize(all);
+    assertThat(released).hasSize(all);
     assertThat(handedOver).isEmpty();
   }
 
@@ -151,7 +152,7 @@ class OutgoingMessageQueueTest {
       assertThat(peer.read(all)).isPositive();
     }
     writer.join();
-    assertThat(gone).hasSize(1);
+    assertThat(released).hasSize(1);
   }
 
   /**
@@ -160,11 +161,11 @@ class OutgoingMessageQueueTest {
    */
   @Test
   void anEncodingFailureClosesTheConnectionWithoutLeaks() {
-    outbox.send(TOO_MUCH);
+    outbox.send(UNENCODABLE);
     outbox.send(reply());
     outbox.add(reply());
     outbox.sendWithoutWaiting();
-    await().until(() -> gone.size() == 3);
+    await().until(() -> released.size() == 3);
     assertThat(broken).hasPositiveValue();
   }
 }

@@ -27,71 +27,71 @@ class PayloadMemoryLimiterTest {
 
   private Future<?> take(PayloadMemoryLimiter.Share share, int bytes) {
     return threads.submit(() -> {
-      share.take(bytes);
+      share.acquire(bytes);
       return null;
     });
   }
 
   @Test
   void aShareLimitsOneConnection() {
-    PayloadMemoryLimiter.Share share = budget.share();
-    assertThat(share.tryTake(8 * MEBIBYTE)).isTrue();
-    assertThat(share.tryTake(1)).isFalse();
-    share.give(MEBIBYTE);
-    assertThat(share.tryTake(MEBIBYTE)).isTrue();
+    PayloadMemoryLimiter.Share share = budget.newShare();
+    assertThat(share.tryAcquire(8 * MEBIBYTE)).isTrue();
+    assertThat(share.tryAcquire(1)).isFalse();
+    share.release(MEBIBYTE);
+    assertThat(share.tryAcquire(MEBIBYTE)).isTrue();
     assertThat(budget.used()).isEqualTo(8L * MEBIBYTE);
   }
 
   @Test
   void oneRequestFitsHoweverLargeItIs() {
-    PayloadMemoryLimiter.Share share = budget.share();
-    assertThat(share.tryTake(20 * MEBIBYTE)).isTrue();
-    share.give(20 * MEBIBYTE);
+    PayloadMemoryLimiter.Share share = budget.newShare();
+    assertThat(share.tryAcquire(20 * MEBIBYTE)).isTrue();
+    share.release(20 * MEBIBYTE);
     assertThat(budget.used()).isZero();
   }
 
   @Test
   void anIdleConnectionGetsTheMinimumEvenIfTheBudgetIsExhausted() {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    PayloadMemoryLimiter.Share third = budget.share();
-    assertThat(first.tryTake(8 * MEBIBYTE)).isTrue();
-    assertThat(second.tryTake(8 * MEBIBYTE)).isTrue();
-    assertThat(third.tryTake(2 * MEBIBYTE)).isFalse();
-    assertThat(third.tryTake(PayloadMemoryLimiter.FLOOR)).isTrue();
-    assertThat(third.tryTake(1)).isFalse();
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    PayloadMemoryLimiter.Share third = budget.newShare();
+    assertThat(first.tryAcquire(8 * MEBIBYTE)).isTrue();
+    assertThat(second.tryAcquire(8 * MEBIBYTE)).isTrue();
+    assertThat(third.tryAcquire(2 * MEBIBYTE)).isFalse();
+    assertThat(third.tryAcquire(PayloadMemoryLimiter.GUARANTEED_BYTES)).isTrue();
+    assertThat(third.tryAcquire(1)).isFalse();
   }
 
   @Test
   void minimumGrantsDoNotBlockALargeRequest() {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    PayloadMemoryLimiter.Share large = budget.share();
-    assertThat(first.tryTake(4096)).isTrue();
-    var told = new ArrayList<String>();
-    large.takeLater(20 * MEBIBYTE, () -> told.add("large"));
-    assertThat(second.tryTake(4096))
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    PayloadMemoryLimiter.Share large = budget.newShare();
+    assertThat(first.tryAcquire(4096)).isTrue();
+    var granted = new ArrayList<String>();
+    large.acquireAsync(20 * MEBIBYTE, () -> granted.add("large"));
+    assertThat(second.tryAcquire(4096))
         .isTrue(); // One of the small connections always has a request in flight.
-    assertThat(told).isEmpty();
-    first.give(4096);
-    assertThat(told).containsExactly("large");
+    assertThat(granted).isEmpty();
+    first.release(4096);
+    assertThat(granted).containsExactly("large");
     assertThat(budget.used()).isEqualTo(20L * MEBIBYTE + 4096);
-    second.give(4096);
-    large.give(20 * MEBIBYTE);
+    second.release(4096);
+    large.release(20 * MEBIBYTE);
     assertThat(budget.used()).isZero();
   }
 
   @Test
   void aWaiterIsServedWhenMemoryIsReleased() throws Exception {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    PayloadMemoryLimiter.Share third = budget.share();
-    first.take(8 * MEBIBYTE);
-    second.take(8 * MEBIBYTE);
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    PayloadMemoryLimiter.Share third = budget.newShare();
+    first.acquire(8 * MEBIBYTE);
+    second.acquire(8 * MEBIBYTE);
     Future<?> large = take(third, 4 * MEBIBYTE);
-    first.give(2 * MEBIBYTE);
+    first.release(2 * MEBIBYTE);
     assertThat(large).isNotDone();
-    first.give(2 * MEBIBYTE);
+    first.release(2 * MEBIBYTE);
     large.get();
     assertThat(third.held()).isEqualTo(4L * MEBIBYTE);
     assertThat(budget.used()).isEqualTo(16L * MEBIBYTE);
@@ -99,81 +99,81 @@ class PayloadMemoryLimiterTest {
 
   @Test
   void smallRequestsDoNotStarveALargeRequest() throws Exception {
-    PayloadMemoryLimiter.Share holder = budget.share();
-    PayloadMemoryLimiter.Share large = budget.share();
-    PayloadMemoryLimiter.Share small = budget.share();
-    holder.take(8 * MEBIBYTE);
-    small.take(4 * MEBIBYTE);
+    PayloadMemoryLimiter.Share holder = budget.newShare();
+    PayloadMemoryLimiter.Share large = budget.newShare();
+    PayloadMemoryLimiter.Share small = budget.newShare();
+    holder.acquire(8 * MEBIBYTE);
+    small.acquire(4 * MEBIBYTE);
     Future<?> waiting = take(large, 8 * MEBIBYTE);
-    await().until(() -> !small.tryTake(4096) || give(small, 4096));
+    await().until(() -> !small.tryAcquire(4096) || give(small, 4096));
     // While a request is waiting, a later request must queue behind it even if it would fit.
     Future<?> behind = take(small, 4096);
-    holder.give(4 * MEBIBYTE);
+    holder.release(4 * MEBIBYTE);
     waiting.get();
-    holder.give(4 * MEBIBYTE);
+    holder.release(4 * MEBIBYTE);
     behind.get();
   }
 
   private static boolean give(PayloadMemoryLimiter.Share share, int bytes) {
-    share.give(bytes);
+    share.release(bytes);
     return false;
   }
 
   @Test
   void aConnectionAtItsOwnLimitDoesNotBlockOthers() throws Exception {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    first.take(8 * MEBIBYTE);
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    first.acquire(8 * MEBIBYTE);
     Future<?> greedy = take(first, 4096);
     Future<?> modest = take(second, 2 * MEBIBYTE);
     modest.get();
     assertThat(greedy).isNotDone();
-    first.give(4096);
+    first.release(4096);
     greedy.get();
   }
 
   @Test
   void anInterruptEndsTheWaiting() throws Exception {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    first.take(8 * MEBIBYTE);
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    first.acquire(8 * MEBIBYTE);
     Future<?> waiting = take(first, 4096);
     waiting.cancel(true);
-    await().untilAsserted(() -> assertThat(second.tryTake(2 * MEBIBYTE)).isTrue());
-    first.give(8 * MEBIBYTE);
-    second.give(2 * MEBIBYTE);
+    await().untilAsserted(() -> assertThat(second.tryAcquire(2 * MEBIBYTE)).isTrue());
+    first.release(8 * MEBIBYTE);
+    second.release(2 * MEBIBYTE);
     assertThat(budget.used()).isZero();
   }
 
   @Test
   void aNonBlockingCallerIsNotifiedOfItsGrant() {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    PayloadMemoryLimiter.Share third = budget.share();
-    assertThat(first.tryTake(8 * MEBIBYTE) && second.tryTake(8 * MEBIBYTE)).isTrue();
-    var told = new ArrayList<String>();
-    third.takeLater(4 * MEBIBYTE, () -> told.add("third"));
-    first.takeLater(2 * MEBIBYTE, () -> told.add("first"));
-    assertThat(told).isEmpty();
-    first.give(4 * MEBIBYTE);
-    assertThat(told).containsExactly("third");
-    second.give(2 * MEBIBYTE);
-    assertThat(told).containsExactly("third", "first");
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    PayloadMemoryLimiter.Share third = budget.newShare();
+    assertThat(first.tryAcquire(8 * MEBIBYTE) && second.tryAcquire(8 * MEBIBYTE)).isTrue();
+    var granted = new ArrayList<String>();
+    third.acquireAsync(4 * MEBIBYTE, () -> granted.add("third"));
+    first.acquireAsync(2 * MEBIBYTE, () -> granted.add("first"));
+    assertThat(granted).isEmpty();
+    first.release(4 * MEBIBYTE);
+    assertThat(granted).containsExactly("third");
+    second.release(2 * MEBIBYTE);
+    assertThat(granted).containsExactly("third", "first");
     assertThat(budget.used()).isEqualTo(16L * MEBIBYTE);
   }
 
   @Test
   void anAbandonedRequestDoesNotBlockOthers() {
-    PayloadMemoryLimiter.Share first = budget.share();
-    PayloadMemoryLimiter.Share second = budget.share();
-    PayloadMemoryLimiter.Share third = budget.share();
-    assertThat(first.tryTake(8 * MEBIBYTE) && second.tryTake(7 * MEBIBYTE)).isTrue();
-    var told = new ArrayList<String>();
-    third.takeLater(4 * MEBIBYTE, () -> told.add("third"));
-    second.takeLater(MEBIBYTE, () -> told.add("second"));
-    assertThat(told).isEmpty();
+    PayloadMemoryLimiter.Share first = budget.newShare();
+    PayloadMemoryLimiter.Share second = budget.newShare();
+    PayloadMemoryLimiter.Share third = budget.newShare();
+    assertThat(first.tryAcquire(8 * MEBIBYTE) && second.tryAcquire(7 * MEBIBYTE)).isTrue();
+    var granted = new ArrayList<String>();
+    third.acquireAsync(4 * MEBIBYTE, () -> granted.add("third"));
+    second.acquireAsync(MEBIBYTE, () -> granted.add("second"));
+    assertThat(granted).isEmpty();
     assertThat(third.cancelWait()).isTrue();
-    assertThat(told).containsExactly("second");
+    assertThat(granted).containsExactly("second");
     assertThat(second.cancelWait()).describedAs("it has what it wanted").isFalse();
   }
 }

@@ -6,10 +6,10 @@ import org.junit.jupiter.api.Test;
 
 class PipeliningDetectorTest {
 
-  private final PipeliningDetector pace = new PipeliningDetector();
+  private final PipeliningDetector detector = new PipeliningDetector();
 
-  private boolean lone(boolean layReady) {
-    return pace.expectMore(0, false, layReady);
+  private boolean lone(boolean wasReady) {
+    return detector.expectMore(0, false, wasReady);
   }
 
   private void settle() {
@@ -32,10 +32,10 @@ class PipeliningDetectorTest {
   @Test
   void aConcurrentRequestImmediatelyIndicatesPipelining() {
     settle();
-    assertThat(pace.expectMore(1, false, false)).isTrue();
+    assertThat(detector.expectMore(1, false, false)).isTrue();
     assertThat(lone(false)).isTrue();
     settle();
-    assertThat(pace.expectMore(0, true, false)).isTrue();
+    assertThat(detector.expectMore(0, true, false)).isTrue();
     assertThat(lone(false)).isTrue();
   }
 

@@ -2,11 +2,11 @@ package io.mirrorctl.net;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.net.PeerSocket.Polling;
+import io.mirrorctl.net.PeerSocket.BusyPollPolicy;
 import org.junit.jupiter.api.Test;
 
 class PollingTest {
-  private final Polling polling = new Polling();
+  private final BusyPollPolicy polling = new BusyPollPolicy();
 
   /** Simulates reads for which no data arrives in time, and returns how many of them polled. */
   private int countUnsuccessfulPolls(int reads) {
@@ -14,7 +14,7 @@ class PollingTest {
     for (int i = 0; i < reads; i++) {
       if (polling.isWorthwhile()) {
         polled++;
-        polling.ended(false);
+        polling.recordResult(false);
       }
     }
     return polled;
@@ -33,14 +33,14 @@ class PollingTest {
       left++;
     }
     assertThat(left).isLessThan(1100);
-    polling.ended(true);
+    polling.recordResult(true);
     assertThat(polling.isWorthwhile()).isTrue();
   }
 
   @Test
   void oneSlowRequestChangesLittle() {
-    polling.ended(true);
-    polling.ended(false);
+    polling.recordResult(true);
+    polling.recordResult(false);
     assertThat(polling.isWorthwhile()).isFalse();
     assertThat(polling.isWorthwhile()).isTrue();
   }

@@ -30,8 +30,8 @@ class RequestDispatcherTest {
 
   private final Requests requests = new Requests();
   private SocketChannel peer;
-  private PeerSocket line;
-  private RequestDispatcher<String, String> exchange;
+  private PeerSocket socket;
+  private RequestDispatcher<String, String> dispatcher;
 
   @BeforeEach
   void connect() throws IOException {
@@ -40,14 +40,14 @@ class RequestDispatcherTest {
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(address);
       peer = SocketChannel.open(address);
-      line = new PeerSocket(listener.accept(), env.ticker());
+      socket = new PeerSocket(listener.accept(), env.ticker());
     }
-    exchange =
+    dispatcher =
         new RequestDispatcher<>(
             "test",
-            BlockingByteStream.plain(line),
+            BlockingByteStream.plain(socket),
             requests,
-            new Unsent(),
+            new DiscardingEncoder(),
             new ServerConnectionSettings(
                 env,
                 new ConnectionWatchdog(env),
@@ -59,8 +59,8 @@ class RequestDispatcherTest {
 
   @AfterEach
   void close() throws IOException {
-    exchange.abandon();
-    line.abort();
+    dispatcher.abandon();
+    socket.abort();
     peer.close();
   }
 
@@ -70,19 +70,19 @@ class RequestDispatcherTest {
    */
   @Test
   void anUnsolicitedMessageCompletesNoRequest() {
-    while (!exchange.next().lone()) {
-      exchange.ended("answer");
+    while (!dispatcher.next().unpipelined()) {
+      dispatcher.complete("answer");
     }
-    exchange.send(NOTICE);
-    assertThat(exchange.next().lone()).as("while another is under way").isFalse();
+    dispatcher.send(NOTICE);
+    assertThat(dispatcher.next().unpipelined()).as("while another is under way").isFalse();
   }
 
   @Test
   void anUnanswerableRequestEndsTheExchange() throws InterruptedException {
     requests.begin = false;
-    exchange.serve();
-    exchange.awaitOver();
-    assertThat(exchange.isCut()).isTrue();
+    dispatcher.serve();
+    dispatcher.awaitTermination();
+    assertThat(dispatcher.isAborted()).isTrue();
   }
 
   /**
@@ -91,25 +91,27 @@ class RequestDispatcherTest {
    */
   @Test
   void aDelayedCompletionDoesNotEndAConnectionThatHasALaterRequest() throws Exception {
-    var _ = exchange.next();
+    var _ = dispatcher.next();
     // After a wait, a completion signals under the counter's lock, which lets this test delay it.
-    assertThat(exchange.awaitOver(0)).isFalse();
-    var lock = (ReentrantLock) field(field(exchange, "tally"), "lock");
+    assertThat(dispatcher.awaitTermination(0)).isFalse();
+    var lock = (ReentrantLock) field(field(dispatcher, "inFlight"), "lock");
     Thread completion;
     lock.lock();
     try {
-      completion = Thread.ofPlatform().start(() -> exchange.gone("answer"));
+      completion = Thread.ofPlatform().start(() -> dispatcher.onSendFinished("answer"));
       Awaitility.await().atMost(TestTimeout.AFTER).until(lock::hasQueuedThreads);
-      var _ = exchange.next();
-      exchange.over();
+      var _ = dispatcher.next();
+      dispatcher.onTerminated();
     } finally {
       lock.unlock();
     }
     completion.join();
 
-    assertThat(exchange.awaitOver(Duration.ofMillis(300).toNanos())).as("ended early").isFalse();
-    exchange.gone("answer");
-    assertThat(exchange.awaitOver(TestTimeout.AFTER.toNanos())).isTrue();
+    assertThat(dispatcher.awaitTermination(Duration.ofMillis(300).toNanos()))
+        .as("ended early")
+        .isFalse();
+    dispatcher.onSendFinished("answer");
+    assertThat(dispatcher.awaitTermination(TestTimeout.AFTER.toNanos())).isTrue();
   }
 
   private static Object field(Object owner, String name) throws ReflectiveOperationException {
@@ -138,7 +140,7 @@ class RequestDispatcherTest {
     }
 
     @Override
-    public boolean moreArrived() {
+    public boolean hasBufferedInput() {
       return false;
     }
 
@@ -153,13 +155,13 @@ class RequestDispatcherTest {
     }
 
     @Override
-    public void taken(String request) {}
+    public void onReceived(String request) {}
 
     @Override
     public void discard(String request) {}
 
     @Override
-    public String refused(String request) {
+    public String rejectForShutdown(String request) {
       return request;
     }
 
@@ -169,20 +171,21 @@ class RequestDispatcherTest {
     }
 
     @Override
-    public String reply(String request) {
+    public String executeRequest(String request) {
       throw new AssertionError("a fault of the protocol");
     }
 
     @Override
-    public RequestDispatcher.Ended gone(String reply) {
+    public RequestDispatcher.ReplyTarget releaseReply(String reply) {
       return reply.equals(NOTICE)
-          ? RequestDispatcher.Ended.NOTHING
-          : RequestDispatcher.Ended.REQUEST;
+          ? RequestDispatcher.ReplyTarget.NOTHING
+          : RequestDispatcher.ReplyTarget.REQUEST;
     }
   }
 
   /** An encoder that accepts all replies and sends none. */
-  private static final class Unsent implements OutgoingMessageQueue.BatchEncoder<String> {
+  private static final class DiscardingEncoder
+      implements OutgoingMessageQueue.BatchEncoder<String> {
     @Override
     public boolean hasRoom() {
       return true;

@@ -38,7 +38,7 @@ class TlsTransportTest {
   @TempDir Path directory;
   private TlsStream server;
   private TlsStream client;
-  private SSLEngine asking;
+  private SSLEngine clientEngine;
 
   @BeforeAll
   static void makeCertificates() throws Exception {
@@ -61,10 +61,10 @@ class TlsTransportTest {
     }
     Files.delete(address.getPath());
     SSLContext trusting = SSLContext.getInstance(version);
-    trusting.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
-    asking = trusting.createSSLEngine();
-    asking.setUseClientMode(true);
-    CompletableFuture<TlsStream> connecting = meanwhile(() -> TlsStream.connect(far, asking));
+    trusting.init(null, TlsContexts.trustManagers(certificates.file("ca-cert.pem")), null);
+    clientEngine = trusting.createSSLEngine();
+    clientEngine.setUseClientMode(true);
+    CompletableFuture<TlsStream> connecting = runAsync(() -> TlsStream.connect(far, clientEngine));
 
     SSLContext known =
         TlsContexts.server(
@@ -83,7 +83,7 @@ class TlsTransportTest {
     server.abort();
   }
 
-  private static <T> CompletableFuture<T> meanwhile(Callable<T> task) {
+  private static <T> CompletableFuture<T> runAsync(Callable<T> task) {
     return CompletableFuture.supplyAsync(() -> {
       try {
         return task.call();
@@ -191,7 +191,7 @@ class TlsTransportTest {
     } while (left);
     int all = pieces;
     CompletableFuture<Void> reading =
-        meanwhile(() -> {
+        runAsync(() -> {
           for (int i = 0; i <= all; i++) {
             assertThat(readFully(client, 40_000)).isEqualTo(bytes(40_000, i));
           }
@@ -206,13 +206,13 @@ class TlsTransportTest {
   void keysAreUpdatedWhileAWriterIsBlocked() throws IOException {
     ByteBuffer sent = bytes(5_000_000, 7);
     CompletableFuture<Void> writing =
-        meanwhile(() -> {
+        runAsync(() -> {
           server.write(sent.duplicate());
           return null;
         });
     assertThat(readFully(client, 1000)).isEqualTo(sent.slice(0, 1000));
 
-    asking.beginHandshake();
+    clientEngine.beginHandshake();
     client.write(bytes(10, 8));
     assertThat(readFully(server, 10)).isEqualTo(bytes(10, 8));
     assertThat(readFully(client, 4_999_000)).isEqualTo(sent.slice(1000, 4_999_000));
@@ -224,7 +224,7 @@ class TlsTransportTest {
     assertThatThrownBy(
             () -> {
               while (true) {
-                asking.beginHandshake();
+                clientEngine.beginHandshake();
                 client.write(bytes(1, 9));
                 readFully(server, 1);
               }
@@ -238,13 +238,13 @@ class TlsTransportTest {
     ByteBuffer there = bytes(5_000_011, 5);
     ByteBuffer back = bytes(3_000_017, 6);
     CompletableFuture<Void> writing =
-        meanwhile(() -> {
+        runAsync(() -> {
           client.write(new ByteBuffer[] {there.slice(0, 11), there.slice(11, 5_000_000)}, 2);
           return null;
         });
-    CompletableFuture<ByteBuffer> reading = meanwhile(() -> readFully(client, 3_000_017));
+    CompletableFuture<ByteBuffer> reading = runAsync(() -> readFully(client, 3_000_017));
     CompletableFuture<Void> answering =
-        meanwhile(() -> {
+        runAsync(() -> {
           server.write(back.duplicate());
           return null;
         });

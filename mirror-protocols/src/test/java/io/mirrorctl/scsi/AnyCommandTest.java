@@ -35,7 +35,7 @@ class AnyCommandTest {
   @ParameterizedTest
   @MethodSource("commands")
   void changesOnlyTheAddressedBlocksAndLeaksNoBuffer(ScsiCommandDefinition row) {
-    var random = new Random(row.code() << 5 | row.action());
+    var random = new Random(row.code() << 5 | row.serviceAction());
     for (int i = 0; i < ROUNDS; i++) {
       check(cdb(row, random), random.nextInt(8) * BLOCK + random.nextInt(4) / 3 * 100);
     }
@@ -52,8 +52,8 @@ class AnyCommandTest {
       cdb[i] &= (byte) row.usage().u8(i);
     }
     cdb[0] = (byte) row.code();
-    if (row.hasAction()) {
-      cdb[1] = (byte) (right ? (cdb[1] & ~0x1f) | row.action() : cdb[1]);
+    if (row.hasServiceAction()) {
+      cdb[1] = (byte) (right ? (cdb[1] & ~0x1f) | row.serviceAction() : cdb[1]);
     }
     // Use small numbers in the fields where most commands have their address and length.
     if (row.length() > 6 && random.nextInt(8) > 0) {
@@ -76,12 +76,12 @@ class AnyCommandTest {
 
   private static void check(byte[] cdb, int dataBytes, boolean starts) {
     var disk = new MemoryDisk(BLOCKS * BLOCK);
-    disk.starts = starts;
+    disk.acceptsAsync = starts;
     var initiator = new Initiator(Initiator.targetOf(disk, HEADS, Env.system()), 1);
-    var task = (ScsiTaskDispatcher) initiator.nexus().take(0, cdb);
+    var task = (ScsiTaskDispatcher) initiator.nexus().accept(0, cdb);
     ByteBuffer data = null;
-    if (task.takes() > 0) {
-      data = AlignedBuffers.shared().acquire((int) Math.clamp(dataBytes, 1, task.takes()));
+    if (task.dataOutLength() > 0) {
+      data = AlignedBuffers.shared().acquire((int) Math.clamp(dataBytes, 1, task.dataOutLength()));
       for (int i = 0; i < data.limit(); i++) {
         data.put(i, (byte) (i / BLOCK + 1));
       }
@@ -91,7 +91,7 @@ class AnyCommandTest {
 
     assertThat(Initiator.outcome(result)).isNotEqualTo("4/4400").isNotEqualTo("UNANSWERED");
     byte[] returned = Initiator.bytes(result);
-    assertThat((long) returned.length).isLessThanOrEqualTo(Math.max(task.gives(), 4096));
+    assertThat((long) returned.length).isLessThanOrEqualTo(Math.max(task.dataInLength(), 4096));
     checkChanges(task.task(), disk.content(), data, result);
     if (data != null) {
       AlignedBuffers.shared().release(data);
@@ -99,7 +99,7 @@ class AnyCommandTest {
   }
 
   private static ScsiResult run(ScsiCommand task, @Nullable ByteBuffer data, MemoryDisk disk) {
-    var told = new ArrayList<ScsiResult>();
+    var results = new ArrayList<ScsiResult>();
     var caller =
         new ScsiCommand.Caller() {
           @Override
@@ -108,41 +108,41 @@ class AnyCommandTest {
           }
 
           @Override
-          public long countsFor() {
+          public long remainingValidityNanos() {
             return Long.MAX_VALUE;
           }
 
           @Override
-          public long mayWaitFor() {
+          public long maxWaitNanos() {
             return Long.MAX_VALUE;
           }
 
           @Override
-          public void ended(@Nullable ScsiResult result) {
-            told.add(result);
+          public void onEnded(@Nullable ScsiResult result) {
+            results.add(result);
           }
         };
     Batch batch = Batch.withoutFiles();
     if (task.start(batch, data, caller)) {
       batch.submit();
       assertThat(disk.finish()).isOne();
-      assertThat(told).hasSize(1);
-      return told.get(0);
+      assertThat(results).hasSize(1);
+      return results.get(0);
     }
     ScsiResult result = task.execute(data, caller);
-    assertThat(told).isEmpty();
+    assertThat(results).isEmpty();
     return result;
   }
 
   private static void checkChanges(
       ScsiTask task, byte[] content, @Nullable ByteBuffer data, ScsiResult result) {
-    boolean changed = task.opcode().access().writes() && result.status() == ScsiStatus.GOOD;
-    if (changed && task.opcode().span() == CdbLayout.NONE) {
+    boolean changed = task.definition().access().writes() && result.status() == ScsiStatus.GOOD;
+    if (changed && task.definition().layout() == CdbLayout.NONE) {
       return; // The parameter list determines which blocks the command changes.
     }
-    int from = changed ? (int) task.first() * BLOCK : 0;
+    int from = changed ? (int) task.firstBlock() * BLOCK : 0;
     int to = changed ? from + (int) task.blocks() * BLOCK : 0;
-    if (changed && task.blocks() == 0 && WriteSame.COMMANDS.contains(task.opcode())) {
+    if (changed && task.blocks() == 0 && WriteSame.COMMANDS.contains(task.definition())) {
       to = content.length; // The command writes everything up to the last block.
     }
     for (int i = 0; i < content.length; i++) {
@@ -150,7 +150,7 @@ class AnyCommandTest {
         throw new AssertionError("%s has changed byte %d".formatted(task, i));
       }
     }
-    if (changed && data != null && ReadWriteCommands.COMMANDS.contains(task.opcode())) {
+    if (changed && data != null && ReadWriteCommands.COMMANDS.contains(task.definition())) {
       assertThat(ByteBuffer.wrap(content, from, data.limit())).isEqualTo(data.rewind());
     }
   }

@@ -29,8 +29,8 @@ class CacheCommandsTest {
   /** The device reports a loss only once, but the lost writes may belong to any initiator. */
   @ParameterizedTest
   @EnumSource(names = {"VOLATILE_LOSS", "MEDIUM", "OTHER"})
-  void lostWritesAreReportedOnceToEveryInitiator(IoFailure told) {
-    disk.lose(told);
+  void lostWritesAreReportedOnceToEveryInitiator(IoFailure failure) {
+    disk.lose(failure);
 
     assertThat(one.outcome(FLUSH)).as("not to be repeated").isEqualTo("4/4400");
     assertThat(two.outcome(FLUSH)).isEqualTo("4/4400");
@@ -87,24 +87,24 @@ class CacheCommandsTest {
     var port = new TargetPort(target.name(), 1);
     var session =
         new NexusSession(new Registrant(new InitiatorPort("iqn.2026-01.test:far", 9), port), 2, 1);
-    ForwardedInitiatorSession guest = target.acceptGuest(session, false);
+    ForwardedInitiatorSession guest = target.acceptForwardedSession(session, false);
     assertThat(flush(guest)).isEqualTo("GOOD");
     disk.lose(IoFailure.VOLATILE_LOSS);
     assertThat(one.outcome(FLUSH)).isEqualTo("4/4400");
     guest.close();
 
-    guest = target.acceptGuest(session, true);
+    guest = target.acceptForwardedSession(session, true);
     assertThat(flush(guest)).isEqualTo("4/4400");
     assertThat(flush(guest)).isEqualTo("GOOD");
     guest.close();
 
-    assertThat(flush(target.acceptGuest(session, true))).isEqualTo("GOOD");
+    assertThat(flush(target.acceptForwardedSession(session, true))).isEqualTo("GOOD");
   }
 
   private static String flush(ForwardedInitiatorSession by) {
     byte[] cdb = HexFormat.of().parseHex(FLUSH.replace(" ", ""));
-    ScsiCommand flush = by.take(Initiator.shape(512).identity(), cdb, 0);
-    return Initiator.outcome(requireNonNull(flush.execute(null, Initiator.PATIENT)));
+    ScsiCommand flush = by.accept(Initiator.properties(512).identity(), cdb, 0);
+    return Initiator.outcome(requireNonNull(flush.execute(null, Initiator.UNTIMED_CALLER)));
   }
 
   @Test

@@ -44,7 +44,7 @@ class CommandForwardedToRangeOwnerTest {
         }
 
         @Override
-        public void ended(NexusSession session) {}
+        public void onEnded(NexusSession session) {}
       };
 
   /** A disk whose range locks another node holds until this node is told to acquire them. */
@@ -81,7 +81,7 @@ class CommandForwardedToRangeOwnerTest {
           new Shared(),
           new TwoHeads(AccessState.OPTIMIZED) {
             @Override
-            public LunMasterCommandForwarder neighbour() {
+            public LunMasterCommandForwarder peerForwarder() {
               return neighbour;
             }
           },
@@ -96,17 +96,17 @@ class CommandForwardedToRangeOwnerTest {
         }
 
         @Override
-        public long countsFor() {
+        public long remainingValidityNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public long mayWaitFor() {
+        public long maxWaitNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public void ended(@Nullable ScsiResult result) {
+        public void onEnded(@Nullable ScsiResult result) {
           ends.add(Optional.ofNullable(result));
         }
       };
@@ -114,13 +114,13 @@ class CommandForwardedToRangeOwnerTest {
   private LunMasterCommandForwarder.ForwardedCommand visit(ScsiCommand command) {
     assertThat(command.start(batch, null, caller)).isTrue();
     LunMasterCommandForwarder.ForwardedCommand forwarded = sent.removeLast();
-    assertThat(forwarded.isVisit()).isTrue();
+    assertThat(forwarded.targetsRangeOwner()).isTrue();
     return forwarded;
   }
 
   @Test
-  void whatTheOtherHeadReturnsIsTheResult() {
-    visit(initiator.take(READ)).ended(new ScsiResult(ScsiStatus.GOOD, null, null, false));
+  void theOtherHeadsResultIsReturned() {
+    visit(initiator.take(READ)).onEnded(new ScsiResult(ScsiStatus.GOOD, null, null, false));
 
     assertThat(ends).containsExactly(Optional.of(ScsiResult.GOOD));
     assertThat(disk.takeCalls()).isEmpty();
@@ -129,9 +129,9 @@ class CommandForwardedToRangeOwnerTest {
   @Test
   void thisHeadExecutesACommandThatTheOtherHeadCannot() {
     ScsiCommand refused = initiator.take(READ);
-    visit(refused).ended(null);
+    visit(refused).onEnded(null);
     ScsiCommand lost = initiator.take(READ);
-    visit(lost).failed(new DeviceException(IoFailure.BUSY, "the interlink is down"));
+    visit(lost).onFailed(new DeviceException(IoFailure.BUSY, "the interlink is down"));
 
     assertThat(ends).containsExactly(Optional.empty(), Optional.empty());
     for (ScsiCommand command : List.of(refused, lost)) {
@@ -143,7 +143,7 @@ class CommandForwardedToRangeOwnerTest {
 
   @Test
   void aCommandThatMustAcquireItsRangeIsNotForwarded() {
-    visit(initiator.take(READ)).takeNext();
+    visit(initiator.take(READ)).acquireRangeNextTime();
 
     assertThat(initiator.take(READ).start(batch, null, caller)).isFalse();
     assertThat(sent).isEmpty();
@@ -152,13 +152,13 @@ class CommandForwardedToRangeOwnerTest {
   @Test
   void aCommandFromTheOtherHeadIsNotForwardedAgain() {
     ForwardedInitiatorSession guest =
-        target.acceptGuest(((DefaultNexus) initiator.nexus()).session(), false);
-    ScsiCommand command = guest.take(Initiator.shape(512).identity(), cdb(), 0);
+        target.acceptForwardedSession(((DefaultNexus) initiator.nexus()).session(), false);
+    ScsiCommand command = guest.accept(Initiator.properties(512).identity(), cdb(), 0);
 
-    assertThat(command.visit()).isEqualTo(SharedRanges.Visit.REFUSED);
+    assertThat(command.admitAsRangeOwner()).isEqualTo(SharedRanges.Visit.REFUSED);
     assertThat(command.start(batch, null, caller)).isFalse();
     elsewhere = false;
-    assertThat(command.visit()).isEqualTo(SharedRanges.Visit.SERVED);
+    assertThat(command.admitAsRangeOwner()).isEqualTo(SharedRanges.Visit.SERVED);
     assertThat(sent).isEmpty();
   }
 

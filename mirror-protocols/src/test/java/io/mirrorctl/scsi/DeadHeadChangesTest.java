@@ -44,9 +44,9 @@ class DeadHeadChangesTest {
   private final CountDownLatch inChanges = new CountDownLatch(LAST.size());
   private final CountDownLatch over = new CountDownLatch(1);
 
-  private static String out(Initiator who, int lun, int action, long key, long actionKey) {
+  private static String out(Initiator initiator, int lun, int action, long key, long actionKey) {
     return Initiator.outcome(
-        who.run(
+        initiator.run(
             lun,
             "5f %02x 05 0000 00000018 00".formatted(action),
             HexFormat.of().parseHex("%016x%016x0000000000000000".formatted(key, actionKey))));
@@ -65,15 +65,15 @@ class DeadHeadChangesTest {
   }
 
   /** Returns the outcomes of an initiator's next commands, until one succeeds. */
-  private static List<String> news(Initiator who, int lun) {
-    var news = new ArrayList<String>();
+  private static List<String> attentions(Initiator initiator, int lun) {
+    var attentions = new ArrayList<String>();
     while (true) {
-      String outcome = Initiator.outcome(who.run(lun, READY, new byte[0]));
+      String outcome = Initiator.outcome(initiator.run(lun, READY, new byte[0]));
       if (outcome.equals("GOOD")) {
-        return news;
+        return attentions;
       }
       if (!outcome.equals("BUSY")) { // Commands are busy until the head has been declared dead.
-        news.add(outcome);
+        attentions.add(outcome);
       }
     }
   }
@@ -85,9 +85,9 @@ class DeadHeadChangesTest {
       LunRecordAccessor state = head.open(new UUID(3, lun));
       var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number + 1);
       var disk = new MemoryDisk(1 << 20);
-      target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));
+      target.map(lun, new LogicalUnit(disk, Initiator.properties(512), state, heads, Env.system()));
       if (number == 0 && lun < LAST.size()) {
-        state.listen((_, now) -> stopIn(now.change().cause()));
+        state.addListener((_, now) -> stopIn(now.change().cause()));
       }
     }
     targets[number] = target;
@@ -131,8 +131,9 @@ class DeadHeadChangesTest {
       dying.die();
 
       for (int lun = 0; lun < 2 * LAST.size(); lun++) {
-        List<List<String>> heard = List.of(news(bob, lun), news(carol, lun), news(stranger, lun));
-        assertThat(heard)
+        List<List<String>> reported =
+            List.of(attentions(bob, lun), attentions(carol, lun), attentions(stranger, lun));
+        assertThat(reported)
             .as("%s at LUN %d", LAST.get(lun % LAST.size()), lun)
             .isEqualTo(
                 switch (LAST.get(lun % LAST.size())) {

@@ -15,7 +15,7 @@ import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.ReservationType;
 import io.mirrorctl.scsi.state.Reservations;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.HexFormat;
@@ -41,17 +41,17 @@ class ExtendedCopyTest {
   /** A unit of another target. */
   private final LogicalUnit hidden =
       new LogicalUnit(
-          new MemoryDisk(BYTES), shape(3, 512), Initiator.newState(HIDDEN), Env.system());
+          new MemoryDisk(BYTES), properties(3, 512), Initiator.newState(HIDDEN), Env.system());
 
-  private static LogicalUnitProperties shape(int number, int blockSize) {
+  private static LogicalUnitProperties properties(int number, int blockSize) {
     return new LogicalUnitProperties(
         new UUID(0, number), "unit" + number, blockSize, 4096, true, false, false);
   }
 
   @BeforeEach
   void map() {
-    target.map(0, new LogicalUnit(disk, shape(1, 512), Initiator.newState(ONE), Env.system()));
-    target.map(5, new LogicalUnit(otherDisk, shape(2, 4096), otherState, Env.system()));
+    target.map(0, new LogicalUnit(disk, properties(1, 512), Initiator.newState(ONE), Env.system()));
+    target.map(5, new LogicalUnit(otherDisk, properties(2, 4096), otherState, Env.system()));
     new ScsiTarget("iqn.2026-01.test:others").map(0, hidden);
     initiator.drainAttentions(target);
     for (int i = 0; i < 64; i++) {
@@ -93,7 +93,7 @@ class ExtendedCopyTest {
   }
 
   @Test
-  void blocksGoFromOneUnitToAnother() {
+  void blocksAreCopiedBetweenUnits() {
     byte[] list =
         list(7, new long[] {OTHER, ONE}, segment(1, 0, 16, 0, 3), segment(1, 0, 8, 100, 9));
     assertThat(copy(list)).isEqualTo("GOOD");
@@ -116,7 +116,7 @@ class ExtendedCopyTest {
   void overlappingRangesAreCopiedFromTheOriginalData() {
     byte[] before = expected(64);
     MemoryDisk large = new MemoryDisk(BYTES);
-    target.map(6, new LogicalUnit(large, shape(4, 512), Initiator.newState(4), Env.system()));
+    target.map(6, new LogicalUnit(large, properties(4, 512), Initiator.newState(4), Env.system()));
     initiator.drainAttentions(target);
     byte[] data = new byte[1000 * 512];
     new Random(1).nextBytes(data);
@@ -140,7 +140,7 @@ class ExtendedCopyTest {
   @Test
   void nothingIsCopiedToAUnitThatThisHeadDoesNotServe() {
     var heads = new TwoHeads(AccessState.STANDBY);
-    target.map(5, new LogicalUnit(otherDisk, shape(2, 4096), otherState, heads, Env.system()));
+    target.map(5, new LogicalUnit(otherDisk, properties(2, 4096), otherState, heads, Env.system()));
     initiator.drainAttentions(target);
     byte[] list = list(0, new long[] {OTHER, ONE}, segment(1, 0, 16, 0, 3));
     assertThat(copy(list)).isEqualTo("GOOD");
@@ -182,32 +182,32 @@ class ExtendedCopyTest {
                     new Reservations(
                         1,
                         ImmutableMap.of(who, 5L),
-                        Optional.of(new Held(type, Optional.of(who))))));
+                        Optional.of(new Reservation(type, Optional.of(who))))));
   }
 
   /** A restarted copy would copy data that the first attempt has already overwritten. */
   @Test
   void anAbandonedCopyIsNotRestarted() {
-    var asked = new AtomicInteger();
+    var checks = new AtomicInteger();
     var impatient =
         new ScsiCommand.Caller() {
           @Override
           public boolean mayBegin() {
-            return asked.incrementAndGet() != 2;
+            return checks.incrementAndGet() != 2;
           }
 
           @Override
-          public long countsFor() {
+          public long remainingValidityNanos() {
             return Long.MAX_VALUE;
           }
 
           @Override
-          public long mayWaitFor() {
+          public long maxWaitNanos() {
             return Long.MAX_VALUE;
           }
 
           @Override
-          public void ended(ScsiResult result) {
+          public void onEnded(ScsiResult result) {
             throw new AssertionError("executed commands end by returning");
           }
         };

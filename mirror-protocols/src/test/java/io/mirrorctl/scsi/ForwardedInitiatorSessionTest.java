@@ -16,13 +16,13 @@ class ForwardedInitiatorSessionTest {
   private static final byte[] READY = new byte[6];
 
   private final ScsiTarget target = Initiator.targetOf(new MemoryDisk(1 << 20), 512);
-  private final UUID unit = target.units().get(0).shape().identity();
+  private final UUID unit = target.units().get(0).properties().identity();
   private final Initiator other = new Initiator(target, 1);
 
-  private static ForwardedInitiatorSession welcome(ScsiTarget to) {
+  private static ForwardedInitiatorSession acceptRemoteSession(ScsiTarget to) {
     var port = new TargetPort(to.name(), 2);
     var host = new InitiatorPort("iqn.2026-01.test:host", 1);
-    return to.acceptGuest(new NexusSession(new Registrant(host, port), 12, 1), false);
+    return to.acceptForwardedSession(new NexusSession(new Registrant(host, port), 12, 1), false);
   }
 
   /**
@@ -31,18 +31,18 @@ class ForwardedInitiatorSessionTest {
    */
   private boolean isKnown(ScsiCommand taken) throws Exception {
     other.nexus().reset(0).orElseThrow().await();
-    return taken.execute(null, Initiator.PATIENT).status() == ScsiStatus.TASK_ABORTED;
+    return taken.execute(null, Initiator.UNTIMED_CALLER).status() == ScsiStatus.TASK_ABORTED;
   }
 
   /** The link breaks while a command waits for its thread. */
   @Test
   void aCommandAcceptedAfterCloseLeavesNoStateAtTheUnit() throws Exception {
-    ForwardedInitiatorSession guest = welcome(target);
-    assertThat(isKnown(guest.take(unit, READY, 0))).isTrue();
+    ForwardedInitiatorSession guest = acceptRemoteSession(target);
+    assertThat(isKnown(guest.accept(unit, READY, 0))).isTrue();
 
     guest.close();
 
-    assertThat(isKnown(guest.take(unit, READY, 0))).isFalse();
+    assertThat(isKnown(guest.accept(unit, READY, 0))).isFalse();
   }
 
   /** A head splits an initiator's long command into pieces before it forwards them. */
@@ -51,10 +51,10 @@ class ForwardedInitiatorSessionTest {
     ScsiTarget large = Initiator.targetOf(new MemoryDisk(17 << 20), 512);
     byte[] read = HexFormat.of().parseHex("88000000000000000000000080010000");
 
-    ScsiCommand taken = welcome(large).take(unit, read, 0);
+    ScsiCommand taken = acceptRemoteSession(large).accept(unit, read, 0);
 
-    assertThat(taken.gives()).isZero();
-    assertThat(Initiator.details(requireNonNull(taken.execute(null, Initiator.PATIENT))))
+    assertThat(taken.dataInLength()).isZero();
+    assertThat(Initiator.details(requireNonNull(taken.execute(null, Initiator.UNTIMED_CALLER))))
         .isEqualTo("5/2400 in byte 10");
   }
 }

@@ -22,7 +22,7 @@ import org.jspecify.annotations.Nullable;
 /** A test initiator that sends commands through one nexus, as a transport does. */
 final class Initiator {
   /** A caller that waits for every command until it has ended. */
-  static final ScsiCommand.Caller PATIENT =
+  static final ScsiCommand.Caller UNTIMED_CALLER =
       new ScsiCommand.Caller() {
         @Override
         public boolean mayBegin() {
@@ -30,17 +30,17 @@ final class Initiator {
         }
 
         @Override
-        public long countsFor() {
+        public long remainingValidityNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public long mayWaitFor() {
+        public long maxWaitNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public void ended(@Nullable ScsiResult result) {
+        public void onEnded(@Nullable ScsiResult result) {
           throw new AssertionError("executed commands end by returning");
         }
       };
@@ -66,20 +66,20 @@ final class Initiator {
 
   /** Returns a target with one unit, LUN 0. */
   static ScsiTarget targetOf(MemoryDisk disk, int blockSize) {
-    return targetOf(disk, shape(blockSize));
+    return targetOf(disk, properties(blockSize));
   }
 
   /** Returns a target with one unit that has the given properties. */
-  static ScsiTarget targetOf(MemoryDisk disk, LogicalUnitProperties shape) {
+  static ScsiTarget targetOf(MemoryDisk disk, LogicalUnitProperties properties) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
-    target.map(0, new LogicalUnit(disk, shape, newState(), Env.system()));
+    target.map(0, new LogicalUnit(disk, properties, newState(), Env.system()));
     return target;
   }
 
   /** Returns a target with a unit that has several heads. */
   static ScsiTarget targetOf(BlockDevice disk, PortGroups heads, Env env) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
-    target.map(0, new LogicalUnit(disk, shape(512), newState(), heads, env));
+    target.map(0, new LogicalUnit(disk, properties(512), newState(), heads, env));
     return target;
   }
 
@@ -100,7 +100,7 @@ final class Initiator {
     }
   }
 
-  static LogicalUnitProperties shape(int blockSize) {
+  static LogicalUnitProperties properties(int blockSize) {
     return new LogicalUnitProperties(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
   }
 
@@ -115,7 +115,7 @@ final class Initiator {
 
   /** Creates a command for LUN 0 from a CDB in hexadecimal. */
   ScsiCommand take(String cdb) {
-    return nexus.take(0, HexFormat.of().parseHex(cdb.replace(" ", "")));
+    return nexus.accept(0, HexFormat.of().parseHex(cdb.replace(" ", "")));
   }
 
   /** Runs a command that sends no data to the unit. */
@@ -124,7 +124,7 @@ final class Initiator {
   }
 
   private static ScsiResult execute(ScsiCommand command, @Nullable ByteBuffer data) {
-    return requireNonNull(command.execute(data, PATIENT));
+    return requireNonNull(command.execute(data, UNTIMED_CALLER));
   }
 
   /** Runs a command that sends no data to the unit, and returns its outcome. */
@@ -151,17 +151,17 @@ final class Initiator {
   /** Runs a command that sends data to the given LUN. */
   ScsiResult run(int lun, String cdb, byte[] data) {
     ScsiCommand command =
-        nexus.take(LunNumberCodec.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
-    if (command.takes() == 0) {
+        nexus.accept(LunNumberCodec.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
+    if (command.dataOutLength() == 0) {
       return execute(command, null);
     }
-    int first = (int) Math.min(data.length, command.piece());
+    int first = (int) Math.min(data.length, command.pieceLength());
     ByteBuffer buffer = AlignedBuffers.shared().acquire(first);
     ScsiResult result = execute(command, buffer.put(data, 0, first).flip());
-    ScsiCommand rest = result.status() == ScsiStatus.GOOD ? command.rest() : null;
-    for (int at = first; rest != null; rest = command.rest()) {
+    ScsiCommand rest = result.status() == ScsiStatus.GOOD ? command.remainder() : null;
+    for (int at = first; rest != null; rest = command.remainder()) {
       command = rest;
-      int length = (int) command.piece();
+      int length = (int) command.pieceLength();
       result = execute(command, buffer.clear().put(data, at, length).flip());
       if (result.status() != ScsiStatus.GOOD) {
         break;
@@ -175,7 +175,7 @@ final class Initiator {
   /** Runs a command that must succeed, and returns the data of all its pieces. */
   byte[] read(String cdb) {
     var all = new ByteArrayOutputStream();
-    for (ScsiCommand command = take(cdb); command != null; command = command.rest()) {
+    for (ScsiCommand command = take(cdb); command != null; command = command.remainder()) {
       ScsiResult result = execute(command, null);
       assertThat(outcome(result)).isEqualTo("GOOD");
       all.writeBytes(bytes(result));

@@ -16,15 +16,17 @@ class InquiryTest {
   private static final long UNIT = 0x3123456789abcdefL;
 
   private final ScsiTarget target = new ScsiTarget("iqn.2026-01.test:disks");
-  private final Initiator initiator = initiator(shape(true, false));
+  private final Initiator initiator = initiator(properties(true, false));
 
-  private static LogicalUnitProperties shape(boolean thin, boolean removable) {
+  private static LogicalUnitProperties properties(boolean thin, boolean removable) {
     return new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, thin, removable, false);
   }
 
-  private Initiator initiator(LogicalUnitProperties shape) {
+  private Initiator initiator(LogicalUnitProperties properties) {
     target.map(
-        0, new LogicalUnit(new MemoryDisk(1 << 20), shape, Initiator.newState(UNIT), Env.system()));
+        0,
+        new LogicalUnit(
+            new MemoryDisk(1 << 20), properties, Initiator.newState(UNIT), Env.system()));
     return new Initiator(target, 1);
   }
 
@@ -50,7 +52,7 @@ class InquiryTest {
 
   @Test
   void aRemovableMediumIsReported() {
-    assertThat(bytes(initiator(shape(true, true)).run("12 00 00 00ff 00"))[1])
+    assertThat(bytes(initiator(properties(true, true)).run("12 00 00 00ff 00"))[1])
         .isEqualTo((byte) 0x80);
   }
 
@@ -122,13 +124,13 @@ class InquiryTest {
                 + "00".repeat(20));
     assertThat(page("b2")).isEqualTo("00e40200");
 
-    Initiator thick = initiator(shape(false, false));
+    Initiator thick = initiator(properties(false, false));
     assertThat(bytes(thick.run("12 01 b0 ffff 00"))).hasSize(64).endsWith(new byte[20]);
     assertThat(bytes(thick.run("12 01 b2 ffff 00"))).endsWith(new byte[4]);
   }
 
   @Test
-  void theDiskDoesNotRotateAndReadsAfterAnErase() {
+  void theDiskIsReportedAsNonRotatingAndReadableAfterAnErase() {
     assertThat(page("b1")).isEqualTo("00010050" + "00".repeat(56));
   }
 

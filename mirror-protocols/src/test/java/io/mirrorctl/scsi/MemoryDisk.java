@@ -26,21 +26,21 @@ import org.jspecify.annotations.Nullable;
  */
 final class MemoryDisk implements BlockDevice {
   static final int BLOCK = 512;
-  private static final int LONGEST = 64 << 10;
+  private static final int MAX_REQUEST_BYTES = 64 << 10;
 
   /** The requests that the disk has received, such as {@code write 512+1024 durable}. */
   final List<String> calls = new ArrayList<>();
 
-  private final List<Runnable> underWay = new ArrayList<>();
+  private final List<Runnable> inFlight = new ArrayList<>();
 
   /** Whether the disk accepts asynchronous requests, which {@link #finish} completes. */
-  boolean starts;
+  boolean acceptsAsync;
 
   /**
    * The reason why the disk is unavailable and has no size, like an array that is not running; null
    * if the disk is available.
    */
-  volatile @Nullable IoFailure away;
+  volatile @Nullable IoFailure unavailableReason;
 
   /** The number of bytes at the end of the disk that are not visible yet. */
   volatile int hidden;
@@ -51,8 +51,8 @@ final class MemoryDisk implements BlockDevice {
   private final BitSet broken = new BitSet();
   private final Set<DeviceFeature> features;
   private IoFailure failure = IoFailure.MEDIUM;
-  private int untilMemoryIsShort;
-  private Optional<IoFailure> afterwards = Optional.empty();
+  private int requestsUntilOom;
+  private Optional<IoFailure> pendingFailure = Optional.empty();
 
   MemoryDisk(int bytes) {
     this(bytes, EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES));
@@ -71,12 +71,12 @@ final class MemoryDisk implements BlockDevice {
 
   /** Makes one request fail for lack of memory: the next request, or a later one. */
   synchronized void failWithoutMemory(int which) {
-    untilMemoryIsShort = which;
+    requestsUntilOom = which;
   }
 
   /** Makes the next update or flush take effect and then report a failure. */
   synchronized void failAfterwards(IoFailure with) {
-    afterwards = Optional.of(with);
+    pendingFailure = Optional.of(with);
   }
 
   /** Simulates a loss of unflushed writes, which one flush reports. */
@@ -85,10 +85,10 @@ final class MemoryDisk implements BlockDevice {
     failAfterwards(with);
   }
 
-  private void done() throws DeviceException {
-    if (afterwards.isPresent()) {
-      IoFailure with = afterwards.get();
-      afterwards = Optional.empty();
+  private void throwPendingFailure() throws DeviceException {
+    if (pendingFailure.isPresent()) {
+      IoFailure with = pendingFailure.get();
+      pendingFailure = Optional.empty();
       throw new DeviceException(with, "done, perhaps");
     }
   }
@@ -117,7 +117,7 @@ final class MemoryDisk implements BlockDevice {
         "%s %d+%d%s"
             .formatted(
                 what, offset, length, options.contains(WriteOption.DURABLE) ? " durable" : ""));
-    if (untilMemoryIsShort > 0 && --untilMemoryIsShort == 0) {
+    if (requestsUntilOom > 0 && --requestsUntilOom == 0) {
       throw new OutOfMemoryError("as the test wants it");
     }
     int bad = broken.nextSetBit((int) (offset / BLOCK));
@@ -153,7 +153,7 @@ final class MemoryDisk implements BlockDevice {
   }
 
   private static void checkLength(ByteBuffer buffer) {
-    if (buffer.remaining() > LONGEST) {
+    if (buffer.remaining() > MAX_REQUEST_BYTES) {
       throw new AssertionError("a request of %d bytes".formatted(buffer.remaining()));
     }
   }
@@ -181,16 +181,16 @@ final class MemoryDisk implements BlockDevice {
       System.arraycopy(held, 0, content, (int) offset, length);
       allocate(offset, length, true);
     }
-    done();
+    throwPendingFailure();
     return written;
   }
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    if (starts) {
-      batch.onSubmit(() -> underWay.add(() -> transfer.ended(run(offset, buffer, transfer))));
+    if (acceptsAsync) {
+      batch.onSubmit(() -> inFlight.add(() -> transfer.ended(run(offset, buffer, transfer))));
     }
-    return starts;
+    return acceptsAsync;
   }
 
   private Transfer.Outcome run(long offset, ByteBuffer buffer, Transfer transfer) {
@@ -213,8 +213,8 @@ final class MemoryDisk implements BlockDevice {
 
   /** Executes the submitted asynchronous requests, and returns their number. */
   int finish() {
-    List<Runnable> all = List.copyOf(underWay);
-    underWay.clear();
+    List<Runnable> all = List.copyOf(inFlight);
+    inFlight.clear();
     all.forEach(Runnable::run);
     return all.size();
   }
@@ -222,7 +222,7 @@ final class MemoryDisk implements BlockDevice {
   @Override
   public synchronized void flush() throws IOException {
     calls.add("flush");
-    done();
+    throwPendingFailure();
   }
 
   @Override
@@ -250,7 +250,7 @@ final class MemoryDisk implements BlockDevice {
 
   @Override
   public synchronized List<Extent> extents(long offset, long length) throws IOException {
-    IoFailure why = away;
+    IoFailure why = unavailableReason;
     if (why != null) {
       throw new DeviceException(why, "away, as the test wants it");
     }
@@ -273,12 +273,12 @@ final class MemoryDisk implements BlockDevice {
 
   @Override
   public long sizeBytes() {
-    return away != null ? 0 : content.length - hidden;
+    return unavailableReason != null ? 0 : content.length - hidden;
   }
 
   @Override
   public BlockSizes blockSizes() {
-    return new BlockSizes(BLOCK, 4096, LONGEST);
+    return new BlockSizes(BLOCK, 4096, MAX_REQUEST_BYTES);
   }
 
   @Override

@@ -14,7 +14,7 @@ class ModeSenseSelectCommandsTest {
   private static final String EXCEPTIONS = "1c0a0800" + "00".repeat(8);
 
   private final ScsiTarget target =
-      Initiator.targetOf(new MemoryDisk(1 << 20), Initiator.shape(512));
+      Initiator.targetOf(new MemoryDisk(1 << 20), Initiator.properties(512));
   private final Initiator initiator = new Initiator(target, 1);
   private final Initiator other = new Initiator(target, 2);
 

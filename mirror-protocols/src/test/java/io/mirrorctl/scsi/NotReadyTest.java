@@ -22,14 +22,16 @@ class NotReadyTest {
 
   @Test
   void aUnitWithAnUnavailableDeviceReportsOnlyItsIdentity() {
-    disk.away = IoFailure.GONE;
+    disk.unavailableReason = IoFailure.GONE;
     // The first command may receive a unit attention.
     ScsiResult _ = initiator.run("00 00000000 00");
 
     assertThat(Initiator.outcome(initiator.run("00 00000000 00"))).isEqualTo("2/0400");
     assertThat(Initiator.outcome(initiator.run("25 00 00000000 0000 00 00"))).isEqualTo("2/0400");
     assertThat(Initiator.outcome(initiator.run("28 00 00000000 00 0001 00"))).isEqualTo("2/0400");
-    assertThat(initiator.take("2a 00 00000000 00 0001 00").takes()).as("no data for it").isZero();
+    assertThat(initiator.take("2a 00 00000000 00 0001 00").dataOutLength())
+        .as("no data for it")
+        .isZero();
     assertThat(Initiator.outcome(initiator.run("12 00 00 0024 00"))).isEqualTo("GOOD");
   }
 
@@ -38,11 +40,11 @@ class NotReadyTest {
   void aUnitWhoseDeviceIsStartingIsBusy() {
     // The first command may receive a unit attention.
     ScsiResult _ = initiator.run("00 00000000 00");
-    disk.away = IoFailure.BUSY;
+    disk.unavailableReason = IoFailure.BUSY;
 
     assertThat(Initiator.outcome(initiator.run("00 00000000 00"))).isEqualTo("BUSY");
     assertThat(Initiator.outcome(initiator.run("28 00 00000000 00 0001 00"))).isEqualTo("BUSY");
-    disk.away = null;
+    disk.unavailableReason = null;
     assertThat(Initiator.outcome(initiator.run("28 00 00000000 00 0001 00"))).isEqualTo("GOOD");
   }
 
@@ -60,7 +62,7 @@ class NotReadyTest {
           }
         };
     String read = "28 00 00000000 00 0001 00";
-    assertThat(outcomeOf(read, flapping, PortGroups.ONE_HEAD)).isEqualTo("BUSY");
+    assertThat(outcomeOf(read, flapping, PortGroups.SINGLE_HEAD)).isEqualTo("BUSY");
     assertThat(outcomeOf(read, flapping, new TwoHeads(AccessState.NON_OPTIMIZED)))
         .isEqualTo("2/040c");
   }
@@ -69,7 +71,8 @@ class NotReadyTest {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(
         0,
-        new LogicalUnit(device, Initiator.shape(512), Initiator.newState(), heads, Env.system()));
+        new LogicalUnit(
+            device, Initiator.properties(512), Initiator.newState(), heads, Env.system()));
     return Initiator.outcome(new Initiator(target, 1).run(cdb));
   }
 
@@ -82,11 +85,11 @@ class NotReadyTest {
     "93 01 0000000000000000 00000000 00 00, GOOD"
   })
   void aCommandReceivedDuringAnOutageIsRangeCheckedAfterwards(String cdb, String outcome) {
-    disk.away = IoFailure.GONE;
+    disk.unavailableReason = IoFailure.GONE;
     ScsiCommand command = initiator.take(cdb);
-    disk.away = null;
+    disk.unavailableReason = null;
 
-    ScsiResult result = requireNonNull(command.execute(null, Initiator.PATIENT));
+    ScsiResult result = requireNonNull(command.execute(null, Initiator.UNTIMED_CALLER));
 
     assertThat(Initiator.outcome(result)).isEqualTo(outcome);
     assertThat(disk.takeCalls()).hasSize(outcome.equals("GOOD") ? 1 : 0);

@@ -90,31 +90,31 @@ class OpcodeTableTest {
     Nexus nexus = initiator.nexus();
     long other = 5L << 48;
 
-    assertThat(outcome(nexus.take(other, new byte[6]))).isEqualTo("5/2500");
-    assertThat(outcome(nexus.take(other, new byte[] {(byte) 0xff}))).isEqualTo("5/2500");
-    assertThat(outcome(nexus.take(other, new byte[] {0x12, 0, 0, 0, 36}))).isEqualTo("GOOD");
-    ScsiResult luns = nexus.take(other, cdb(0xa0, 9, 64)).execute(null, Initiator.PATIENT);
+    assertThat(outcome(nexus.accept(other, new byte[6]))).isEqualTo("5/2500");
+    assertThat(outcome(nexus.accept(other, new byte[] {(byte) 0xff}))).isEqualTo("5/2500");
+    assertThat(outcome(nexus.accept(other, new byte[] {0x12, 0, 0, 0, 36}))).isEqualTo("GOOD");
+    ScsiResult luns = nexus.accept(other, cdb(0xa0, 9, 64)).execute(null, Initiator.UNTIMED_CALLER);
     assertThat(Initiator.bytes(luns)).hasSize(16).startsWith(0, 0, 0, 8);
     // These LUN addresses are invalid.
-    assertThat(outcome(nexus.take(1, new byte[6]))).isEqualTo("5/2500");
-    assertThat(outcome(nexus.take(0xc101L << 48, new byte[6]))).isEqualTo("5/2500");
+    assertThat(outcome(nexus.accept(1, new byte[6]))).isEqualTo("5/2500");
+    assertThat(outcome(nexus.accept(0xc101L << 48, new byte[6]))).isEqualTo("5/2500");
   }
 
   @Test
-  void unitsComeAndGoWhileInitiatorsAreConnected() {
+  void unitsCanBeMappedAndUnmappedWhileInitiatorsAreConnected() {
     target.map(
         300,
         new LogicalUnit(
-            new MemoryDisk(4096), Initiator.shape(512), Initiator.newState(), Env.system()));
+            new MemoryDisk(4096), Initiator.properties(512), Initiator.newState(), Env.system()));
     initiator.drainAttentions(target);
 
     assertThat(Initiator.bytes(initiator.run("a0 00 00 000000 00000040 00 00")))
         .containsExactly(
             0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x41, 0x2c, 0, 0, 0, 0, 0, 0);
-    assertThat(outcome(initiator.nexus().take(0x412cL << 48, new byte[6]))).isEqualTo("GOOD");
+    assertThat(outcome(initiator.nexus().accept(0x412cL << 48, new byte[6]))).isEqualTo("GOOD");
 
     target.unmap(300);
-    assertThat(outcome(initiator.nexus().take(0x412cL << 48, new byte[6]))).isEqualTo("5/2500");
+    assertThat(outcome(initiator.nexus().accept(0x412cL << 48, new byte[6]))).isEqualTo("5/2500");
   }
 
   @ParameterizedTest
@@ -133,7 +133,7 @@ class OpcodeTableTest {
     "35 00 00000000 00 0000 00, 0",
     "91 00 0000000000000000 00000000 00 00, 0"
   })
-  void returnsNoMoreThanThereIsRoomFor(String cdb, int bytes) {
+  void responsesAreTruncatedToTheAllocationLength(String cdb, int bytes) {
     ScsiResult result = initiator.run(cdb);
 
     assertThat(Initiator.outcome(result)).isEqualTo("GOOD");
@@ -154,6 +154,6 @@ class OpcodeTableTest {
   }
 
   private static String outcome(ScsiCommand command) {
-    return Initiator.outcome(command.execute(null, Initiator.PATIENT));
+    return Initiator.outcome(command.execute(null, Initiator.UNTIMED_CALLER));
   }
 }

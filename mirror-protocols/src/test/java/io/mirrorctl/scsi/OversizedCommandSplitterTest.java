@@ -36,7 +36,7 @@ class OversizedCommandSplitterTest {
   private static final String OVERLAPPING = "2a 00 00008802 00 0001 00";
 
   /** A caller that has no time to wait for other commands. */
-  private static final ScsiCommand.Caller HASTY =
+  private static final ScsiCommand.Caller NO_WAIT_CALLER =
       new ScsiCommand.Caller() {
         @Override
         public boolean mayBegin() {
@@ -44,17 +44,17 @@ class OversizedCommandSplitterTest {
         }
 
         @Override
-        public long countsFor() {
+        public long remainingValidityNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public long mayWaitFor() {
+        public long maxWaitNanos() {
           return 0;
         }
 
         @Override
-        public void ended(@Nullable ScsiResult result) {
+        public void onEnded(@Nullable ScsiResult result) {
           throw new AssertionError("executed commands end by returning");
         }
       };
@@ -77,10 +77,10 @@ class OversizedCommandSplitterTest {
     "8a 08 0000000000000003 00008800 00 00, 88 00 0000000000000003 00008800 00 00, 8f 02 0000000000000003 00008800 00 00",
     "8e 02 0000000000000003 00008800 00 00, 88 10 0000000000000003 00008800 00 00, 8f 02 0000000000000003 00008800 00 00"
   })
-  void anyLengthIsCarriedOut(String write, String read, String verify) {
+  void commandsOfAnyLengthAreExecuted(String write, String read, String verify) {
     byte[] data = random();
-    assertThat(initiator.take(write).takes()).isEqualTo(data.length);
-    assertThat(initiator.take(write).piece()).isEqualTo(PIECE);
+    assertThat(initiator.take(write).dataOutLength()).isEqualTo(data.length);
+    assertThat(initiator.take(write).pieceLength()).isEqualTo(PIECE);
 
     assertThat(Initiator.outcome(initiator.run(write, data))).isEqualTo("GOOD");
 
@@ -89,7 +89,7 @@ class OversizedCommandSplitterTest {
         .hasSize(data.length >> 16)
         .allMatch(call -> call.endsWith("durable"));
     assertThat(Arrays.copyOfRange(disk.content(), 3 * 512, 3 * 512 + data.length)).isEqualTo(data);
-    assertThat(initiator.take(read).gives()).isEqualTo(data.length);
+    assertThat(initiator.take(read).dataInLength()).isEqualTo(data.length);
     assertThat(initiator.read(read)).isEqualTo(data);
     assertThat(Initiator.outcome(initiator.run(verify, data))).isEqualTo("GOOD");
     data[data.length - 1]++;
@@ -103,7 +103,7 @@ class OversizedCommandSplitterTest {
     disk.fail(3 + PIECE / 512 + 5, IoFailure.MEDIUM);
     assertThat(Initiator.details(initiator.run("8a 00 " + RANGE, random())))
         .isEqualTo("3/0c00 at " + (3 + PIECE / 512 + 5));
-    assertThat(isKeptOut(OVERLAPPING)).isFalse();
+    assertThat(isBlocked(OVERLAPPING)).isFalse();
   }
 
   /** A master that only records the commands that it receives. */
@@ -118,25 +118,25 @@ class OversizedCommandSplitterTest {
 
     @Override
     public ScsiResult execute(ForwardedCommand forwarded) {
-      int data = forwarded.data() == null ? forwarded.gives() : forwarded.data().remaining();
+      int data = forwarded.data() == null ? forwarded.dataInLength() : forwarded.data().remaining();
       commands.add("%s %d".formatted(HexFormat.of().formatHex(forwarded.cdb()), data >> 20));
       Runnable now = next;
       next = () -> {};
       now.run();
-      return forwarded.gives() == 0
+      return forwarded.dataInLength() == 0
           ? ScsiResult.GOOD
-          : ScsiResult.ofPooled(AlignedBuffers.shared().acquire(forwarded.gives()));
+          : ScsiResult.ofPooled(AlignedBuffers.shared().acquire(forwarded.dataInLength()));
     }
 
     @Override
-    public void ended(NexusSession session) {}
+    public void onEnded(NexusSession session) {}
   }
 
-  private static ScsiTarget behind(Master master) {
+  private static ScsiTarget forwardingTo(Master master) {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             return master;
           }
         };
@@ -147,7 +147,7 @@ class OversizedCommandSplitterTest {
   @Test
   void theMasterReceivesOnlyPieces() {
     var master = new Master();
-    var by = new Initiator(behind(master), 1, 2);
+    var by = new Initiator(forwardingTo(master), 1, 2);
     master.commands.clear();
 
     assertThat(Initiator.outcome(by.run("aa 08 00000003 00008800 00 00", random())))
@@ -172,46 +172,47 @@ class OversizedCommandSplitterTest {
   @Test
   void aLongWriteWaitsForWritesForwardedToTheMaster() {
     var master = new Master();
-    ScsiTarget target = behind(master);
+    ScsiTarget target = forwardingTo(master);
     var by = new Initiator(target, 1, 2);
     var longer = new Initiator(target, 2, 2).take("8a 00 " + RANGE);
     ByteBuffer data = ByteBuffer.allocate(PIECE);
-    master.next = () -> assertThat(longer.execute(data, HASTY)).isNull();
+    master.next = () -> assertThat(longer.execute(data, NO_WAIT_CALLER)).isNull();
 
     assertThat(Initiator.outcome(by.run(OVERLAPPING, new byte[512]))).isEqualTo("GOOD");
 
-    assertThat(Initiator.outcome(requireNonNull(longer.execute(data, HASTY)))).isEqualTo("GOOD");
-    assertThat(by.take(OVERLAPPING).execute(ByteBuffer.allocate(512), HASTY)).isNull();
+    assertThat(Initiator.outcome(requireNonNull(longer.execute(data, NO_WAIT_CALLER))))
+        .isEqualTo("GOOD");
+    assertThat(by.take(OVERLAPPING).execute(ByteBuffer.allocate(512), NO_WAIT_CALLER)).isNull();
   }
 
   /** Starts a long write, and returns its remainder. */
   private ScsiCommand begin() {
     ScsiCommand write = initiator.take("8a 00 " + RANGE);
     assertThat(outcome(write)).isEqualTo("GOOD");
-    return requireNonNull(write.rest());
+    return requireNonNull(write.remainder());
   }
 
   private static String outcome(ScsiCommand command) {
-    ByteBuffer data = AlignedBuffers.shared().acquire((int) Math.max(512, command.piece()));
+    ByteBuffer data = AlignedBuffers.shared().acquire((int) Math.max(512, command.pieceLength()));
     try {
-      return Initiator.outcome(requireNonNull(command.execute(data, Initiator.PATIENT)));
+      return Initiator.outcome(requireNonNull(command.execute(data, Initiator.UNTIMED_CALLER)));
     } finally {
       AlignedBuffers.shared().release(data);
     }
   }
 
   /** Returns whether a command of the other initiator would have to wait. */
-  private boolean isKeptOut(String cdb) {
+  private boolean isBlocked(String cdb) {
     ScsiCommand command = other.take(cdb);
-    ByteBuffer data = ByteBuffer.allocate((int) command.takes());
-    return command.execute(data, HASTY) == null;
+    ByteBuffer data = ByteBuffer.allocate((int) command.dataOutLength());
+    return command.execute(data, NO_WAIT_CALLER) == null;
   }
 
   /** Returns whether an UNMAP whose second descriptor names the given blocks would have to wait. */
-  private boolean isUnmapKeptOut(long first, int blocks) {
+  private boolean isUnmapBlocked(long first, int blocks) {
     ByteBuffer list = ByteBuffer.allocate(40).putShort(0, (short) 38).putShort(2, (short) 32);
     list.putLong(8, 0x8900).putInt(16, 1).putLong(24, first).putInt(32, blocks);
-    return other.take("42 00 00000000 00 0028 00").execute(list, HASTY) == null;
+    return other.take("42 00 00000000 00 0028 00").execute(list, NO_WAIT_CALLER) == null;
   }
 
   /** Otherwise, consecutive long writes could starve the waiting write. */
@@ -226,7 +227,7 @@ class OversizedCommandSplitterTest {
     synchronized (
         disk) { // Holding the lock keeps the waiting write from completing in the meantime.
       assertThat(rest.abort()).isTrue();
-      assertThat(next.execute(ByteBuffer.allocate(PIECE), HASTY)).isNull();
+      assertThat(next.execute(ByteBuffer.allocate(PIECE), NO_WAIT_CALLER)).isNull();
     }
 
     assertThat(waits.get()).isEqualTo("GOOD");
@@ -237,22 +238,22 @@ class OversizedCommandSplitterTest {
   void onlyOverlappingWritesWait() {
     ScsiCommand rest = begin();
 
-    assertThat(isKeptOut(OVERLAPPING)).isTrue();
-    assertThat(isKeptOut("41 00 00008000 00 0000 00")).as("WRITE SAME up to the end").isTrue();
-    assertThat(isUnmapKeptOut(0x8802, 1)).as("UNMAP, of what its list says").isTrue();
-    assertThat(isUnmapKeptOut(0, 4)).isTrue();
-    assertThat(isUnmapKeptOut(0, 3)).isFalse();
-    assertThat(isUnmapKeptOut(0x8803, 1)).isFalse();
-    assertThat(isKeptOut("8a 00 0000000000000002 00008800 00 00")).as("another long one").isTrue();
-    assertThat(isKeptOut("2a 00 00000000 00 0003 00")).isFalse();
-    assertThat(isKeptOut("2a 00 00008803 00 0001 00")).isFalse();
-    assertThat(isKeptOut("28 00 00000003 00 0001 00")).as("READ").isFalse();
+    assertThat(isBlocked(OVERLAPPING)).isTrue();
+    assertThat(isBlocked("41 00 00008000 00 0000 00")).as("WRITE SAME up to the end").isTrue();
+    assertThat(isUnmapBlocked(0x8802, 1)).as("UNMAP, of what its list says").isTrue();
+    assertThat(isUnmapBlocked(0, 4)).isTrue();
+    assertThat(isUnmapBlocked(0, 3)).isFalse();
+    assertThat(isUnmapBlocked(0x8803, 1)).isFalse();
+    assertThat(isBlocked("8a 00 0000000000000002 00008800 00 00")).as("another long one").isTrue();
+    assertThat(isBlocked("2a 00 00000000 00 0003 00")).isFalse();
+    assertThat(isBlocked("2a 00 00008803 00 0001 00")).isFalse();
+    assertThat(isBlocked("28 00 00000003 00 0001 00")).as("READ").isFalse();
 
-    for (ScsiCommand next = rest; next != null; next = next.rest()) {
-      assertThat(isKeptOut(OVERLAPPING)).isTrue();
+    for (ScsiCommand next = rest; next != null; next = next.remainder()) {
+      assertThat(isBlocked(OVERLAPPING)).isTrue();
       assertThat(outcome(next)).isEqualTo("GOOD");
     }
-    assertThat(isKeptOut(OVERLAPPING)).isFalse();
+    assertThat(isBlocked(OVERLAPPING)).isFalse();
   }
 
   @Test
@@ -274,21 +275,21 @@ class OversizedCommandSplitterTest {
     reserve[7] = 7;
     assertThat(Initiator.outcome(other.run("5f 01 01 0000 00000018 00", reserve)))
         .isEqualTo("GOOD");
-    assertThat(outcome(requireNonNull(rest.rest()))).isEqualTo("RESERVATION_CONFLICT");
-    assertThat(isKeptOut(OVERLAPPING)).isFalse();
+    assertThat(outcome(requireNonNull(rest.remainder()))).isEqualTo("RESERVATION_CONFLICT");
+    assertThat(isBlocked(OVERLAPPING)).isFalse();
   }
 
   @Test
   void anAbortUnblocksWaitingCommands() throws Exception {
     ScsiCommand rest = begin();
     assertThat(rest.abort()).isTrue();
-    assertThat(isKeptOut(OVERLAPPING)).isFalse();
+    assertThat(isBlocked(OVERLAPPING)).isFalse();
     assertThat(outcome(rest)).isEqualTo("UNANSWERED");
 
     ScsiCommand reset = begin();
     other.nexus().reset(0).orElseThrow().await();
     other.drainAttentions(target);
-    assertThat(isKeptOut(OVERLAPPING)).isFalse();
+    assertThat(isBlocked(OVERLAPPING)).isFalse();
     assertThat(outcome(reset)).isEqualTo("TASK_ABORTED");
   }
 }

@@ -16,7 +16,7 @@ final class PortGroupsModel {
   private static final int TRANSITIONING = 0xf;
 
   /** The opcodes and service actions that each access state accepts. */
-  private static final Map<Integer, List<String>> TAKEN =
+  private static final Map<Integer, List<String>> ACCEPTED =
       Map.of(
           STANDBY,
           List.of(
@@ -29,7 +29,7 @@ final class PortGroupsModel {
           TRANSITIONING,
           List.of("12", "a0", "03", "a3/a", "a3/c"));
 
-  private final int behind;
+  private final int nonMasterState;
 
   /** The access state that is forced on head 1 or 2, overriding its normal state. */
   private final Map<Integer, Integer> forced = new TreeMap<>();
@@ -41,7 +41,7 @@ final class PortGroupsModel {
    * The last state of each head that was reported to initiators. The next field holds the last
    * state other than transitioning.
    */
-  private final int[] told = new int[3];
+  private final int[] reported = new int[3];
 
   private final int[] settled = new int[3];
 
@@ -49,20 +49,20 @@ final class PortGroupsModel {
   final Map<Integer, List<String>> attentions =
       new TreeMap<>(Map.of(1, new ArrayList<>(), 2, new ArrayList<>()));
 
-  PortGroupsModel(int behind) {
-    this.behind = behind;
+  PortGroupsModel(int nonMasterState) {
+    this.nonMasterState = nonMasterState;
     for (int head = 1; head <= 2; head++) {
-      told[head] = state(head);
+      reported[head] = state(head);
       settled[head] = state(head);
     }
   }
 
-  static boolean takes(int state, String command) {
-    return !TAKEN.containsKey(state) || TAKEN.get(state).contains(command);
+  static boolean accepts(int state, String command) {
+    return !ACCEPTED.containsKey(state) || ACCEPTED.get(state).contains(command);
   }
 
   private int state(int head) {
-    return forced.getOrDefault(head, head == master ? OPTIMIZED : behind);
+    return forced.getOrDefault(head, head == master ? OPTIMIZED : nonMasterState);
   }
 
   void force(int head, int state) {
@@ -80,7 +80,7 @@ final class PortGroupsModel {
   private void queueAttentions(int by) {
     for (int head = 1; head <= 2; head++) {
       int now = state(head);
-      if (now != told[head]) {
+      if (now != reported[head]) {
         String attention = now == settled[head] ? "6/2a07" : "6/2a06";
         for (int who = 1; who <= 2; who++) {
           if (who != by && !attentions.get(who).contains(attention)) {
@@ -88,7 +88,7 @@ final class PortGroupsModel {
           }
         }
       }
-      told[head] = now;
+      reported[head] = now;
       settled[head] = now == TRANSITIONING ? settled[head] : now;
     }
   }
@@ -96,13 +96,13 @@ final class PortGroupsModel {
   /**
    * Returns the outcome of a command that has no other effect, for the initiator at the given head.
    */
-  String ask(int head, String command) {
+  String execute(int head, String command) {
     queueAttentions(0);
-    boolean taken = takes(state(head), command);
+    boolean accepted = accepts(state(head), command);
     if (!attentions.get(head).isEmpty()) {
       return attentions.get(head).removeFirst();
     }
-    return taken
+    return accepted
         ? "GOOD"
         : "2/04" + Map.of(TRANSITIONING, "0a", STANDBY, "0b", UNAVAILABLE, "0c").get(state(head));
   }
@@ -127,11 +127,11 @@ final class PortGroupsModel {
     }
     // Try the head itself first if it is to become optimized, and otherwise the current master.
     int first = state == OPTIMIZED ? head : state(1) <= state(2) ? 1 : 2;
-    for (int wish : new int[] {first, 3 - first}) {
-      int then = forced.getOrDefault(head, head == wish ? OPTIMIZED : behind);
-      if (!forced.containsKey(wish) && then == state) {
-        master = wish;
-        preferred = wish;
+    for (int candidate : new int[] {first, 3 - first}) {
+      int then = forced.getOrDefault(head, head == candidate ? OPTIMIZED : nonMasterState);
+      if (!forced.containsKey(candidate) && then == state) {
+        master = candidate;
+        preferred = candidate;
         queueAttentions(by);
         return "GOOD";
       }

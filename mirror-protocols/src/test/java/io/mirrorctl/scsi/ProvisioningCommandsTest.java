@@ -109,7 +109,7 @@ class ProvisioningCommandsTest {
 
   /** The response must have room for as many descriptors as the blocks require. */
   @Test
-  void moreBlocksThanADescriptorHoldsTakeSeveral() {
+  void aLongExtentIsSplitAcrossDescriptors() {
     var runs = new BlockRuns(1, 512, 100);
     runs.addMapped(10L << 40);
     ByteBuffer data = runs.encode();

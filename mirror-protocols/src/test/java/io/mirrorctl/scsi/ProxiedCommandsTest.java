@@ -57,7 +57,7 @@ class ProxiedCommandsTest {
   private final MemoryDisk disk = new MemoryDisk(4 << 20);
 
   /** The second head's disk, which is unused because that head cannot reach the real disk. */
-  private final MemoryDisk nothing = new MemoryDisk(4 << 20);
+  private final MemoryDisk unusedDisk = new MemoryDisk(4 << 20);
 
   /** The state that both heads share, as in a cluster. */
   private final LunRecordAccessor state = Initiator.newState();
@@ -69,7 +69,7 @@ class ProxiedCommandsTest {
   private ScsiCommandForwarder toSlave;
   private ScsiTarget slave;
   private Initiator atMaster;
-  private Initiator behind;
+  private Initiator atSlave;
 
   @BeforeAll
   static void makeCertificates() throws Exception {
@@ -80,38 +80,39 @@ class ProxiedCommandsTest {
 
   @BeforeEach
   void start() throws IOException {
-    nothing.away = IoFailure.GONE;
+    unusedDisk.unavailableReason = IoFailure.GONE;
     master = new ScsiTarget("iqn.2026-01.test:disks", 1);
     slave = new ScsiTarget("iqn.2026-01.test:disks", 2);
     toSlave = new ScsiCommandForwarder(_ -> Optional.of(master), StallTolerantClock.env());
     var toMaster = new ScsiCommandForwarder(_ -> Optional.of(slave), StallTolerantClock.env());
     master.map(0, unit(disk, 1, toSlave));
-    slave.map(0, unit(nothing, 2, toMaster));
+    slave.map(0, unit(unusedDisk, 2, toMaster));
     first = new TestHead(1, certificates, toSlave);
     second = new TestHead(2, certificates, toMaster);
     wire = new TcpProxy(second.address().toString());
-    second.meet(first);
-    first.meet(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
+    second.setPeer(first);
+    first.setPeer(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
     await().until(toMaster::isUp);
     await().until(toSlave::isUp);
     atMaster = new Initiator(master, 1);
-    behind = new Initiator(slave, 2);
+    atSlave = new Initiator(slave, 2);
   }
 
   private LogicalUnit unit(BlockDevice disk, int own, ScsiCommandForwarder proxy) {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             return proxy;
           }
         };
-    return new LogicalUnit(disk, Initiator.shape(BLOCK), state, heads, StallTolerantClock.env());
+    return new LogicalUnit(
+        disk, Initiator.properties(BLOCK), state, heads, StallTolerantClock.env());
   }
 
   @AfterEach
   void close() throws IOException {
-    assertThat(nothing.takeCalls()).isEmpty();
+    assertThat(unusedDisk.takeCalls()).isEmpty();
     first.close();
     second.close();
     wire.close();
@@ -124,14 +125,14 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void dataOfEachLengthGoBothWays() {
+  void dataOfEachLengthIsTransferredInBothDirections() {
     for (int blocks : new int[] {1, 7, 128, 2049}) {
       String range = "00000003 00 %04x 00".formatted(blocks);
       byte[] data = filled(blocks * BLOCK, blocks);
 
-      assertThat(Initiator.outcome(behind.run("2a 00 " + range, data))).isEqualTo("GOOD");
+      assertThat(Initiator.outcome(atSlave.run("2a 00 " + range, data))).isEqualTo("GOOD");
 
-      assertThat(Initiator.bytes(behind.run("28 00 " + range))).isEqualTo(data);
+      assertThat(Initiator.bytes(atSlave.run("28 00 " + range))).isEqualTo(data);
       assertThat(Initiator.bytes(atMaster.run("28 00 " + range))).isEqualTo(data);
     }
   }
@@ -146,7 +147,7 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void eachCommandEndsAsItDoesAtTheMaster() {
+  void eachCommandHasTheSameResultAsAtTheMaster() {
     byte[] pair = Bytes.concat(filled(BLOCK, 0), filled(BLOCK, 9));
     for (String cdb :
         List.of(
@@ -163,7 +164,7 @@ class ProxiedCommandsTest {
             "2f 00 00000040 00 0004 00", // VERIFY
             "12 01 83 00ff 00")) { // INQUIRY
       boolean compares = cdb.startsWith("89");
-      ScsiResult there = behind.run(cdb, compares ? pair : filled(BLOCK, 4));
+      ScsiResult there = atSlave.run(cdb, compares ? pair : filled(BLOCK, 4));
       ScsiResult here = atMaster.run(cdb, filled(compares ? 2 * BLOCK : BLOCK, compares ? 9 : 4));
 
       assertThat(Initiator.outcome(there)).as(cdb).isEqualTo(Initiator.outcome(here));
@@ -179,11 +180,11 @@ class ProxiedCommandsTest {
     byte[] list = ExtendedCopyTest.list(3, new long[] {1}, ExtendedCopyTest.segment(0, 0, 1, 5, 9));
 
     String copy = "83 00 0000000000000000 %08x 00 00".formatted(list.length);
-    assertThat(Initiator.outcome(behind.run(copy, list))).isEqualTo("GOOD");
+    assertThat(Initiator.outcome(atSlave.run(copy, list))).isEqualTo("GOOD");
 
     assertThat(Initiator.bytes(atMaster.run("28 00 00000009 00 0001 00")))
         .isEqualTo(filled(BLOCK, 6));
-    byte[] status = Initiator.bytes(behind.run("84 00 03 00000000000000 0000000c 00 00"));
+    byte[] status = Initiator.bytes(atSlave.run("84 00 03 00000000000000 0000000c 00 00"));
     assertThat(status[4]).as("done").isEqualTo((byte) 1);
     assertThat(atMaster.details("84 00 03 00000000000000 0000000c 00 00"))
         .as("another session's")
@@ -200,55 +201,55 @@ class ProxiedCommandsTest {
     assertThat(Initiator.outcome(atMaster.run("5f 01 03 0000 00000018 00", reserve)))
         .isEqualTo("GOOD");
 
-    assertThat(Initiator.outcome(behind.run(WRITE_ONE, filled(BLOCK, 1))))
+    assertThat(Initiator.outcome(atSlave.run(WRITE_ONE, filled(BLOCK, 1))))
         .isEqualTo("RESERVATION_CONFLICT");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("RESERVATION_CONFLICT");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("RESERVATION_CONFLICT");
 
     assertThat(Initiator.outcome(atMaster.run("5f 03 00 0000 00000018 00", reserve)))
         .isEqualTo("GOOD");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("GOOD");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("GOOD");
   }
 
   @Test
   void aUnitAttentionIsReportedOnce() throws Exception {
     atMaster.nexus().reset(0).orElseThrow().await();
 
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("6/2903");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("GOOD");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("6/2903");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("GOOD");
   }
 
   /**
    * A caller that waits for its commands only for a limited time, measured from the first query.
    */
-  private static final class Hasty implements ScsiCommand.Caller {
+  private static final class ExpiringCaller implements ScsiCommand.Caller {
     private final Duration time;
-    private Long asked;
+    private Long firstQueryNanos;
 
-    Hasty(Duration time) {
+    ExpiringCaller(Duration time) {
       this.time = time;
     }
 
     @Override
     public boolean mayBegin() {
-      return countsFor() > 0;
+      return remainingValidityNanos() > 0;
     }
 
     @Override
-    public synchronized long countsFor() {
+    public synchronized long remainingValidityNanos() {
       long now = StallTolerantClock.env().ticker().read(); // Use the same clock as the link.
-      if (asked == null) {
-        asked = now;
+      if (firstQueryNanos == null) {
+        firstQueryNanos = now;
       }
-      return asked + time.toNanos() - now;
+      return firstQueryNanos + time.toNanos() - now;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       throw new AssertionError();
     }
   }
@@ -269,14 +270,14 @@ class ProxiedCommandsTest {
   private CompletableFuture<@Nullable ScsiResult> begin(
       String cdb, byte[] data, ScsiCommand.Caller by) {
     ByteBuffer buffer = AlignedBuffers.shared().acquire(data.length).put(data).flip();
-    ScsiCommand command = behind.take(cdb);
+    ScsiCommand command = atSlave.take(cdb);
     return begin(() -> command.execute(buffer, by));
   }
 
   /** A caller that is notified when an asynchronous command ends. */
-  private record Started(ScsiCommand.Caller by, CompletableFuture<@Nullable ScsiResult> end)
+  private record AsyncCaller(ScsiCommand.Caller by, CompletableFuture<@Nullable ScsiResult> end)
       implements ScsiCommand.Caller {
-    Started(ScsiCommand.Caller by) {
+    AsyncCaller(ScsiCommand.Caller by) {
       this(by, new CompletableFuture<>());
     }
 
@@ -286,24 +287,24 @@ class ProxiedCommandsTest {
     }
 
     @Override
-    public long countsFor() {
-      return by.countsFor();
+    public long remainingValidityNanos() {
+      return by.remainingValidityNanos();
     }
 
     @Override
-    public long mayWaitFor() {
-      return by.mayWaitFor();
+    public long maxWaitNanos() {
+      return by.maxWaitNanos();
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       end.complete(result);
     }
   }
 
-  private Started start(String cdb, byte[] data, Batch batch, ScsiCommand.Caller by) {
-    var started = new Started(by);
-    ScsiCommand command = behind.take(cdb);
+  private AsyncCaller start(String cdb, byte[] data, Batch batch, ScsiCommand.Caller by) {
+    var started = new AsyncCaller(by);
+    ScsiCommand command = atSlave.take(cdb);
     ByteBuffer sent =
         data.length == 0 ? null : AlignedBuffers.shared().acquire(data.length).put(data).flip();
     assertThat(command.start(batch, sent, started)).isTrue();
@@ -313,10 +314,10 @@ class ProxiedCommandsTest {
   @Test
   void batchedCommandsEndLikeOtherCommands() {
     Batch batch = Batch.withoutFiles();
-    var ends = new ArrayList<Started>();
+    var ends = new ArrayList<AsyncCaller>();
     for (int block = 0; block < 100; block++) {
       String cdb = "2a 00 %08x 00 0001 00".formatted(block);
-      ends.add(start(cdb, filled(BLOCK, block), batch, Initiator.PATIENT));
+      ends.add(start(cdb, filled(BLOCK, block), batch, Initiator.UNTIMED_CALLER));
     }
     batch.submit();
     assertThat(ends).allMatch(one -> Initiator.outcome(one.end().join()).equals("GOOD"));
@@ -324,7 +325,7 @@ class ProxiedCommandsTest {
     ends.clear();
     for (int block = 0; block < 100; block++) {
       String cdb = "28 00 %08x 00 0001 00".formatted(block);
-      ends.add(start(cdb, new byte[0], batch, Initiator.PATIENT));
+      ends.add(start(cdb, new byte[0], batch, Initiator.UNTIMED_CALLER));
     }
     batch.submit();
     for (int block = 0; block < 100; block++) {
@@ -337,22 +338,22 @@ class ProxiedCommandsTest {
   void batchedCommandsEndWhenTheLinkBreaks() {
     wire.hold();
     Batch batch = Batch.withoutFiles();
-    var hasty = new Hasty(Duration.ofSeconds(3));
-    Started write = start(WRITE_ONE, filled(BLOCK, 1), batch, hasty);
-    Started read = start(READ_ONE, new byte[0], batch, hasty);
+    var expiring = new ExpiringCaller(Duration.ofSeconds(3));
+    AsyncCaller write = start(WRITE_ONE, filled(BLOCK, 1), batch, expiring);
+    AsyncCaller read = start(READ_ONE, new byte[0], batch, expiring);
     batch.submit();
 
     assertThat(Initiator.outcome(read.end().join())).isEqualTo("BUSY");
     assertThat(Initiator.outcome(write.end().join())).isEqualTo("BUSY");
-    assertThat(hasty.mayBegin()).as("the master could still begin it").isFalse();
+    assertThat(expiring.mayBegin()).as("the master could still begin it").isFalse();
   }
 
   @Test
   void aWriteDelayedByTheLinkDoesNotOverwriteANewerWrite() {
-    var hasty = new Hasty(Duration.ofMillis(700));
+    var expiring = new ExpiringCaller(Duration.ofMillis(700));
     wire.hold();
-    CompletableFuture<@Nullable ScsiResult> old = begin(WRITE_ONE, filled(BLOCK, 1), hasty);
-    await().until(() -> !hasty.mayBegin());
+    CompletableFuture<@Nullable ScsiResult> old = begin(WRITE_ONE, filled(BLOCK, 1), expiring);
+    await().until(() -> !expiring.mayBegin());
 
     assertThat(Initiator.outcome(atMaster.run(WRITE_ONE, filled(BLOCK, 2)))).isEqualTo("GOOD");
     wire.restore();
@@ -379,18 +380,18 @@ class ProxiedCommandsTest {
           }
 
           @Override
-          public long countsFor() {
+          public long remainingValidityNanos() {
             asked.set(true);
             return Long.MAX_VALUE;
           }
 
           @Override
-          public long mayWaitFor() {
+          public long maxWaitNanos() {
             return waited.get() ? 0 : Long.MAX_VALUE;
           }
 
           @Override
-          public void ended(@Nullable ScsiResult result) {
+          public void onEnded(@Nullable ScsiResult result) {
             throw new AssertionError();
           }
         };
@@ -398,8 +399,8 @@ class ProxiedCommandsTest {
     CompletableFuture<@Nullable ScsiResult> old;
     synchronized (disk) {
       for (int i = 0; i < places; i++) {
-        ScsiCommand read = behind.take(READ_ONE);
-        reads.add(begin(() -> read.execute(null, Initiator.PATIENT)));
+        ScsiCommand read = atSlave.take(READ_ONE);
+        reads.add(begin(() -> read.execute(null, Initiator.UNTIMED_CALLER)));
       }
       await().until(() -> first.receivedCount(2) >= places);
       old = begin(WRITE_ONE, filled(BLOCK, 1), caller);
@@ -416,35 +417,35 @@ class ProxiedCommandsTest {
   @Test
   void onlyRetryableCommandsAreRetriedAfterALinkFailure() {
     wire.hold(); // The outcome of the following commands is unknown.
-    var write = begin(WRITE_ONE, filled(BLOCK, 1), new Hasty(Duration.ofSeconds(3)));
+    var write = begin(WRITE_ONE, filled(BLOCK, 1), new ExpiringCaller(Duration.ofSeconds(3)));
     var compare =
         begin(
             "89 00 0000000000000020 000000 01 00 00",
             filled(2 * BLOCK, 0),
-            new Hasty(Duration.ofSeconds(3)));
+            new ExpiringCaller(Duration.ofSeconds(3)));
     await().until(() -> !second.isUp());
 
     assertThat(Initiator.outcome(write.join())).isEqualTo("BUSY");
     assertThat(Initiator.outcome(compare.join())).isEqualTo("4/4400");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("BUSY");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("BUSY");
     wire.restore();
-    await().until(() -> behind.outcome(READ_ONE).equals("GOOD"));
+    await().until(() -> atSlave.outcome(READ_ONE).equals("GOOD"));
   }
 
   @Test
   void aSizeChangeAtTheMasterIsReportedToAllInitiators() {
     disk.hidden = 1 << 20;
     var other = new Initiator(slave, 3);
-    behind.drainAttentions(slave);
-    assertThat(lastBlock(behind)).isEqualTo((3 << 20) / BLOCK - 1);
+    atSlave.drainAttentions(slave);
+    assertThat(lastBlock(atSlave)).isEqualTo((3 << 20) / BLOCK - 1);
 
     disk.hidden = 0;
-    assertThat(lastBlock(behind)).isEqualTo((4 << 20) / BLOCK - 1);
+    assertThat(lastBlock(atSlave)).isEqualTo((4 << 20) / BLOCK - 1);
 
     assertThat(other.outcome(READ_ONE)).isEqualTo("6/2a09");
     assertThat(other.outcome(READ_ONE)).isEqualTo("GOOD");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("6/2a09");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("GOOD");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("6/2a09");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("GOOD");
   }
 
   private static int lastBlock(Initiator by) {
@@ -466,7 +467,8 @@ class ProxiedCommandsTest {
               throws IOException {
             super.write(offset, from, options);
             if (changes.isEmpty()) {
-              changes.add(begin(() -> behind.run("a4 0a 00000000 00000008 00 00", secondIsMaster)));
+              changes.add(
+                  begin(() -> atSlave.run("a4 0a 00000000 00000008 00 00", secondIsMaster)));
               await().until(ProxiedCommandsTest.this::isRecordChanging);
             }
           }
@@ -495,20 +497,20 @@ class ProxiedCommandsTest {
    */
   @Test
   void aMasterThatHasJustLostTheArrayIsBusy() {
-    disk.away = IoFailure.GONE;
+    disk.unavailableReason = IoFailure.GONE;
     assertThat(atMaster.outcome(READ_ONE)).isEqualTo("BUSY");
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("BUSY");
-    disk.away = null;
-    assertThat(behind.outcome(READ_ONE)).isEqualTo("GOOD");
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("BUSY");
+    disk.unavailableReason = null;
+    assertThat(atSlave.outcome(READ_ONE)).isEqualTo("GOOD");
   }
 
   @Test
   void anAbortReachesTheMaster() {
-    ScsiCommand command = behind.take(READ_ONE);
+    ScsiCommand command = atSlave.take(READ_ONE);
     CompletableFuture<@Nullable ScsiResult> read;
     CompletableFuture<Boolean> abort;
     synchronized (disk) {
-      read = begin(() -> command.execute(null, Initiator.PATIENT));
+      read = begin(() -> command.execute(null, Initiator.UNTIMED_CALLER));
       await().until(() -> first.hasReceived(2));
       abort = begin(command::abort);
       await().until(() -> first.hasReceived(4));

@@ -36,7 +36,7 @@ class RegistrationRequestTest {
 
   /**
    * The number of tries, which is enough to reach each row of the standard's tables; see {@link
-   * #everyOutcomeIsDrawn}.
+   * #randomCommandsCoverEveryOutcome}.
    */
   private static final int TRIES = 400;
 
@@ -52,7 +52,7 @@ class RegistrationRequestTest {
   }
 
   @Test
-  void everyOutcomeIsDrawn() {
+  void randomCommandsCoverEveryOutcome() {
     List<String> seen = new ArrayList<>();
     RandomValues.times(100, draw -> compare(draw, seen));
     assertThat(seen)
@@ -65,46 +65,48 @@ class RegistrationRequestTest {
     var model = new ReservationModel();
     LunRecord record = FRESH;
     var attentions = NEXUSES.stream().map(nexus -> new UnitAttentions()).toList();
-    var story = new StringBuilder();
+    var trace = new StringBuilder();
     for (int i = 0; i < COMMANDS; i++) {
       int who = draw.between(0, NEXUSES.size() - 1);
-      NexusSession asker = NEXUSES.get(who);
+      NexusSession requester = NEXUSES.get(who);
       Action action = draw.oneOf(Action.values());
       int type = draw.between(0, 9);
       long key = draw.anyBoolean() ? model.keys.getOrDefault(who, 0L) : draw.between(0, 3);
       long actionKey = draw.between(0, 3);
-      story.append(who).append(' ').append(action).append(" type ").append(type);
+      trace.append(who).append(' ').append(action).append(" type ").append(type);
       List<Integer> others = draw.anyBoolean() ? otherPorts(who) : List.of();
-      story.append(" key ").append(key).append(", ").append(actionKey);
-      story.append(" also for ").append(others).append('\n');
+      trace.append(" key ").append(key).append(", ").append(actionKey);
+      trace.append(" also for ").append(others).append('\n');
 
-      String expected = model.ask(who, others, action.code(), type, key, actionKey);
+      String expected = model.execute(who, others, action.code(), type, key, actionKey);
       List<Registrant> also = others.stream().map(one -> NEXUSES.get(one).registrant()).toList();
       var request =
-          new PersistentReserveOutRequest(action, asker.registrant(), also, type, key, actionKey);
+          new PersistentReserveOutRequest(
+              action, requester.registrant(), also, type, key, actionKey);
       LunRecord old = record;
       String outcome = "GOOD";
       try {
-        record = old.with(request.apply(old.reservations())).next(by(action.cause(), asker));
+        record =
+            old.with(request.apply(old.reservations())).nextVersion(by(action.cause(), requester));
       } catch (ScsiStatusException e) {
         outcome = outcome(e);
       }
-      assertThat(outcome).as(story::toString).isEqualTo(expected);
+      assertThat(outcome).as(trace::toString).isEqualTo(expected);
       seen.add(outcome);
       for (int one = 0; one < NEXUSES.size(); one++) {
         int nexus = one;
         if (outcome.equals("GOOD")) {
           attentions.get(one).add(old, record, NEXUSES.get(one));
         }
-        List<String> told = tellAll(attentions.get(one));
-        assertThat(told)
-            .as(() -> "told to %d after%n%s".formatted(nexus, story))
+        List<String> reported = drainAttentions(attentions.get(one));
+        assertThat(reported)
+            .as(() -> "told to %d after%n%s".formatted(nexus, trace))
             .isEqualTo(
                 model.attentions.getOrDefault(one, List.of()).stream().map("6/"::concat).toList());
-        seen.addAll(told);
+        seen.addAll(reported);
       }
       model.attentions.clear();
-      compare(record, model, story);
+      compare(record, model, trace);
       seen.add("type " + model.type);
     }
   }
@@ -113,34 +115,34 @@ class RegistrationRequestTest {
     return who == 0 ? List.of(3) : who == 3 ? List.of(0) : List.of();
   }
 
-  private static void compare(LunRecord record, ReservationModel model, CharSequence story) {
+  private static void compare(LunRecord record, ReservationModel model, CharSequence trace) {
     Reservations reservations = record.reservations();
-    assertThat(reservations.generation()).as(story::toString).isEqualTo(model.generation);
+    assertThat(reservations.generation()).as(trace::toString).isEqualTo(model.generation);
     assertThat(reservations.held().map(held -> held.type().code()).orElse(0))
-        .as(story::toString)
+        .as(trace::toString)
         .isEqualTo(model.type);
     for (int one = 0; one < NEXUSES.size(); one++) {
       NexusSession nexus = NEXUSES.get(one);
       assertThat(reservations.keys().get(nexus.registrant()))
-          .as(story::toString)
+          .as(trace::toString)
           .isEqualTo(model.keys.get(one));
       assertThat(ScsiCommandAdmissionChecks.conflicts(record, CommandAccessType.READ, nexus))
-          .as(() -> "%s reads after%n%s".formatted(nexus, story))
+          .as(() -> "%s reads after%n%s".formatted(nexus, trace))
           .isEqualTo(!model.mayRead(one));
       assertThat(ScsiCommandAdmissionChecks.conflicts(record, CommandAccessType.WRITE, nexus))
-          .as(() -> "%s writes after%n%s".formatted(nexus, story))
+          .as(() -> "%s writes after%n%s".formatted(nexus, trace))
           .isEqualTo(!model.mayWrite(one));
     }
   }
 
-  private static List<String> tellAll(UnitAttentions attentions) {
-    List<String> told = new ArrayList<>();
+  private static List<String> drainAttentions(UnitAttentions attentions) {
+    List<String> reported = new ArrayList<>();
     while (true) {
       try {
         attentions.reportNext();
-        return told;
+        return reported;
       } catch (CheckCondition e) {
-        told.add(outcome(e));
+        reported.add(outcome(e));
       }
     }
   }

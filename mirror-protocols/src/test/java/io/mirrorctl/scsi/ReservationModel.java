@@ -39,43 +39,44 @@ final class ReservationModel {
    * @param others the other nexuses of the same initiator that the command also registers
    *     (ALL_TG_PT)
    */
-  String ask(int who, List<Integer> others, int action, int wantedType, long key, long actionKey) {
-    boolean registered = keys.containsKey(who);
+  String execute(
+      int nexus, List<Integer> others, int action, int wantedType, long key, long actionKey) {
+    boolean registered = keys.containsKey(nexus);
     if (action == IGNORE) {
-      return register(who, others, actionKey);
+      return register(nexus, others, actionKey);
     }
-    if (action == REGISTER && (registered ? keys.get(who) == key : key == 0)) {
+    if (action == REGISTER && (registered ? keys.get(nexus) == key : key == 0)) {
       for (int other : others) {
         if (keys.containsKey(other) && keys.get(other) != key) {
           return CONFLICT;
         }
       }
-      return register(who, others, actionKey);
+      return register(nexus, others, actionKey);
     }
-    if (!registered || keys.get(who) != key) {
+    if (!registered || keys.get(nexus) != key) {
       return CONFLICT;
     }
     return switch (action) {
-      case RESERVE -> reserve(who, wantedType);
-      case RELEASE -> release(who, wantedType);
-      case CLEAR -> clear(who);
-      default -> preempt(who, wantedType, actionKey);
+      case RESERVE -> reserve(nexus, wantedType);
+      case RELEASE -> release(nexus, wantedType);
+      case CLEAR -> clear(nexus);
+      default -> preempt(nexus, wantedType, actionKey);
     };
   }
 
-  private String clear(int who) {
+  private String clear(int nexus) {
     generation++;
     type = 0;
     for (int other : keys.keySet()) {
-      tell(other, who, "2a03");
+      queueAttention(other, nexus, "2a03");
     }
     keys.clear();
     return GOOD;
   }
 
-  private String register(int who, List<Integer> others, long newKey) {
+  private String register(int nexus, List<Integer> others, long newKey) {
     List<Integer> all = new ArrayList<>(others);
-    all.add(who);
+    all.add(nexus);
     if (newKey != 0) {
       all.forEach(one -> keys.put(one, newKey));
       generation++;
@@ -92,7 +93,7 @@ final class ReservationModel {
     } else if (type != 0 && all.contains(holder)) {
       if (type == 5 || type == 6) {
         for (int other : keys.keySet()) {
-          tell(other, who, "2a04");
+          queueAttention(other, nexus, "2a04");
         }
       }
       type = 0;
@@ -100,20 +101,20 @@ final class ReservationModel {
     return GOOD;
   }
 
-  private String reserve(int who, int wantedType) {
+  private String reserve(int nexus, int wantedType) {
     if (!isType(wantedType)) {
       return "5/2400";
     }
     if (type == 0) {
       type = wantedType;
-      holder = who;
+      holder = nexus;
       return GOOD;
     }
-    return holds(who) && type == wantedType ? GOOD : CONFLICT;
+    return holds(nexus) && type == wantedType ? GOOD : CONFLICT;
   }
 
-  private String release(int who, int wantedType) {
-    if (!holds(who)) {
+  private String release(int nexus, int wantedType) {
+    if (!holds(nexus)) {
       return GOOD;
     }
     if (type != wantedType) {
@@ -121,14 +122,14 @@ final class ReservationModel {
     }
     if (type >= 5) {
       for (int other : keys.keySet()) {
-        tell(other, who, "2a04");
+        queueAttention(other, nexus, "2a04");
       }
     }
     type = 0;
     return GOOD;
   }
 
-  private String preempt(int who, int wantedType, long victim) {
+  private String preempt(int nexus, int wantedType, long victim) {
     boolean allHold = type == 7 || type == 8;
     if (victim == 0) {
       if (!allHold) {
@@ -138,13 +139,13 @@ final class ReservationModel {
         return "5/2400";
       }
       for (int other : new TreeSet<>(keys.keySet())) {
-        if (other != who) {
+        if (other != nexus) {
           keys.remove(other);
-          tell(other, who, "2a05");
+          queueAttention(other, nexus, "2a05");
         }
       }
       type = wantedType;
-      holder = who;
+      holder = nexus;
       generation++;
       return GOOD;
     }
@@ -156,19 +157,19 @@ final class ReservationModel {
       return "5/2400";
     }
     for (int other : new TreeSet<>(keys.keySet())) {
-      if (keys.get(other) == victim && !(preemptsHolder && other == who)) {
+      if (keys.get(other) == victim && !(preemptsHolder && other == nexus)) {
         keys.remove(other);
-        tell(other, who, "2a05");
+        queueAttention(other, nexus, "2a05");
       }
     }
     if (preemptsHolder) {
       if (type != wantedType) {
         for (int other : keys.keySet()) {
-          tell(other, who, "2a04");
+          queueAttention(other, nexus, "2a04");
         }
       }
       type = wantedType;
-      holder = who;
+      holder = nexus;
     }
     if (keys.isEmpty()) {
       type = 0;
@@ -177,7 +178,7 @@ final class ReservationModel {
     return GOOD;
   }
 
-  private void tell(int other, int cause, String attention) {
+  private void queueAttention(int other, int cause, String attention) {
     if (other != cause) {
       attentions.computeIfAbsent(other, o -> new ArrayList<>()).add(attention);
     }
@@ -187,27 +188,27 @@ final class ReservationModel {
     return code == 1 || code == 3 || code == 5 || code == 6 || code == 7 || code == 8;
   }
 
-  private boolean holds(int who) {
+  private boolean holds(int nexus) {
     return switch (type) {
       case 0 -> false;
-      case 7, 8 -> keys.containsKey(who);
-      default -> holder == who;
+      case 7, 8 -> keys.containsKey(nexus);
+      default -> holder == nexus;
     };
   }
 
-  boolean mayRead(int who) {
+  boolean mayRead(int nexus) {
     return switch (type) {
       case 0, 1, 5, 7 -> true;
-      case 3 -> holder == who;
-      default -> keys.containsKey(who);
+      case 3 -> holder == nexus;
+      default -> keys.containsKey(nexus);
     };
   }
 
-  boolean mayWrite(int who) {
+  boolean mayWrite(int nexus) {
     return switch (type) {
       case 0 -> true;
-      case 1, 3 -> holder == who;
-      default -> keys.containsKey(who);
+      case 1, 3 -> holder == nexus;
+      default -> keys.containsKey(nexus);
     };
   }
 }

@@ -37,14 +37,14 @@ class ReserveTest {
   private final Initiator alice = new Initiator(target, 1);
   private final Initiator bob = new Initiator(target, 2);
 
-  private static String out(Initiator who, int action, int type, long key, long actionKey) {
-    return out(who, action, type, key, actionKey, 1);
+  private static String out(Initiator initiator, int action, int type, long key, long actionKey) {
+    return out(initiator, action, type, key, actionKey, 1);
   }
 
   private static String out(
-      Initiator who, int action, int type, long key, long actionKey, int flags) {
+      Initiator initiator, int action, int type, long key, long actionKey, int flags) {
     return outcome(
-        who.run(
+        initiator.run(
             "5f %02x %02x 0000 00000018 00".formatted(action, type),
             HexFormat.of()
                 .parseHex("%016x%016x00000000%02x000000".formatted(key, actionKey, flags))));
@@ -55,12 +55,12 @@ class ReserveTest {
         .formatHex(bytes(alice.run("5e %02x 0000000000 ffff 00".formatted(action))));
   }
 
-  private static String write(Initiator who) {
-    return outcome(who.run(WRITE, new byte[512]));
+  private static String write(Initiator initiator) {
+    return outcome(initiator.run(WRITE, new byte[512]));
   }
 
-  private static String read(Initiator who) {
-    ScsiResult result = who.run(READ);
+  private static String read(Initiator initiator) {
+    ScsiResult result = initiator.run(READ);
     bytes(result);
     return outcome(result);
   }
@@ -105,21 +105,21 @@ class ReserveTest {
   }
 
   @Test
-  void aPreemptionIsAnsweredWhenNoWriteOfThePreemptedCanTakeEffectAnyMore() throws Exception {
+  void aPreemptionCompletesOnlyWhenNoPreemptedWriteCanTakeEffect() throws Exception {
     var writing = new CountDownLatch(1);
-    var goOn = new CountDownLatch(1);
+    var resume = new CountDownLatch(1);
     var slow =
         new ForwardingDevice(new MemoryDisk(1 << 20)) {
           @Override
           public void write(long offset, ByteBuffer from, Set<WriteOption> options)
               throws IOException {
             writing.countDown();
-            Uninterruptibles.awaitUninterruptibly(goOn);
+            Uninterruptibles.awaitUninterruptibly(resume);
             super.write(offset, from, options);
           }
         };
     LunRecordAccessor state = Initiator.newState();
-    target.map(0, new LogicalUnit(slow, Initiator.shape(512), state, Env.system()));
+    target.map(0, new LogicalUnit(slow, Initiator.properties(512), state, Env.system()));
     alice.drainAttentions(target);
     bob.drainAttentions(target);
     out(alice, 0, 0, 0, 0xa);
@@ -130,7 +130,7 @@ class ReserveTest {
     await().until(() -> isClosed(state));
     assertThat(preemption.isDone()).isFalse();
 
-    goOn.countDown();
+    resume.countDown();
     assertThat(preemption.get()).isEqualTo("GOOD");
     assertThat(write.get()).isEqualTo("GOOD");
     assertThat(outcome(alice.run(READY))).isEqualTo("6/2a05");
@@ -148,7 +148,7 @@ class ReserveTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public @Nullable LunMasterCommandForwarder proxy() {
+          public @Nullable LunMasterCommandForwarder masterForwarder() {
             if (failing.get()) {
               throw new OutOfMemoryError("planted");
             }
@@ -158,7 +158,7 @@ class ReserveTest {
     for (int lun : new int[] {1, 2}) {
       LunRecordAccessor state = Initiator.newState(lun);
       var disk = new MemoryDisk(1 << 20);
-      target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));
+      target.map(lun, new LogicalUnit(disk, Initiator.properties(512), state, heads, Env.system()));
     }
     alice.drainAttentions(target);
     bob.drainAttentions(target);
@@ -167,7 +167,7 @@ class ReserveTest {
     }
 
     failing.set(true);
-    assertThat(alice.nexus().leave()).isCompletedExceptionally();
+    assertThat(alice.nexus().onNexusLoss()).isCompletedExceptionally();
     failing.set(false);
     for (int lun : new int[] {1, 2}) {
       assertThat(outcome(bob.run(lun, RESERVE, new byte[0]))).isEqualTo("GOOD");
@@ -189,9 +189,9 @@ class ReserveTest {
     ScsiCommand waiting = alice.take(READ);
     ScsiCommand own = bob.take(READY);
     assertThat(out(bob, 5, 1, 0xb, 0xa)).isEqualTo("GOOD");
-    assertThat(waiting.execute(null, Initiator.PATIENT).status())
+    assertThat(waiting.execute(null, Initiator.UNTIMED_CALLER).status())
         .isEqualTo(ScsiStatus.TASK_ABORTED);
-    assertThat(own.execute(null, Initiator.PATIENT)).isEqualTo(ScsiResult.GOOD);
+    assertThat(own.execute(null, Initiator.UNTIMED_CALLER)).isEqualTo(ScsiResult.GOOD);
     assertThat(outcome(alice.run(READY))).isEqualTo("6/2a05");
   }
 
@@ -205,17 +205,17 @@ class ReserveTest {
           }
 
           @Override
-          public long countsFor() {
+          public long remainingValidityNanos() {
             return 0;
           }
 
           @Override
-          public long mayWaitFor() {
+          public long maxWaitNanos() {
             return Long.MAX_VALUE;
           }
 
           @Override
-          public void ended(@Nullable ScsiResult result) {
+          public void onEnded(@Nullable ScsiResult result) {
             throw new AssertionError("executed commands end by returning");
           }
         };
@@ -224,7 +224,7 @@ class ReserveTest {
     ByteBuffer list = ByteBuffer.allocate(24).put(7, (byte) 0xa);
     assertThat(clear.execute(list, gone)).as("to be asked again").isNull();
     assertThat(in(0)).isEqualTo("0000000100000008" + "000000000000000a");
-    assertThat(clear.execute(list, Initiator.PATIENT)).isEqualTo(ScsiResult.GOOD);
+    assertThat(clear.execute(list, Initiator.UNTIMED_CALLER)).isEqualTo(ScsiResult.GOOD);
     assertThat(in(0)).isEqualTo("0000000200000000");
   }
 

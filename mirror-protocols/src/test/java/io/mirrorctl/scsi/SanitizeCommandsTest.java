@@ -47,7 +47,7 @@ class SanitizeCommandsTest {
 
   private Initiator initiator(Env env) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
-    target.map(0, new LogicalUnit(disk, Initiator.shape(512), state, env));
+    target.map(0, new LogicalUnit(disk, Initiator.properties(512), state, env));
     var initiator = new Initiator(target, 1);
     byte[] data = new byte[BLOCKS * 512];
     Arrays.fill(data, (byte) 'a');
@@ -123,15 +123,15 @@ class SanitizeCommandsTest {
   }
 
   /** An executor that runs its tasks only when the test requests it. */
-  private static final class Later implements Executor {
+  private static final class ManualExecutor implements Executor {
     private final LinkedBlockingQueue<Runnable> work = new LinkedBlockingQueue<>();
     private final Ticker ticker;
 
-    Later() {
+    ManualExecutor() {
       this(Env.system().ticker());
     }
 
-    Later(Ticker ticker) {
+    ManualExecutor(Ticker ticker) {
       this.ticker = ticker;
     }
 
@@ -148,8 +148,8 @@ class SanitizeCommandsTest {
 
   @Test
   void aWipeContinuesWhenItsCommandIsAbandoned() throws Exception {
-    var later = new Later();
-    Initiator initiator = initiator(later.env());
+    var executor = new ManualExecutor();
+    Initiator initiator = initiator(executor.env());
     assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("at once").isEqualTo("GOOD");
 
     assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
@@ -163,8 +163,8 @@ class SanitizeCommandsTest {
     initiator.nexus().close();
     assertThat(disk.takeCalls()).isEmpty();
 
-    later.work.take().run();
-    assertThat(later.work).as("nobody else does it").isEmpty();
+    executor.work.take().run();
+    assertThat(executor.work).as("nobody else does it").isEmpty();
     assertThat(disk.content()).containsOnly(0);
     assertThat(state.record().sanitizing()).isEmpty();
   }
@@ -185,31 +185,32 @@ class SanitizeCommandsTest {
   /** Aborting a waiting SANITIZE command ends the command, but not the wipe that it started. */
   @Test
   void aWaitingCommandCanBeAborted() throws Exception {
-    var later = new Later();
-    Initiator initiator = initiator(later.env());
+    var executor = new ManualExecutor();
+    Initiator initiator = initiator(executor.env());
     ScsiCommand command = initiator.take(BLOCK_ERASE);
     var results = new LinkedBlockingQueue<ScsiResult>();
     Thread _ =
-        Thread.ofPlatform().start(() -> results.add(command.execute(null, Initiator.PATIENT)));
-    Awaitility.await().until(() -> !later.work.isEmpty());
+        Thread.ofPlatform()
+            .start(() -> results.add(command.execute(null, Initiator.UNTIMED_CALLER)));
+    Awaitility.await().until(() -> !executor.work.isEmpty());
     assertThat(command.abort()).isTrue();
     assertThat(results.take()).isEqualTo(ScsiResult.UNANSWERED);
     assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
-    later.work.take().run();
+    executor.work.take().run();
     assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
   }
 
   @Test
   void aWipeResumesAfterARestart() throws Exception {
-    Initiator before = initiator(new Later().env());
+    Initiator before = initiator(new ManualExecutor().env());
     assertThat(details(before.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
     LunRecord _ =
         state.change(
             new LunRecord.Change(LunRecord.Cause.SANITIZE, Optional.empty()),
-            record -> record.with(record.sanitizing().map(wipe -> wipe.at(2000))));
-    var later = new Later();
-    Initiator _ = initiator(later.env());
-    later.work.take().run();
+            record -> record.with(record.sanitizing().map(wipe -> wipe.withProgress(2000))));
+    var executor = new ManualExecutor();
+    Initiator _ = initiator(executor.env());
+    executor.work.take().run();
     assertThat(disk.takeCalls()).containsExactly("zero 1024000+24576", "flush");
     assertThat(state.record().sanitizing()).isEmpty();
   }
@@ -232,15 +233,15 @@ class SanitizeCommandsTest {
   /** The node may have stopped the array and may soon start it again. */
   @Test
   void anUnavailableDeviceIsWipedWhenItReturns() throws Exception {
-    var later = new Later();
-    Initiator initiator = initiator(later.env());
+    var executor = new ManualExecutor();
+    Initiator initiator = initiator(executor.env());
     assertThat(details(initiator.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
     disk.fail(0, IoFailure.GONE);
-    later.work.take().run();
-    assertThat(later.work).isEmpty();
+    executor.work.take().run();
+    assertThat(executor.work).isEmpty();
     disk.heal();
     assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
-    later.work.take().run();
+    executor.work.take().run();
     assertThat(disk.content()).containsOnly(0);
     assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
   }
@@ -262,45 +263,45 @@ class SanitizeCommandsTest {
           }
         };
     var first = new SimDisk("data", blocks * 512L);
-    first.hook(operation -> {
+    first.setHook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
         // Advancing the time makes the wipe take many steps.
         time.addAndGet(TimeUnit.SECONDS.toNanos(1));
       }
     });
-    var atFirst = new Later(ticker);
+    var atFirst = new ManualExecutor(ticker);
     Initiator initiator = head(1, first, state, atFirst.env());
     assertThat(details(initiator.run("48 81 0000000000 0005 00", new byte[] {1, 0, 0, 1, 0x5a})))
         .isEqualTo("GOOD");
     var ends = new ArrayDeque<Runnable>();
-    state.listen((_, now) -> {
+    state.addListener((_, now) -> {
       boolean isCount = now.change().cause() == LunRecord.Cause.SANITIZE;
-      if (isCount && now.sanitizing().filter(one -> one.done() > 0).isPresent()) {
+      if (isCount && now.sanitizing().filter(one -> one.wipedBlocks() > 0).isPresent()) {
         Optional.ofNullable(ends.poll()).ifPresent(Runnable::run);
       }
     });
     ends.add(() -> {}); // Continue after the first step.
-    ends.add(() -> first.crashProgram(random));
+    ends.add(() -> first.crashProcess(random));
     atFirst.work.take().run();
 
     SimDisk second = first.reopen();
-    var atSecond = new Later(ticker);
+    var atSecond = new ManualExecutor(ticker);
     Initiator _ = head(2, second, state, atSecond.env());
     var heads = new TwoHeads(AccessState.NON_OPTIMIZED);
     LunRecord taken =
         state.change(
             new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
-            record -> heads.master(record, 2).orElseThrow());
-    long before = taken.sanitizing().orElseThrow().done();
+            record -> heads.withMaster(record, 2).orElseThrow());
+    long before = taken.sanitizing().orElseThrow().wipedBlocks();
     ends.add(() -> {});
     ends.add(() -> second.powerCut(random));
     atSecond.work.take().run();
-    assertThat(state.record().sanitizing().orElseThrow().done())
+    assertThat(state.record().sanitizing().orElseThrow().wipedBlocks())
         .as("the other head has gone on, and is not done")
         .isBetween(before + 1, blocks - 1L);
 
     SimDisk third = second.reopen();
-    var afterwards = new Later(ticker);
+    var afterwards = new ManualExecutor(ticker);
     Initiator _ = head(2, third, state, afterwards.env());
     afterwards.work.take().run();
     assertThat(state.record().sanitizing()).isEmpty();
@@ -312,7 +313,7 @@ class SanitizeCommandsTest {
    * writes.
    */
   @Test
-  void ofTwoHeadsTheMasterWipes() throws Exception {
+  void onlyTheMasterPerformsTheWipe() throws Exception {
     var otherDisk = new MemoryDisk(BLOCKS * 512);
     Initiator atFirst = head(1, disk, state);
     Initiator atSecond = head(2, otherDisk, state);
@@ -337,7 +338,7 @@ class SanitizeCommandsTest {
       int number, BlockDevice itsDisk, LunRecordAccessor itsState, Env env) {
     var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number);
     var target = new ScsiTarget("iqn.2026-01.test:disks");
-    target.map(0, new LogicalUnit(itsDisk, Initiator.shape(512), itsState, heads, env));
+    target.map(0, new LogicalUnit(itsDisk, Initiator.properties(512), itsState, heads, env));
     return new Initiator(target, number, number);
   }
 
@@ -352,7 +353,7 @@ class SanitizeCommandsTest {
       LunRecordAccessor atMaster = master.open(new UUID(3, 0));
       Initiator byMaster = head(1, disk, atMaster);
       Initiator byOther = head(2, disk, other.open(new UUID(3, 0)));
-      atMaster.listen((before, now) -> {
+      atMaster.addListener((before, now) -> {
         if (before.sanitizing().isPresent() && now.sanitizing().isEmpty()) {
           Uninterruptibles.awaitUninterruptibly(sent);
         }
@@ -363,7 +364,7 @@ class SanitizeCommandsTest {
       sent.countDown();
 
       ByteBuffer data = AlignedBuffers.shared().acquire(512);
-      assertThat(details(write.execute(data, Initiator.PATIENT))).isEqualTo("GOOD");
+      assertThat(details(write.execute(data, Initiator.UNTIMED_CALLER))).isEqualTo("GOOD");
       AlignedBuffers.shared().release(data);
     } finally {
       sent.countDown();
@@ -375,18 +376,18 @@ class SanitizeCommandsTest {
    */
   @Test
   void aFormerMasterWipesNothing() throws Exception {
-    var later = new Later();
+    var executor = new ManualExecutor();
     var heads = new TwoHeads(AccessState.NON_OPTIMIZED);
     var target = new ScsiTarget("iqn.2026-01.test:disks");
-    target.map(0, new LogicalUnit(disk, Initiator.shape(512), state, heads, later.env()));
+    target.map(0, new LogicalUnit(disk, Initiator.properties(512), state, heads, executor.env()));
     assertThat(details(new Initiator(target, 1).run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
     LunRecord _ =
         state.change(
             new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
-            record -> heads.master(record, 2).orElseThrow());
-    later.work.take().run();
+            record -> heads.withMaster(record, 2).orElseThrow());
+    executor.work.take().run();
     assertThat(disk.takeCalls()).doesNotContain("zero 0+1048576");
-    assertThat(later.work).isEmpty();
+    assertThat(executor.work).isEmpty();
     assertThat(state.record().sanitizing()).isPresent();
   }
 }

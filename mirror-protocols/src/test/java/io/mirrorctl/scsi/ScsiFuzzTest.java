@@ -113,7 +113,9 @@ class ScsiFuzzTest {
         Initiator.outcome(initiator.run("a4 0a 00000000 %08x 00 00".formatted(list.length), list));
     assertThat(outcome).matches("GOOD|5/(2400|2600)");
     LunRecord record = unit.units().get(0).state().record();
-    assertThat(heads.by(record)).extracting(PortGroup::state).contains(AccessState.OPTIMIZED);
+    assertThat(heads.groupsFor(record))
+        .extracting(PortGroup::state)
+        .contains(AccessState.OPTIMIZED);
     if (!outcome.equals("GOOD")) {
       assertThat(record.roles()).isEqualTo(LunMasterAssignment.NONE);
     }

@@ -38,33 +38,33 @@ class ScsiTaskTest {
 
   /** A transport that has started a command. */
   private static final class Caller implements ScsiCommand.Caller {
-    final List<Optional<ScsiResult>> told = new ArrayList<>();
-    boolean counts = true;
+    final List<Optional<ScsiResult>> results = new ArrayList<>();
+    boolean isWaiting = true;
 
     @Override
     public boolean mayBegin() {
-      return counts;
+      return isWaiting;
     }
 
     @Override
-    public long countsFor() {
-      return counts ? Long.MAX_VALUE : 0;
+    public long remainingValidityNanos() {
+      return isWaiting ? Long.MAX_VALUE : 0;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
-      told.add(Optional.ofNullable(result));
+    public void onEnded(@Nullable ScsiResult result) {
+      results.add(Optional.ofNullable(result));
     }
 
     /** Returns the result of the only command. */
     ScsiResult result() {
-      assertThat(told).hasSize(1);
-      return told.get(0).orElseThrow();
+      assertThat(results).hasSize(1);
+      return results.get(0).orElseThrow();
     }
   }
 
@@ -81,7 +81,7 @@ class ScsiTaskTest {
   void startsRequests() {
     // Clear the buffer, which would otherwise hold its previous user's data.
     data.put(0, new byte[data.limit()]);
-    disk.starts = true;
+    disk.acceptsAsync = true;
   }
 
   /** Starts a task that must block, and returns once it is blocked. */
@@ -96,7 +96,7 @@ class ScsiTaskTest {
     return task;
   }
 
-  private static boolean isOver(Nexus.PendingAbort ending) throws Exception {
+  private static boolean awaitAbort(Nexus.PendingAbort ending) throws Exception {
     ending.await();
     return true;
   }
@@ -109,7 +109,7 @@ class ScsiTaskTest {
     assertThat(disk.finish()).isOne();
     assertThat(caller.result()).isEqualTo(ScsiResult.GOOD);
 
-    caller.told.clear();
+    caller.results.clear();
     assertThat(initiator.take(READ).start(batch, null, caller)).isTrue();
     batch.submit();
     disk.finish();
@@ -130,7 +130,7 @@ class ScsiTaskTest {
 
     assertThat(command.start(batch, null, caller)).isFalse();
     assertThat(command.execute(null, caller)).isNotNull();
-    assertThat(caller.told).isEmpty();
+    assertThat(caller.results).isEmpty();
   }
 
   @Test
@@ -150,22 +150,22 @@ class ScsiTaskTest {
     assertThat(change.get().modes().writeProtected()).isTrue();
     assertThat(caller.result()).isEqualTo(ScsiResult.GOOD);
     assertThat(Initiator.outcome(requireNonNull(later.execute(data, caller)))).isEqualTo("6/2a01");
-    assertThat(initiator.take(WRITE).takes()).isZero();
+    assertThat(initiator.take(WRITE).dataOutLength()).isZero();
     assertThat(Initiator.outcome(initiator.run(WRITE))).isEqualTo("7/2702");
     assertThat(disk.takeCalls()).hasSize(1);
   }
 
   @Test
   void anAbandonedCommandChangesNothing() {
-    caller.counts = false;
+    caller.isWaiting = false;
     ScsiCommand command = initiator.take(WRITE);
     assertThat(command.start(batch, data, caller)).isTrue();
     batch.submit();
     disk.finish();
-    assertThat(caller.told).containsExactly(Optional.empty());
+    assertThat(caller.results).containsExactly(Optional.empty());
     assertThat(disk.takeCalls()).isEmpty();
 
-    caller.counts = true;
+    caller.isWaiting = true;
     assertThat(command.execute(data, caller)).isEqualTo(ScsiResult.GOOD);
     assertThat(disk.takeCalls()).containsExactly("write 2048+1024");
   }
@@ -178,7 +178,7 @@ class ScsiTaskTest {
     batch.submit();
     disk.finish();
 
-    assertThat(caller.told).containsExactly(Optional.empty());
+    assertThat(caller.results).containsExactly(Optional.empty());
     assertThat(Initiator.details(requireNonNull(command.execute(null, caller))))
         .isEqualTo("3/1100 at 5");
   }
@@ -199,7 +199,7 @@ class ScsiTaskTest {
    */
   @Test
   void withoutMemoryACommandMustBeRetried() {
-    disk.starts = false;
+    disk.acceptsAsync = false;
     disk.failWithoutMemory(1);
     assertThat(initiator.outcome(READ)).isEqualTo("BUSY");
     assertThat(initiator.outcome(READ)).isEqualTo("GOOD");
@@ -222,8 +222,8 @@ class ScsiTaskTest {
    */
   @Test
   void anAbortFindsACommandThatIsBeingHandedOn() throws Exception {
-    disk.starts = false;
-    caller.counts = false;
+    disk.acceptsAsync = false;
+    caller.isWaiting = false;
     for (int i = 0; i < 500; i++) {
       ScsiCommand command = initiator.take(WRITE);
       var aborted = new AtomicBoolean();
@@ -255,7 +255,7 @@ class ScsiTaskTest {
     batch.submit();
 
     FutureTask<Boolean> abort = waiting(command::abort);
-    assertThat(caller.told).isEmpty();
+    assertThat(caller.results).isEmpty();
     disk.finish();
 
     assertThat(abort.get()).isTrue();
@@ -273,7 +273,7 @@ class ScsiTaskTest {
     batch.submit();
 
     Nexus.PendingAbort ending = initiator.nexus().abortTasks(0).orElseThrow();
-    FutureTask<Boolean> abort = waiting(() -> isOver(ending));
+    FutureTask<Boolean> abort = waiting(() -> awaitAbort(ending));
     // This command arrived after the abort.
     assertThat(Initiator.outcome(initiator.run(READ))).isEqualTo("GOOD");
     disk.finish();
@@ -293,7 +293,7 @@ class ScsiTaskTest {
     batch.submit();
 
     Nexus.PendingAbort ending = initiator.nexus().reset(0).orElseThrow();
-    FutureTask<Boolean> reset = waiting(() -> isOver(ending));
+    FutureTask<Boolean> reset = waiting(() -> awaitAbort(ending));
     disk.finish();
 
     assertThat(reset.get()).isTrue();
@@ -305,17 +305,17 @@ class ScsiTaskTest {
   @Test
   void aResetByAnotherHeadEndsUnstartedCommands() throws Exception {
     var there = new ScsiTarget(target.name(), 7);
-    there.map(0, new LogicalUnit(disk, Initiator.shape(512), state, Env.system()));
+    there.map(0, new LogicalUnit(disk, Initiator.properties(512), state, Env.system()));
     var resetting = new Initiator(there, 3);
     ScsiCommand first = initiator.take(WRITE);
     ScsiCommand second = initiator.take(WRITE);
-    UUID unit = Initiator.shape(512).identity();
+    UUID unit = Initiator.properties(512).identity();
     ForwardedInitiatorSession guest =
-        target.acceptGuest(((DefaultNexus) resetting.nexus()).session(), false);
+        target.acceptForwardedSession(((DefaultNexus) resetting.nexus()).session(), false);
 
     Nexus.PendingAbort ending = resetting.nexus().reset(0).orElseThrow();
     ScsiCommand later = resetting.take(WRITE);
-    ScsiCommand laterHere = guest.take(unit, new byte[6], 0);
+    ScsiCommand laterHere = guest.accept(unit, new byte[6], 0);
     ending.await();
 
     assertThat(first.execute(data, caller)).isEqualTo(ScsiResult.of(ScsiStatus.TASK_ABORTED));
@@ -336,7 +336,7 @@ class ScsiTaskTest {
         .add(UnitAttentions.RESET);
 
     ScsiCommand write = initiator.take(WRITE);
-    assertThat(write.takes()).isZero();
+    assertThat(write.dataOutLength()).isZero();
     assertThat(write.abort()).isTrue();
     assertThat(write.execute(null, caller)).isEqualTo(ScsiResult.UNANSWERED);
 

@@ -37,8 +37,8 @@ class TargetPortGroupCommandsTest {
   private Initiator second;
 
   /** Connects an initiator to each head. */
-  private void connect(AccessState behind) {
-    heads = new TwoHeads(behind);
+  private void connect(AccessState nonMasterState) {
+    heads = new TwoHeads(nonMasterState);
     target = Initiator.targetOf(disk, heads, env());
     first = new Initiator(target, 1, 1);
     second = new Initiator(target, 2, 2);
@@ -56,7 +56,7 @@ class TargetPortGroupCommandsTest {
     return new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer());
   }
 
-  private void pass(Duration duration) {
+  private void advanceClock(Duration duration) {
     time.addAndGet(duration.toNanos());
   }
 
@@ -69,69 +69,70 @@ class TargetPortGroupCommandsTest {
   void eachCommandIsAcceptedInTheStatesOfItsTableRow() {
     for (ScsiCommandDefinition row : OpcodeTable.ALL) {
       String command = "%02x".formatted(row.code());
-      String name = row.hasAction() ? "%s/%x".formatted(command, row.action()) : command;
+      String name =
+          row.hasServiceAction() ? "%s/%x".formatted(command, row.serviceAction()) : command;
       for (AccessState state : AccessState.values()) {
         assertThat(row.isAcceptedIn(state))
             .as("%s in state %s", row, state)
-            .isEqualTo(PortGroupsModel.takes(state.code(), name));
+            .isEqualTo(PortGroupsModel.accepts(state.code(), name));
       }
     }
   }
 
   @ParameterizedTest
   @EnumSource(names = {"OPTIMIZED", "NON_OPTIMIZED", "STANDBY", "UNAVAILABLE"})
-  void randomHeadsAndCommandsFollowTheTablesOfTheStandard(AccessState behind) {
+  void randomHeadsAndCommandsFollowTheTablesOfTheStandard(AccessState nonMasterState) {
     List<String> seen = new ArrayList<>();
-    RandomValues.times(60, draw -> compare(draw, behind, seen));
+    RandomValues.times(60, draw -> compare(draw, nonMasterState, seen));
     assertThat(seen)
         .contains("GOOD", "2/040a", "2/040c", "6/2a06", "6/2a07", "4/670a", "5/2600")
         .contains("set GOOD");
-    assertThat(seen.contains("2/040b")).isEqualTo(behind == STANDBY);
+    assertThat(seen.contains("2/040b")).isEqualTo(nonMasterState == STANDBY);
   }
 
-  private void compare(RandomValues draw, AccessState behind, List<String> seen) {
-    connect(behind);
-    var model = new PortGroupsModel(behind.code());
-    var story = new StringBuilder();
+  private void compare(RandomValues draw, AccessState nonMasterState, List<String> seen) {
+    connect(nonMasterState);
+    var model = new PortGroupsModel(nonMasterState.code());
+    var trace = new StringBuilder();
     for (int i = 0; i < 60; i++) {
       int head = draw.between(1, 2);
       Initiator one = head == 1 ? first : second;
       switch (draw.between(0, 6)) {
         case 0 -> {
           AccessState state = draw.anyBoolean() ? TRANSITIONING : UNAVAILABLE;
-          story.append(head).append(" is ").append(state).append('\n');
+          trace.append(head).append(" is ").append(state).append('\n');
           heads.force(head, state);
           model.force(head, state.code());
         }
         case 1 -> {
-          story.append(head).append(" is free\n");
+          trace.append(head).append(" is free\n");
           heads.free(head);
           model.free(head);
         }
         case 2 -> {
-          hearOut(one, head, model, story);
+          drainAttentions(one, head, model, trace);
           int group = draw.between(1, 2);
           int state = draw.oneOf(new Integer[] {0, 0, 1, 2, 3, 4, 14, 15});
-          story.append("%d wants %d to be %d%n".formatted(head, group, state));
-          if (model.ask(head, "a4/a").equals("GOOD")) {
+          trace.append("%d wants %d to be %d%n".formatted(head, group, state));
+          if (model.execute(head, "a4/a").equals("GOOD")) {
             String outcome = set(one, group, state);
-            assertThat(outcome).as(story::toString).isEqualTo(model.set(head, group, state));
+            assertThat(outcome).as(trace::toString).isEqualTo(model.set(head, group, state));
             seen.add(outcome);
             seen.add("set " + outcome);
           }
         }
         case 3 -> {
-          hearOut(one, head, model, story);
-          assertThat(report(one, REPORT)).as(story::toString).isEqualTo(model.report(false));
+          drainAttentions(one, head, model, trace);
+          assertThat(report(one, REPORT)).as(trace::toString).isEqualTo(model.report(false));
           assertThat(report(one, REPORT_EXTENDED))
-              .as(story::toString)
+              .as(trace::toString)
               .isEqualTo(model.report(true));
         }
-        case 4 -> seen.add(compare(one, head, "1a 08 3f 00 ff 00", "1a", model, story));
-        case 5 -> seen.add(compare(one, head, "28 00 00000000 00 0001 00", "28", model, story));
-        default -> seen.add(compare(one, head, READY, "00", model, story));
+        case 4 -> seen.add(compare(one, head, "1a 08 3f 00 ff 00", "1a", model, trace));
+        case 5 -> seen.add(compare(one, head, "28 00 00000000 00 0001 00", "28", model, trace));
+        default -> seen.add(compare(one, head, READY, "00", model, trace));
       }
-      pass(Duration.ofMinutes(1)); // Let enough time pass that no command is busy.
+      advanceClock(Duration.ofMinutes(1)); // Let enough time pass that no command is busy.
     }
   }
 
@@ -139,8 +140,9 @@ class TargetPortGroupCommandsTest {
     return HexFormat.of().formatHex(bytes(by.run(cdb)));
   }
 
-  private void hearOut(Initiator one, int head, PortGroupsModel model, StringBuilder story) {
-    while (compare(one, head, REPORT, "a3/a", model, story).startsWith("6/")) {}
+  private void drainAttentions(
+      Initiator one, int head, PortGroupsModel model, StringBuilder trace) {
+    while (compare(one, head, REPORT, "a3/a", model, trace).startsWith("6/")) {}
   }
 
   private String compare(
@@ -149,14 +151,14 @@ class TargetPortGroupCommandsTest {
       String cdb,
       String name,
       PortGroupsModel model,
-      StringBuilder story) {
-    story.append("%d sends %s%n".formatted(head, name));
+      StringBuilder trace) {
+    trace.append("%d sends %s%n".formatted(head, name));
     String outcome = one.outcome(cdb);
     if (outcome.equals("BUSY")) { // The state has just begun to change.
-      pass(Duration.ofSeconds(3));
+      advanceClock(Duration.ofSeconds(3));
       outcome = one.outcome(cdb);
     }
-    assertThat(outcome).as(story::toString).isEqualTo(model.ask(head, name));
+    assertThat(outcome).as(trace::toString).isEqualTo(model.execute(head, name));
     return outcome;
   }
 
@@ -165,11 +167,11 @@ class TargetPortGroupCommandsTest {
     connect(NON_OPTIMIZED);
     heads.force(2, TRANSITIONING);
     assertThat(second.outcome(READY)).isEqualTo("BUSY");
-    pass(Duration.ofMillis(1900));
+    advanceClock(Duration.ofMillis(1900));
     assertThat(second.outcome(READY)).isEqualTo("BUSY");
     assertThat(second.outcome(REPORT)).isEqualTo("6/2a06");
     assertThat(second.outcome(REPORT)).isEqualTo("GOOD");
-    pass(Duration.ofMillis(100));
+    advanceClock(Duration.ofMillis(100));
     assertThat(second.outcome(READY)).isEqualTo("2/040a");
   }
 
@@ -177,8 +179,8 @@ class TargetPortGroupCommandsTest {
   void aRefusedWriteFetchesNoDataAndChangesNothing() {
     connect(STANDBY);
     ScsiCommand write = second.take("2a 00 00000000 00 0001 00");
-    assertThat(write.takes()).isZero();
-    assertThat(outcome(write.execute(null, Initiator.PATIENT))).isEqualTo("2/040b");
+    assertThat(write.dataOutLength()).isZero();
+    assertThat(outcome(write.execute(null, Initiator.UNTIMED_CALLER))).isEqualTo("2/040b");
     assertThat(disk.takeCalls()).isEmpty();
   }
 
@@ -214,7 +216,7 @@ class TargetPortGroupCommandsTest {
     assertThat(set(first, 2, 0)).as("what is so already").isEqualTo("GOOD");
     assertThat(set(second, 1, 0)).as("its own choice").isEqualTo("GOOD");
     assertThat(set(second, 2, 0)).isEqualTo("GOOD");
-    pass(Duration.ofSeconds(30));
+    advanceClock(Duration.ofSeconds(30));
     first.drainAttentions(target);
     assertThat(set(first, 1, 0)).isEqualTo("GOOD");
     assertThat(first.outcome(READY)).isEqualTo("GOOD");
@@ -261,7 +263,7 @@ class TargetPortGroupCommandsTest {
   }
 
   @Test
-  void bothHeadsDescribeTheUnitAlikeButForTheirOwnPort() {
+  void bothHeadsDescribeTheUnitIdenticallyExceptForTheirPorts() {
     connect(STANDBY);
     assertThat(bytes(first.run("12 00 00 00ff 00"))[5]).isEqualTo((byte) 0x38);
     String ports = report(first, "12 01 88 ffff 00");

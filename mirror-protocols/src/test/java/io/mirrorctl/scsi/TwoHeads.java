@@ -17,8 +17,8 @@ import java.util.stream.Stream;
  * and the test chooses the other head's state.
  */
 public class TwoHeads implements PortGroups {
-  private final AccessState behind;
-  private final int own;
+  private final AccessState nonMasterState;
+  private final int localHead;
   private final Map<Integer, AccessState> forced = new HashMap<>();
   private List<PortGroup> only = List.of();
   private List<PortGroup> last = List.of();
@@ -26,20 +26,20 @@ public class TwoHeads implements PortGroups {
   /**
    * Creates the two heads.
    *
-   * @param behind the access state of the head that is not the master
+   * @param nonMasterState the access state of the head that is not the master
    */
-  public TwoHeads(AccessState behind) {
-    this(behind, 1);
+  public TwoHeads(AccessState nonMasterState) {
+    this(nonMasterState, 1);
   }
 
   /**
    * Creates the two heads as seen from one of them.
    *
-   * @param own the number of the local head
+   * @param localHead the number of the local head
    */
-  public TwoHeads(AccessState behind, int own) {
-    this.behind = behind;
-    this.own = own;
+  public TwoHeads(AccessState nonMasterState, int localHead) {
+    this.nonMasterState = nonMasterState;
+    this.localHead = localHead;
   }
 
   /** Forces an access state on a head, regardless of the record. */
@@ -64,7 +64,7 @@ public class TwoHeads implements PortGroups {
   }
 
   @Override
-  public synchronized List<PortGroup> by(LunRecord record) {
+  public synchronized List<PortGroup> groupsFor(LunRecord record) {
     List<PortGroup> now =
         only.isEmpty()
             ? Stream.of(1, 2).map(group -> group(group, record)).collect(toImmutableList())
@@ -76,7 +76,7 @@ public class TwoHeads implements PortGroups {
   }
 
   private PortGroup group(int group, LunRecord record) {
-    AccessState state = group == masterOf(record) ? AccessState.OPTIMIZED : behind;
+    AccessState state = group == masterOf(record) ? AccessState.OPTIMIZED : nonMasterState;
     return new PortGroup(
         group,
         forced.getOrDefault(group, state),
@@ -86,11 +86,11 @@ public class TwoHeads implements PortGroups {
 
   @Override
   public boolean isMaster(LunRecord record) {
-    return masterOf(record) == own;
+    return masterOf(record) == localHead;
   }
 
   @Override
-  public synchronized Optional<LunRecord> master(LunRecord record, int group) {
+  public synchronized Optional<LunRecord> withMaster(LunRecord record, int group) {
     return forced.containsKey(group)
         ? Optional.empty()
         : Optional.of(

@@ -21,7 +21,7 @@ class UnflushedLossesTest {
     disk.lose(IoFailure.OTHER); // This loss occurs before the unit exists.
     var losses = new UnflushedLosses(disk);
     for (int number = 0; number <= UnflushedLosses.MAX_REMEMBERED; number++) {
-      losses.left(host(number), 1);
+      losses.recordDeparture(host(number), 1);
     }
     disk.lose(IoFailure.OTHER);
 

@@ -25,7 +25,7 @@ class UnitAttentionsTest {
             return size;
           }
         },
-        Initiator.shape(512),
+        Initiator.properties(512),
         Initiator.newState(),
         Env.system());
   }
@@ -40,10 +40,11 @@ class UnitAttentionsTest {
     target.map(0, unit);
     Nexus nexus = target.connect(new InitiatorPort("iqn.2026-01.test:late", 1), 1);
     byte[] inquiry = {0x12, 0, 0, 0, 36, 0};
-    assertThat(outcome(nexus.take(0, inquiry).execute(null, Initiator.PATIENT))).isEqualTo("GOOD");
-    assertThat(outcome(nexus.take(0, new byte[6]).execute(null, Initiator.PATIENT)))
+    assertThat(outcome(nexus.accept(0, inquiry).execute(null, Initiator.UNTIMED_CALLER)))
+        .isEqualTo("GOOD");
+    assertThat(outcome(nexus.accept(0, new byte[6]).execute(null, Initiator.UNTIMED_CALLER)))
         .isEqualTo("6/2900");
-    assertThat(outcome(nexus.take(0, new byte[6]).execute(null, Initiator.PATIENT)))
+    assertThat(outcome(nexus.accept(0, new byte[6]).execute(null, Initiator.UNTIMED_CALLER)))
         .isEqualTo("GOOD");
   }
 

@@ -31,7 +31,7 @@ class VerifyCommandsTest {
     byte[] data = filled(3000);
     initiator.run("8a 00 0000000000000001 00000bb8 00 00", data);
 
-    assertThat(initiator.take(cdb).takes()).isEqualTo(data.length);
+    assertThat(initiator.take(cdb).dataOutLength()).isEqualTo(data.length);
     assertThat(Initiator.outcome(initiator.run(cdb, data))).isEqualTo("GOOD");
 
     data[data.length - 1] ^= 1;
@@ -40,7 +40,7 @@ class VerifyCommandsTest {
 
   @Test
   void readsTheMediumEvenIfNothingIsCompared() {
-    assertThat(initiator.take("2f 00 00000000 00 0c00 00").takes()).isZero();
+    assertThat(initiator.take("2f 00 00000000 00 0c00 00").dataOutLength()).isZero();
     assertThat(initiator.outcome("2f 00 00000000 00 0c00 00")).isEqualTo("GOOD");
 
     disk.fail(3000, IoFailure.MEDIUM);

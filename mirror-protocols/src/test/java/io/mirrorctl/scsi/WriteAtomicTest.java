@@ -50,7 +50,7 @@ class WriteAtomicTest {
         .isEqualTo("3/0c00");
   }
 
-  private static int mostBlocks(Initiator initiator) {
+  private static int maxAtomicBlocks(Initiator initiator) {
     return ByteBuffer.wrap(Initiator.bytes(initiator.run("12 01 b0 00ff 00"))).getInt(44);
   }
 
@@ -64,12 +64,12 @@ class WriteAtomicTest {
 
   @Test
   void aUnitWithoutAtomicWritesRejectsTheOpcode() {
-    var other = new Initiator(Initiator.targetOf(disk, Initiator.shape(BLOCK)), 2);
+    var other = new Initiator(Initiator.targetOf(disk, Initiator.properties(BLOCK)), 2);
 
     assertThat(details(other.run("9c 00 0000000000000000 0000 0001 00 00", filled(1))))
         .isEqualTo("5/2000");
-    assertThat(mostBlocks(other)).isZero();
-    assertThat(mostBlocks(initiator)).isEqualTo(256);
+    assertThat(maxAtomicBlocks(other)).isZero();
+    assertThat(maxAtomicBlocks(initiator)).isEqualTo(256);
   }
 
   @Test

@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
 final class ArrayUuidVerifier {
   private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
 
-  private @Nullable String known;
+  private @Nullable String expectedUuid;
 
   /**
    * Rejects an export description if its UUID differs from the first UUID that this verifier saw.
@@ -24,15 +24,15 @@ final class ArrayUuidVerifier {
     if (!found.find()) {
       return;
     }
-    String now = found.group(1);
-    if (known != null && !now.equals(known)) {
+    String uuid = found.group(1);
+    if (expectedUuid != null && !uuid.equals(expectedUuid)) {
       throw new DeviceException(
           IoFailure.GONE,
           ("on the node, this name now belongs to another array (UUID %s instead of %s);"
                   + " restore the original array on the node, or detach the device and attach the"
                   + " new array")
-              .formatted(now, known));
+              .formatted(uuid, expectedUuid));
     }
-    known = now;
+    expectedUuid = uuid;
   }
 }

@@ -18,14 +18,14 @@ final class DescriptorPoller {
   private static final int POLLIN = 1;
   private static final int POLLOUT = 4;
 
-  private final ByteBuffer entries = SystemCall.struct(24);
-  private final long address = SystemCall.address(entries);
-  private final ByteBuffer one = SystemCall.struct(8).putLong(0, 1);
-  private final ByteBuffer count = SystemCall.struct(8);
+  private final ByteBuffer entries = LibcFunction.struct(24);
+  private final long address = LibcFunction.address(entries);
+  private final ByteBuffer one = LibcFunction.struct(8).putLong(0, 1);
+  private final ByteBuffer count = LibcFunction.struct(8);
   private final int wakeup;
 
   DescriptorPoller() throws IOException {
-    wakeup = SystemCall.check("creating an eventfd", SystemCall.EVENTFD.call(0, 0, 0));
+    wakeup = LibcFunction.check("creating an eventfd", LibcFunction.EVENTFD.call(0, 0, 0));
     watch(WAKEUP, wakeup, true, false);
   }
 
@@ -35,9 +35,9 @@ final class DescriptorPoller {
   }
 
   void await(int millis) throws IOException {
-    SystemCall.check("poll", SystemCall.POLL.call(address, 3, millis));
+    LibcFunction.check("poll", LibcFunction.POLL.call(address, 3, millis));
     if (isReadable(WAKEUP)) {
-      int _ = SystemCall.READ.call(wakeup, SystemCall.address(count), Long.BYTES);
+      int _ = LibcFunction.READ.call(wakeup, LibcFunction.address(count), Long.BYTES);
     }
   }
 
@@ -48,6 +48,6 @@ final class DescriptorPoller {
 
   /** Interrupts the current or the next call of {@link #await}. Any thread may call this method. */
   void wakeUp() {
-    int _ = SystemCall.WRITE.call(wakeup, SystemCall.address(one), Long.BYTES);
+    int _ = LibcFunction.WRITE.call(wakeup, LibcFunction.address(one), Long.BYTES);
   }
 }

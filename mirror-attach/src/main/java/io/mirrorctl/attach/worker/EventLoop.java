@@ -29,8 +29,8 @@ final class EventLoop {
   private static final long SIZE_INTERVAL_MILLIS = 2_000;
 
   private final RequestLog log;
-  private final RequestForwarder path;
-  private final UsableNodeFinder search;
+  private final RequestForwarder forwarder;
+  private final UsableNodeFinder nodeFinder;
   private final SupervisorWorkerChannel supervisor;
   private final List<NbdUri> nodes;
   private final Env env;
@@ -38,14 +38,14 @@ final class EventLoop {
   private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
 
   /** Completes when the first connection attempt has ended. */
-  private final CompletableFuture<Boolean> attempted = new CompletableFuture<>();
+  private final CompletableFuture<Boolean> firstAttempt = new CompletableFuture<>();
 
-  private @Nullable NonBlockingNbdConnection pipeline;
+  private @Nullable NonBlockingNbdConnection connection;
   private int node;
   private int socket;
   private long nextTickMillis = Long.MIN_VALUE;
   private long nextSizeMillis = Long.MIN_VALUE;
-  private SupervisorWorkerChannel.@Nullable Message reported;
+  private SupervisorWorkerChannel.@Nullable Message lastReport;
   private long refusedBytes;
   private boolean closeReported;
   private boolean stopped;
@@ -58,8 +58,8 @@ final class EventLoop {
             : new NbdChannel(NativeFileDescriptor.STANDARD_INPUT, log);
     this.log = log;
     this.nodes = config.nodes();
-    this.path = new RequestForwarder(log, kernel, nodes.size(), env);
-    this.search = new UsableNodeFinder(config, env);
+    this.forwarder = new RequestForwarder(log, kernel, nodes.size(), env);
+    this.nodeFinder = new UsableNodeFinder(config, env);
     this.supervisor = supervisor;
     this.env = env;
   }
@@ -74,48 +74,51 @@ final class EventLoop {
       startSearch(preferredNode);
     }
     while (!stopped) {
-      turn();
+      runIteration();
     }
   }
 
-  private void turn() throws IOException {
+  private void runIteration() throws IOException {
     boolean sentAll = true;
     try {
-      if (pipeline != null && poller.isReadable(DescriptorPoller.NODE)) {
-        pipeline.receive();
+      if (connection != null && poller.isReadable(DescriptorPoller.NODE)) {
+        connection.receive();
       }
       while (!tasks.isEmpty()) {
         tasks.remove().run();
       }
-      path.advance(poller.isReadable(DescriptorPoller.KERNEL));
-      sentAll = pipeline == null || pipeline.send();
+      forwarder.advance(poller.isReadable(DescriptorPoller.KERNEL));
+      sentAll = connection == null || connection.send();
       if (env.millis() >= nextTickMillis) {
         tick();
       }
     } catch (IOException e) {
-      connectionLost(e);
+      onConnectionLost(e);
     }
     poller.watch(
         DescriptorPoller.KERNEL,
         NativeFileDescriptor.STANDARD_INPUT.descriptor(),
-        path.intake() == KernelBlockRequestChannel.Received.NOTHING,
-        path.hasUnsentReplies());
-    poller.watch(DescriptorPoller.NODE, socket, pipeline != null, pipeline != null && !sentAll);
+        forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.NOTHING,
+        forwarder.hasUnsentReplies());
+    poller.watch(DescriptorPoller.NODE, socket, connection != null, connection != null && !sentAll);
     poller.await(
-        stopped || path.intake() == KernelBlockRequestChannel.Received.REQUEST ? 0 : TICK_MILLIS);
+        stopped || forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.REQUEST
+            ? 0
+            : TICK_MILLIS);
   }
 
   private void tick() throws IOException {
     nextTickMillis = env.millis() + TICK_MILLIS;
-    if (path.intake() == KernelBlockRequestChannel.Received.CLOSED && !closeReported) {
+    if (forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.CLOSED
+        && !closeReported) {
       closeReported = true;
       supervisor.send(SupervisorWorkerChannel.Type.CLOSED, "");
     }
-    if (pipeline != null) {
-      pipeline.checkTimeout(path.timeout());
+    if (connection != null) {
+      connection.checkTimeout(forwarder.timeout());
       reportConnection();
       if (env.millis() >= nextSizeMillis) {
-        querySize(pipeline, node);
+        querySize(connection, node);
       }
     }
   }
@@ -124,10 +127,10 @@ final class EventLoop {
     nextSizeMillis = Long.MAX_VALUE;
     env.ioWhenPossible(() -> {
       try {
-        long bytes = search.sizeAt(index);
+        long bytes = nodeFinder.querySize(index);
         post(() -> {
-          if (pipeline == current) {
-            path.resized(bytes);
+          if (connection == current) {
+            forwarder.onResized(bytes);
             reportSize();
           }
         });
@@ -141,7 +144,7 @@ final class EventLoop {
 
   private void reportSize() {
     try {
-      path.announceSize();
+      forwarder.announceSize();
       supervisor.send(SupervisorWorkerChannel.Type.SIZE, Long.toString(log.deviceBytes()));
     } catch (IOException e) {
       if (refusedBytes != log.deviceBytes()) {
@@ -154,12 +157,12 @@ final class EventLoop {
     }
   }
 
-  private void connectionLost(IOException cause) {
-    requireNonNull(pipeline).close();
-    pipeline = null;
-    path.disconnected(cause);
+  private void onConnectionLost(IOException cause) {
+    requireNonNull(connection).close();
+    connection = null;
+    forwarder.onDisconnected(cause);
     report(
-        path.isOutOfSpace()
+        forwarder.isOutOfSpace()
             ? SupervisorWorkerChannel.Type.NO_SPACE
             : SupervisorWorkerChannel.Type.NO_NODE,
         "lost the connection to %s: %s".formatted(nodes.get(node).address(), cause.getMessage()));
@@ -171,11 +174,11 @@ final class EventLoop {
     env.ioWhenPossible(() -> {
       try {
         var found =
-            search.reattach(
+            nodeFinder.reattach(
                 first,
                 bytes,
                 reason -> post(() -> report(SupervisorWorkerChannel.Type.NO_NODE, reason)));
-        post(() -> connected(found));
+        post(() -> onConnected(found));
       } catch (IOException e) {
         post(() -> revoke(requireNonNullElse(e.getMessage(), e.toString())));
       } catch (InterruptedException e) {
@@ -184,16 +187,16 @@ final class EventLoop {
     });
   }
 
-  private void connected(UsableNodeFinder.Found<NonBlockingNbdConnection> found) {
-    pipeline = found.connection();
+  private void onConnected(UsableNodeFinder.Found<NonBlockingNbdConnection> found) {
+    connection = found.connection();
     node = found.node();
-    NativeFileDescriptor file = NativeFileDescriptor.of(pipeline.channel());
+    NativeFileDescriptor file = NativeFileDescriptor.of(connection.channel());
     if (nodes.get(node).address() instanceof Endpoint.Unix) {
       file.enlargeSendBuffer();
     }
     socket = file.descriptor();
-    path.resized(pipeline.sizeBytes());
-    path.connected(new NodeConnection.OverNbd(pipeline));
+    forwarder.onResized(connection.sizeBytes());
+    forwarder.onConnected(new NodeConnection.OverNbd(connection));
     reportConnection();
   }
 
@@ -204,31 +207,31 @@ final class EventLoop {
 
   private void reportConnection() {
     report(
-        path.isOutOfSpace()
+        forwarder.isOutOfSpace()
             ? SupervisorWorkerChannel.Type.NO_SPACE
             : SupervisorWorkerChannel.Type.CONNECTED,
         Integer.toString(node));
   }
 
   private void report(SupervisorWorkerChannel.Type type, String text) {
-    if (reported == null || reported.type() != type || !reported.text().equals(text)) {
-      reported = new SupervisorWorkerChannel.Message(type, text);
+    if (lastReport == null || lastReport.type() != type || !lastReport.text().equals(text)) {
+      lastReport = new SupervisorWorkerChannel.Message(type, text);
       supervisor.send(type, text);
     }
-    attempted.complete(true);
+    firstAttempt.complete(true);
   }
 
   /** Flushes the array, releases it and stops the loop. Any thread may call this method. */
   void detach() {
     BackgroundTasks.onSuccess(
-        attempted, _ -> post(() -> path.flush(success -> post(() -> release(success)))));
+        firstAttempt, _ -> post(() -> forwarder.flush(success -> post(() -> release(success)))));
   }
 
   private void release(boolean flushed) {
-    if (pipeline != null) {
-      pipeline.detach();
-      pipeline = null;
-      path.disconnected(new EOFException("the array has been detached"));
+    if (connection != null) {
+      connection.detach();
+      connection = null;
+      forwarder.onDisconnected(new EOFException("the array has been detached"));
     }
     supervisor.send(SupervisorWorkerChannel.Type.DETACHED, Boolean.toString(flushed));
     stopped = true;

@@ -17,29 +17,29 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds. This
  * class keeps at most one flush in flight, because a concurrent flush could succeed although writes
- * were lost. After every failed flush, the connection is replaced and the unflushed writes are replayed. A failed flush
- * is retried until the number of failures exceeds the number of nodes. The failure is reported only
- * after the last retry.
+ * were lost. After every failed flush, the connection is replaced and the unflushed writes are
+ * replayed. A failed flush is retried until the number of failures exceeds the number of nodes. The
+ * failure is reported only after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
 
   /** Receives the result of a flush. */
   interface Waiter {
-    void flushed(boolean success);
+    void onFlushed(boolean success);
   }
 
   private final UnflushedWriteQueue changes;
-  private final int nodes;
+  private final int nodeCount;
   private final Env env;
 
   /**
    * The flush requests that must wait for the next flush, because they arrived after the current
    * flush had started.
    */
-  private final List<Waiter> next = new ArrayList<>();
+  private final List<Waiter> nextWaiters = new ArrayList<>();
 
-  private final List<Waiter> current = new ArrayList<>();
+  private final List<Waiter> currentWaiters = new ArrayList<>();
   private boolean inFlight;
   private int failures;
   private boolean backgroundSuspended;
@@ -47,14 +47,14 @@ final class FlushCoordinator {
   private @Nullable DeviceException replayReason;
   private Duration timeout = Timeouts.NODE_REQUEST;
 
-  FlushCoordinator(UnflushedWriteQueue changes, int nodes, Env env) {
+  FlushCoordinator(UnflushedWriteQueue changes, int nodeCount, Env env) {
     this.changes = changes;
-    this.nodes = nodes;
+    this.nodeCount = nodeCount;
     this.env = env;
   }
 
   void request(Waiter waiter) {
-    next.add(waiter);
+    nextWaiters.add(waiter);
   }
 
   /**
@@ -70,9 +70,9 @@ final class FlushCoordinator {
         && (isRequested()
             || changes.hasWriteThrough()
             || (changes.isHalfFull() && !backgroundSuspended))) {
-      if (current.isEmpty() && !next.isEmpty()) {
-        current.addAll(next);
-        next.clear();
+      if (currentWaiters.isEmpty() && !nextWaiters.isEmpty()) {
+        currentWaiters.addAll(nextWaiters);
+        nextWaiters.clear();
         changes.retryRefused();
       }
       if (changes.isReplaying()) {
@@ -95,19 +95,19 @@ final class FlushCoordinator {
       inFlight = false;
       outOfSpace = error != null && error.failure() == IoFailure.NO_SPACE;
       if (error == null) {
-        timeout = twice(Duration.ofMillis(env.millis() - start));
+        timeout = doubledTimeout(Duration.ofMillis(env.millis() - start));
         backgroundSuspended = false;
         changes.retire(covered);
         finish(coversAll);
       } else {
-        failed(error);
+        onFlushFailed(error);
       }
     });
   }
 
-  private void failed(DeviceException error) {
+  private void onFlushFailed(DeviceException error) {
     replayReason = error;
-    if (!outOfSpace && ++failures > nodes) {
+    if (!outOfSpace && ++failures > nodeCount) {
       backgroundSuspended = true;
       changes.failWriteThrough();
       finish(false);
@@ -116,19 +116,19 @@ final class FlushCoordinator {
 
   private void finish(boolean success) {
     failures = 0;
-    current.forEach(waiter -> waiter.flushed(success));
-    current.clear();
+    currentWaiters.forEach(waiter -> waiter.onFlushed(success));
+    currentWaiters.clear();
   }
 
   void failAll() {
-    current.addAll(next);
-    next.clear();
+    currentWaiters.addAll(nextWaiters);
+    nextWaiters.clear();
     finish(false);
   }
 
-  void disconnected(boolean timedOut) {
+  void onDisconnected(boolean timedOut) {
     if (inFlight && timedOut) {
-      timeout = twice(timeout);
+      timeout = doubledTimeout(timeout);
     }
     inFlight = false;
     replayReason = null;
@@ -142,13 +142,13 @@ final class FlushCoordinator {
     return timeout;
   }
 
-  private static Duration twice(Duration time) {
+  private static Duration doubledTimeout(Duration time) {
     return Comparators.min(
         MAX_TIMEOUT, Comparators.max(Timeouts.NODE_REQUEST, time.multipliedBy(2)));
   }
 
   boolean isRequested() {
-    return !current.isEmpty() || !next.isEmpty();
+    return !currentWaiters.isEmpty() || !nextWaiters.isEmpty();
   }
 
   boolean isOutOfSpace() {

@@ -71,8 +71,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   private final ByteBuffer memory;
   private final AttachedDeviceGeometry geometry;
   private final IoVector vector = new IoVector();
-  private final ByteBuffer reply = SystemCall.struct(128);
-  private final long replyAddress = SystemCall.address(reply);
+  private final ByteBuffer reply = LibcFunction.struct(128);
+  private final long replyAddress = LibcFunction.address(reply);
 
   FuseChannel(NativeFileDescriptor kernel, RequestLog log, AttachedDeviceGeometry geometry) {
     this.kernel = kernel;
@@ -91,9 +91,9 @@ public final class FuseChannel implements KernelBlockRequestChannel {
         "fd=%s,rootmode=%o,user_id=0,group_id=0,max_read=%s"
             .formatted(kernel.descriptor(), REGULAR_FILE, MAX_BYTES);
     try (Arena arena = Arena.ofConfined()) {
-      SystemCall.check(
+      LibcFunction.check(
           "mounting " + file,
-          SystemCall.MOUNT.call(
+          LibcFunction.MOUNT.call(
               arena.allocateFrom("mirrorctl").address(),
               arena.allocateFrom(file.toString()).address(),
               arena.allocateFrom("fuse").address(),
@@ -107,21 +107,21 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   @Override
-  public Received receive(KernelRequest request) {
+  public ReceiveResult receive(KernelRequest request) {
     int message = log.messageStart(request);
     while (true) {
       if (memory.getInt(message) == 0) { // A message starts with its length.
-        if (!log.place(request, MAX_BYTES)) {
-          return Received.NO_ROOM;
+        if (!log.assignPages(request, MAX_BYTES)) {
+          return ReceiveResult.NO_ROOM;
         }
         vector.set(
             log.address(message), MESSAGE_BYTES, log.address(log.dataStart(request)), MAX_BYTES);
-        int result = SystemCall.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+        int result = LibcFunction.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
         if (result < 0) {
           memory.putInt(message, 0);
           return switch (-result) {
-            case SystemCall.EAGAIN, SystemCall.ENOENT -> Received.NOTHING;
-            case SystemCall.ENODEV -> Received.CLOSED;
+            case LibcFunction.EAGAIN, LibcFunction.ENOENT -> ReceiveResult.NOTHING;
+            case LibcFunction.ENODEV -> ReceiveResult.CLOSED;
             default ->
                 throw new IllegalStateException(
                     "reading a FUSE request failed with errno " + -result);
@@ -129,9 +129,9 @@ public final class FuseChannel implements KernelBlockRequestChannel {
         }
       }
       if (parse(request, message)) {
-        return Received.REQUEST;
+        return ReceiveResult.REQUEST;
       }
-      answerLocally(request, message);
+      replyLocally(request, message);
       memory.putInt(message, 0);
     }
   }
@@ -147,7 +147,7 @@ public final class FuseChannel implements KernelBlockRequestChannel {
         request.kind = KernelRequest.Kind.READ;
         request.length = Math.clamp(log.deviceBytes() - request.offset, 0, request.length);
         // The read's size is now known, so it may fit into a smaller gap in the log.
-        boolean _ = log.place(request, request.dataBytes());
+        boolean _ = log.assignPages(request, request.dataBytes());
       }
       case WRITE -> request.kind = KernelRequest.Kind.WRITE;
       case FSYNC -> request.kind = KernelRequest.Kind.FLUSH;
@@ -164,7 +164,7 @@ public final class FuseChannel implements KernelBlockRequestChannel {
     return true;
   }
 
-  private void answerLocally(KernelRequest request, int message) {
+  private void replyLocally(KernelRequest request, int message) {
     reply.position(REPLY_HEADER_BYTES);
     int errno = 0;
     switch (memory.getInt(message + OPCODE)) {
@@ -177,8 +177,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
       case STATFS -> putStatistics();
       case OPEN -> reply.putLong(0).putInt(DIRECT_IO | PARALLEL_DIRECT_WRITES).putInt(0);
       case RELEASE -> {}
-      case FALLOCATE -> errno = SystemCall.EOPNOTSUPP;
-      default -> errno = SystemCall.ENOSYS;
+      case FALLOCATE -> errno = LibcFunction.EOPNOTSUPP;
+      default -> errno = LibcFunction.ENOSYS;
     }
     send(request, errno, 0);
   }
@@ -215,7 +215,7 @@ public final class FuseChannel implements KernelBlockRequestChannel {
     }
     reply.position(REPLY_HEADER_BYTES);
     reply.putLong(ROOT).putLong(bytes - 1).putInt(1).putInt(0).put((byte) 0);
-    SystemCall.check("extending the FUSE file", write(NOTIFY_STORE, 0, replyAddress, 0));
+    LibcFunction.check("extending the FUSE file", write(NOTIFY_STORE, 0, replyAddress, 0));
   }
 
   private void send(KernelRequest request, int errno, int dataBytes) {
@@ -235,8 +235,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   private int write(int code, long unique, long dataAddress, int dataBytes) {
     reply.putInt(0, reply.position() + dataBytes).putInt(4, code).putLong(UNIQUE, unique);
     vector.set(replyAddress, reply.position(), dataAddress, dataBytes);
-    int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
-    return result == -SystemCall.ENOENT || result == -SystemCall.ENODEV ? 0 : result;
+    int result = LibcFunction.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    return result == -LibcFunction.ENOENT || result == -LibcFunction.ENODEV ? 0 : result;
   }
 
   private void putInit(int readAhead, int offered) {

@@ -6,8 +6,8 @@ import java.nio.ByteBuffer;
 final class IoVector {
   static final int COUNT = 2;
 
-  private final ByteBuffer entries = SystemCall.struct(COUNT * 16);
-  private final long address = SystemCall.address(entries);
+  private final ByteBuffer entries = LibcFunction.struct(COUNT * 16);
+  private final long address = LibcFunction.address(entries);
 
   void set(long header, int headerBytes, long payload, int payloadBytes) {
     entries

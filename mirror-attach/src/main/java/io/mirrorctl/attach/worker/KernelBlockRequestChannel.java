@@ -9,7 +9,7 @@ import java.io.IOException;
  */
 interface KernelBlockRequestChannel {
   /** The result of an attempt to receive a request. */
-  enum Received {
+  enum ReceiveResult {
     /** A complete request has been received, including its type, range and data. */
     REQUEST,
     /** The kernel has nothing more to send at the moment. */
@@ -21,7 +21,7 @@ interface KernelBlockRequestChannel {
   }
 
   /** Starts or continues to receive a request. */
-  Received receive(KernelRequest request);
+  ReceiveResult receive(KernelRequest request);
 
   /** Starts or continues to send a reply. Returns false if the channel is full. */
   boolean reply(KernelRequest request);

@@ -38,12 +38,12 @@ final class KernelReplyQueue {
   }
 
   /**
-   * Marks a request as finished, so that it is never executed again. If it has
-   * not been answered yet, this method also queues the reply.
+   * Marks a request as finished, so that it is never executed again. If it has not been answered
+   * yet, this method also queues the reply.
    */
   void finish(KernelRequest request, boolean success) {
     if (request.state == KernelRequest.State.PENDING) {
-      request.errno = success ? 0 : SystemCall.EIO;
+      request.errno = success ? 0 : LibcFunction.EIO;
       unsent.add(request);
     }
     log.transition(

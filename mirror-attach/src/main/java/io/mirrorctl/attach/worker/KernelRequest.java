@@ -68,14 +68,16 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. If so, its data may have been missing from the array until the replay.
+   * Whether this acknowledged write has been queued for replay. If so, its data may have been
+   * missing from the array until the replay.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of connections that were lost after this request had been in flight on them for several seconds.
+   * The number of connections that were lost after this request had been in flight on them for
+   * several seconds.
    */
   int stalls;
 
@@ -98,7 +100,7 @@ final class KernelRequest {
     return offset + length;
   }
 
-  boolean isChange() {
+  boolean modifiesData() {
     return kind != Kind.READ && kind != Kind.FLUSH;
   }
 

@@ -37,26 +37,27 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
     try (Arena arena = Arena.ofConfined()) {
       long name = arena.allocateFrom(device.toString()).address();
       return new NativeFileDescriptor(
-          SystemCall.check(
-              "opening " + device, SystemCall.OPEN.call(name, O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)));
+          LibcFunction.check(
+              "opening " + device,
+              LibcFunction.OPEN.call(name, O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)));
     }
   }
 
   /** Opens a netlink socket for one of the {@code NETLINK_*} protocols. */
   public static NativeFileDescriptor netlink(int protocol) throws IOException {
     return new NativeFileDescriptor(
-        SystemCall.check(
+        LibcFunction.check(
             "opening a netlink socket",
-            SystemCall.SOCKET.call(AF_NETLINK, SOCK_RAW | O_CLOEXEC, protocol)));
+            LibcFunction.SOCKET.call(AF_NETLINK, SOCK_RAW | O_CLOEXEC, protocol)));
   }
 
   /** Creates two connected stream sockets. */
   public static List<NativeFileDescriptor> socketPair() throws IOException {
-    ByteBuffer pair = SystemCall.struct(8);
-    SystemCall.check(
+    ByteBuffer pair = LibcFunction.struct(8);
+    LibcFunction.check(
         "creating a socket pair",
-        SystemCall.SOCKETPAIR.call(
-            AF_UNIX, SOCK_STREAM | O_CLOEXEC, 0, SystemCall.address(pair), 0));
+        LibcFunction.SOCKETPAIR.call(
+            AF_UNIX, SOCK_STREAM | O_CLOEXEC, 0, LibcFunction.address(pair), 0));
     var ends =
         List.of(new NativeFileDescriptor(pair.getInt(0)), new NativeFileDescriptor(pair.getInt(4)));
     ends.forEach(NativeFileDescriptor::enlargeSendBuffer);
@@ -68,9 +69,9 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
     try (Arena arena = Arena.ofConfined()) {
       var file =
           new NativeFileDescriptor(
-              SystemCall.check(
+              LibcFunction.check(
                   "creating " + name,
-                  SystemCall.MEMFD_CREATE.call(
+                  LibcFunction.MEMFD_CREATE.call(
                       arena.allocateFrom(name).address(), MFD_CLOEXEC, 0)));
       Files.setPosixFilePermissions(file.path(), PosixFilePermissions.fromString("rw-------"));
       return file;
@@ -103,32 +104,33 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
     try (Arena arena = Arena.ofConfined()) {
       long value = arena.allocateFrom(ValueLayout.JAVA_INT, SEND_BUFFER_BYTES).address();
       int _ =
-          SystemCall.SETSOCKOPT.call(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, value, Integer.BYTES);
+          LibcFunction.SETSOCKOPT.call(
+              descriptor, SOL_SOCKET, SO_SNDBUFFORCE, value, Integer.BYTES);
     }
   }
 
   /** Duplicates this descriptor onto {@code target}, and then closes this descriptor. */
   public void moveTo(NativeFileDescriptor target) throws IOException {
-    int result = SystemCall.DUP2.call(descriptor, target.descriptor, 0);
+    int result = LibcFunction.DUP2.call(descriptor, target.descriptor, 0);
     close();
-    SystemCall.check("duplicating a descriptor", result);
+    LibcFunction.check("duplicating a descriptor", result);
   }
 
   /** Reads one message and returns its length. */
   public int receive(MemorySegment into) throws IOException {
-    return SystemCall.check(
+    return LibcFunction.check(
         "reading from the kernel",
-        SystemCall.READ.call(descriptor, into.address(), into.byteSize()));
+        LibcFunction.READ.call(descriptor, into.address(), into.byteSize()));
   }
 
   /** Sends the first bytes of a segment as one message. */
   public void send(MemorySegment from, int length) throws IOException {
-    SystemCall.check(
-        "writing to the kernel", SystemCall.WRITE.call(descriptor, from.address(), length));
+    LibcFunction.check(
+        "writing to the kernel", LibcFunction.WRITE.call(descriptor, from.address(), length));
   }
 
   @Override
   public void close() {
-    int _ = SystemCall.CLOSE.call(descriptor, 0, 0);
+    int _ = LibcFunction.CLOSE.call(descriptor, 0, 0);
   }
 }

@@ -51,9 +51,10 @@ final class NbdChannel implements KernelBlockRequestChannel {
   }
 
   @Override
-  public Received receive(KernelRequest request) {
+  public ReceiveResult receive(KernelRequest request) {
     int message = log.messageStart(request);
-    if (!transfer(SystemCall.RECVMMSG, request, 0, HEADER, NbdProtocolConstants.REQUEST_BYTES, 0)) {
+    if (!transfer(
+        LibcFunction.RECVMMSG, request, 0, HEADER, NbdProtocolConstants.REQUEST_BYTES, 0)) {
       return incomplete();
     }
     checkState(
@@ -61,28 +62,28 @@ final class NbdChannel implements KernelBlockRequestChannel {
         "the kernel's NBD stream is corrupt");
     int command = wire.getShort(message + COMMAND);
     if (command == NbdProtocolConstants.CMD_DISC) {
-      return Received.CLOSED;
+      return ReceiveResult.CLOSED;
     }
     request.kind = kind(command, wire.getShort(message + FLAGS));
     request.offset = wire.getLong(message + OFFSET);
     request.length = Integer.toUnsignedLong(wire.getInt(message + LENGTH));
     if (transferred(request) == NbdProtocolConstants.REQUEST_BYTES
-        && !log.place(request, request.dataBytes())) {
-      return Received.NO_ROOM;
+        && !log.assignPages(request, request.dataBytes())) {
+      return ReceiveResult.NO_ROOM;
     }
     return transfer(
-            SystemCall.RECVMMSG,
+            LibcFunction.RECVMMSG,
             request,
             0,
             HEADER,
             NbdProtocolConstants.REQUEST_BYTES,
             payloadBytes(request))
-        ? Received.REQUEST
+        ? ReceiveResult.REQUEST
         : incomplete();
   }
 
-  private Received incomplete() {
-    return closed ? Received.CLOSED : Received.NOTHING;
+  private ReceiveResult incomplete() {
+    return closed ? ReceiveResult.CLOSED : ReceiveResult.NOTHING;
   }
 
   private static KernelRequest.Kind kind(int command, int flags) {
@@ -110,7 +111,7 @@ final class NbdChannel implements KernelBlockRequestChannel {
         request.errno == 0 && request.kind == KernelRequest.Kind.READ ? request.dataBytes() : 0;
     int before = NbdProtocolConstants.REQUEST_BYTES + payloadBytes(request);
     return transfer(
-            SystemCall.SENDMMSG,
+            LibcFunction.SENDMMSG,
             request,
             before,
             REPLY,
@@ -140,7 +141,7 @@ final class NbdChannel implements KernelBlockRequestChannel {
    * @param before the number of bytes that this slot transfers before the header
    */
   private boolean transfer(
-      SystemCall call,
+      LibcFunction call,
       KernelRequest request,
       int before,
       int header,
@@ -166,11 +167,11 @@ final class NbdChannel implements KernelBlockRequestChannel {
     int result =
         call.call(socket.descriptor(), log.address(message), 1, MSG_DONTWAIT | MSG_NOSIGNAL, 0);
     closed |=
-        result == -SystemCall.EPIPE
-            || result == -SystemCall.ECONNRESET
+        result == -LibcFunction.EPIPE
+            || result == -LibcFunction.ECONNRESET
             || (result > 0 && transferred(request) == total);
     checkState(
-        closed || result > 0 || result == -SystemCall.EAGAIN,
+        closed || result > 0 || result == -LibcFunction.EAGAIN,
         "the kernel's NBD socket failed with errno %s",
         -result);
     return transferred(request) == end;

@@ -23,21 +23,21 @@ interface NodeConnection {
   void flush(NonBlockingNbdConnection.Completion completion);
 
   /** A connection over NBD. */
-  record OverNbd(NonBlockingNbdConnection pipeline) implements NodeConnection {
+  record OverNbd(NonBlockingNbdConnection connection) implements NodeConnection {
     @Override
     public int maxRequestBytes() {
-      return pipeline.blockSizes().maximum();
+      return connection.blockSizes().maximum();
     }
 
     @Override
     public void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion) {
-      pipeline.read(offset, into, completion);
+      connection.read(offset, into, completion);
     }
 
     @Override
     public void write(
         long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion) {
-      pipeline.write(offset, from, completion);
+      connection.write(offset, from, completion);
     }
 
     @Override
@@ -46,12 +46,12 @@ interface NodeConnection {
         int length,
         boolean keepAllocated,
         NonBlockingNbdConnection.Completion completion) {
-      pipeline.writeZeroes(offset, length, keepAllocated, completion);
+      connection.writeZeroes(offset, length, keepAllocated, completion);
     }
 
     @Override
     public void flush(NonBlockingNbdConnection.Completion completion) {
-      pipeline.flush(completion);
+      connection.flush(completion);
     }
   }
 }

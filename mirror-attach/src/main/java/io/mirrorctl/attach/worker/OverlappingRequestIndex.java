@@ -29,13 +29,13 @@ final class OverlappingRequestIndex {
   }
 
   void add(KernelRequest request) {
-    for (int i = span(request) - 1; i >= 0; i--) {
+    for (int i = bucketCount(request) - 1; i >= 0; i--) {
       buckets.get(bucket(request.offset, i)).add(request);
     }
   }
 
   void remove(KernelRequest request) {
-    for (int i = span(request) - 1; i >= 0; i--) {
+    for (int i = bucketCount(request) - 1; i >= 0; i--) {
       buckets.get(bucket(request.offset, i)).remove(request);
     }
   }
@@ -43,7 +43,7 @@ final class OverlappingRequestIndex {
   /** Returns the other requests that overlap the given request, oldest first. */
   List<KernelRequest> overlapping(KernelRequest request) {
     List<KernelRequest> found = new ArrayList<>();
-    for (int i = span(request) - 1; i >= 0; i--) {
+    for (int i = bucketCount(request) - 1; i >= 0; i--) {
       int bucket = bucket(request.offset, i);
       for (KernelRequest other : buckets.get(bucket)) {
         // Two requests can share many buckets. Count the overlap only in the bucket where it
@@ -61,7 +61,7 @@ final class OverlappingRequestIndex {
     return found;
   }
 
-  private static int span(KernelRequest request) {
+  private static int bucketCount(KernelRequest request) {
     return (int)
         Math.min(
             BUCKETS, ((request.end() - 1) >> REGION_SHIFT) - (request.offset >> REGION_SHIFT) + 1);

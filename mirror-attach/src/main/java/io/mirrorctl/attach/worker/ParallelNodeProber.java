@@ -37,7 +37,7 @@ final class ParallelNodeProber {
 
     /** Throws the probe's exception if the probe failed. */
     void check() throws IOException {
-      boolean _ = Await.joined(outcome);
+      boolean _ = Await.join(outcome);
     }
   }
 
@@ -63,14 +63,15 @@ final class ParallelNodeProber {
       for (int i = 0; i < pending.length; i++) {
         Result result = pending[cursor];
         cursor = (cursor + 1) % pending.length;
-        if (Await.ends(result.outcome, HEAD_START.minusMillis(env.millis() - result.startMillis))) {
+        if (Await.completesWithin(
+            result.outcome, HEAD_START.minusMillis(env.millis() - result.startMillis))) {
           pending[result.node] = null;
           return result;
         }
       }
       var outcomes =
           Arrays.stream(pending).map(Result::outcome).toArray(CompletableFuture<?>[]::new);
-      boolean _ = Await.ends(CompletableFuture.anyOf(outcomes), HEAD_START);
+      boolean _ = Await.completesWithin(CompletableFuture.anyOf(outcomes), HEAD_START);
     }
   }
 

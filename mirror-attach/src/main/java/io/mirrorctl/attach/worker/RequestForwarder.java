@@ -42,14 +42,14 @@ final class RequestForwarder {
    */
   private static final int BATCH_BYTES = 1 << 20;
 
-  private static final long RETRY_MILLIS = 500;
+  private static final long RETRY_DELAY_MILLIS = 500;
 
   /**
    * How long to keep retrying a failing request. This limit applies when the array refuses a write
-   * that is being replayed. It also applies to a request that hangs every time it is sent on
-   * a new connection.
+   * that is being replayed. It also applies to a request that hangs every time it is sent on a new
+   * connection.
    */
-  private static final long GIVE_UP_MILLIS = 60_000;
+  private static final long RETRY_TIMEOUT_MILLIS = 60_000;
 
   /**
    * The time after which a request in flight counts as stalled. If the connection then breaks, the
@@ -72,7 +72,8 @@ final class RequestForwarder {
 
   private @Nullable NodeConnection node;
   private @Nullable KernelRequest incoming;
-  private KernelBlockRequestChannel.Received intake = KernelBlockRequestChannel.Received.REQUEST;
+  private KernelBlockRequestChannel.ReceiveResult lastReceiveResult =
+      KernelBlockRequestChannel.ReceiveResult.REQUEST;
   private int bytesInFlight;
   private long retryAtMillis;
   private long reclaimAtMillis = Long.MIN_VALUE;
@@ -112,12 +113,13 @@ final class RequestForwarder {
    * the limits allow.
    *
    * @param readable whether the kernel may have new requests
-   * @throws DeviceException if the caller must close the connection and call {@link #disconnected}
+   * @throws DeviceException if the caller must close the connection and call {@link
+   *     #onDisconnected}
    */
   void advance(boolean readable) throws DeviceException {
     replies.send();
-    if (intake != KernelBlockRequestChannel.Received.CLOSED
-        && (readable || intake != KernelBlockRequestChannel.Received.NOTHING)) {
+    if (lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.CLOSED
+        && (readable || lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NOTHING)) {
       receiveBatch();
     }
     if (log.isRevoked()) {
@@ -131,8 +133,8 @@ final class RequestForwarder {
       queued.addAll(delayed);
       delayed.clear();
     }
-    if (intake == KernelBlockRequestChannel.Received.NO_ROOM) {
-      reclaimRoom();
+    if (lastReceiveResult == KernelBlockRequestChannel.ReceiveResult.NO_ROOM) {
+      reclaimLogSpace();
     }
     flushes.dispatch(node);
     while (node != null
@@ -150,11 +152,11 @@ final class RequestForwarder {
         incoming = log.allocate();
       }
       if (incoming == null) {
-        intake = KernelBlockRequestChannel.Received.NO_ROOM;
+        lastReceiveResult = KernelBlockRequestChannel.ReceiveResult.NO_ROOM;
         return;
       }
-      intake = kernel.receive(incoming);
-      if (intake != KernelBlockRequestChannel.Received.REQUEST) {
+      lastReceiveResult = kernel.receive(incoming);
+      if (lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.REQUEST) {
         return;
       }
       bytes += incoming.dataBytes();
@@ -169,7 +171,7 @@ final class RequestForwarder {
       flush(success -> replies.finish(request, success));
     } else if (request.length == 0 || request.length > log.deviceBytes() - request.offset) {
       replies.finish(request, request.length == 0);
-    } else if (request.isChange()) {
+    } else if (request.modifiesData()) {
       changes.add(request);
     } else {
       queued.add(request);
@@ -180,15 +182,15 @@ final class RequestForwarder {
    * Requests a flush to free space in the request log. This flush is needed when the log is less
    * than half full but too fragmented for the next request.
    */
-  private void reclaimRoom() {
+  private void reclaimLogSpace() {
     boolean idle = inFlight.isEmpty() && queued.isEmpty() && !flushes.isRequested();
     if (idle && !changes.isEmpty() && env.millis() >= reclaimAtMillis) {
-      flush(success -> reclaimAtMillis = env.millis() + (success ? 0 : RETRY_MILLIS));
+      flush(success -> reclaimAtMillis = env.millis() + (success ? 0 : RETRY_DELAY_MILLIS));
     }
   }
 
   private void start(KernelRequest request) {
-    if (request.isChange() && !changes.takeTurn(request)) {
+    if (request.modifiesData() && !changes.tryStart(request)) {
       return;
     }
     request.progress = KernelRequest.Progress.IN_FLIGHT;
@@ -200,10 +202,10 @@ final class RequestForwarder {
   }
 
   private void sendNextPart(KernelRequest request) {
-    long end = request.isChange() ? request.end() : skipLoggedData(request);
+    long end = request.modifiesData() ? request.end() : skipLoggedData(request);
     long offset = request.offset + request.completedBytes;
     if (offset == request.end()) {
-      succeeded(request);
+      onSuccess(request);
       return;
     }
     int length = (int) Math.min(end - offset, requireNonNull(node).maxRequestBytes());
@@ -213,7 +215,7 @@ final class RequestForwarder {
             request.completedBytes += length;
             sendNextPart(request);
           } else {
-            rejected(request, error);
+            onError(request, error);
           }
         };
     request.sentMillis = env.millis();
@@ -250,10 +252,10 @@ final class RequestForwarder {
     request.progress = KernelRequest.Progress.QUEUED;
   }
 
-  private void succeeded(KernelRequest request) {
+  private void onSuccess(KernelRequest request) {
     endAttempt(request);
-    if (request.isChange()) {
-      changes.applied(request);
+    if (request.modifiesData()) {
+      changes.onApplied(request);
     } else if (request.generation != changes.generation()) {
       queued.add(request);
     } else {
@@ -261,7 +263,7 @@ final class RequestForwarder {
     }
   }
 
-  private void rejected(KernelRequest request, DeviceException error) {
+  private void onError(KernelRequest request, DeviceException error) {
     endAttempt(request);
     // NBD also reports a write beyond the end of a shrunken array as ENOSPC.
     if (error.failure() == IoFailure.NO_SPACE && request.end() <= arrayBytes) {
@@ -269,12 +271,14 @@ final class RequestForwarder {
       retryLater(request);
     } else if (request.isAcknowledged()) {
       request.firstRefusalMillis = Math.min(request.firstRefusalMillis, env.millis());
-      if (env.millis() - request.firstRefusalMillis < GIVE_UP_MILLIS) {
+      if (env.millis() - request.firstRefusalMillis < RETRY_TIMEOUT_MILLIS) {
         retryLater(request);
       } else {
-        giveUp(request, error);
+        logAndFail(request, error);
       }
-    } else if (!request.isChange() && !request.gapsOnly && !changes.overlay(request).isEmpty()) {
+    } else if (!request.modifiesData()
+        && !request.gapsOnly
+        && !changes.overlay(request).isEmpty()) {
       request.gapsOnly = true;
       queued.add(request);
     } else {
@@ -285,12 +289,12 @@ final class RequestForwarder {
 
   private void retryLater(KernelRequest request) {
     if (delayed.isEmpty()) {
-      retryAtMillis = env.millis() + RETRY_MILLIS;
+      retryAtMillis = env.millis() + RETRY_DELAY_MILLIS;
     }
     delayed.add(request);
   }
 
-  private void giveUp(KernelRequest request, IOException cause) {
+  private void logAndFail(KernelRequest request, IOException cause) {
     if (!request.isAcknowledged()) {
       LOG.log(
           System.Logger.Level.WARNING,
@@ -307,14 +311,14 @@ final class RequestForwarder {
   }
 
   private void fail(KernelRequest request) {
-    if (request.isChange()) {
-      changes.failed(request);
+    if (request.modifiesData()) {
+      changes.onFailed(request);
     } else {
       replies.finish(request, false);
     }
   }
 
-  void connected(NodeConnection connection) {
+  void onConnected(NodeConnection connection) {
     node = connection;
   }
 
@@ -322,12 +326,12 @@ final class RequestForwarder {
    * Queues all requests to be resent after a lost connection. The old connection must not complete
    * any more requests.
    */
-  void disconnected(IOException cause) {
+  void onDisconnected(IOException cause) {
     node = null;
     for (KernelRequest request : List.copyOf(inFlight)) {
       endAttempt(request);
       if (recordStall(request)) {
-        giveUp(request, cause);
+        logAndFail(request, cause);
       } else {
         queued.add(request);
       }
@@ -337,11 +341,11 @@ final class RequestForwarder {
       // Replaying the writes now could make the next connection time out as well.
       changes.deferReplay();
     }
-    flushes.disconnected(timedOut);
+    flushes.onDisconnected(timedOut);
     queued.addAll(delayed);
     delayed.clear();
     awaitingSpace.clear();
-    queued.removeIf(KernelRequest::isChange);
+    queued.removeIf(KernelRequest::modifiesData);
     changes.replay();
   }
 
@@ -357,19 +361,20 @@ final class RequestForwarder {
     }
     request.stalls++;
     request.stalledMillis += waited;
-    return request.stalls >= MAX_STALLS && request.stalledMillis >= GIVE_UP_MILLIS;
+    return request.stalls >= MAX_STALLS && request.stalledMillis >= RETRY_TIMEOUT_MILLIS;
   }
 
   /**
    * Records the array's current size. The attached device grows with the array but never shrinks.
    */
-  void resized(long bytes) {
+  void onResized(long bytes) {
     arrayBytes = bytes;
     log.growTo(bytes);
   }
 
   /**
-   * Reports the device's size, which is the largest size that the array has had, to the kernel. This method must be called before the block device is resized.
+   * Reports the device's size, which is the largest size that the array has had, to the kernel.
+   * This method must be called before the block device is resized.
    */
   void announceSize() throws IOException {
     kernel.growTo(log.deviceBytes());
@@ -384,8 +389,8 @@ final class RequestForwarder {
   }
 
   /** Returns the result of the last attempt to receive a request. */
-  KernelBlockRequestChannel.Received intake() {
-    return intake;
+  KernelBlockRequestChannel.ReceiveResult lastReceiveResult() {
+    return lastReceiveResult;
   }
 
   boolean hasUnsentReplies() {

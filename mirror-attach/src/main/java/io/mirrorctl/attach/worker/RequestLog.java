@@ -21,7 +21,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
  * request directly into the shared memory, so a request is never lost when the worker dies. The
- * state of a slot changes with a single write to memory. The slot's other fields are written first, so they are valid when the new state becomes visible.
+ * state of a slot changes with a single write to memory. The slot's other fields are written first,
+ * so they are valid when the new state becomes visible.
  *
  * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The
  * reserve keeps the device working even if the rest of the log is full of writes that the array has
@@ -36,13 +37,13 @@ public final class RequestLog {
   /** The number of pages, and of slots, that may hold acknowledged writes. */
   static final int CAPACITY = 8192;
 
-  private static final int TOTAL = CAPACITY + 1024;
+  private static final int TOTAL_CAPACITY = CAPACITY + 1024;
   private static final int SLOT_BYTES = 160;
-  private static final int DATA_START = PAGE_BYTES + TOTAL * SLOT_BYTES;
-  static final int BYTES = DATA_START + TOTAL * PAGE_BYTES;
+  private static final int DATA_START = PAGE_BYTES + TOTAL_CAPACITY * SLOT_BYTES;
+  static final int BYTES = DATA_START + TOTAL_CAPACITY * PAGE_BYTES;
 
   /** The first eight bytes: "mctllog1" in little-endian order. */
-  private static final long LAYOUT = 0x31676f6c6c74636dL;
+  private static final long MAGIC = 0x31676f6c6c74636dL;
 
   // Offsets in the header.
   private static final int DEVICE_BYTES = 8;
@@ -61,8 +62,8 @@ public final class RequestLog {
   private final ByteBuffer memory;
   private final long address;
   private final Runnable afterTransition;
-  private final BitSet usedSlots = new BitSet(TOTAL);
-  private final BitSet usedPages = new BitSet(TOTAL);
+  private final BitSet usedSlots = new BitSet(TOTAL_CAPACITY);
+  private final BitSet usedPages = new BitSet(TOTAL_CAPACITY);
   private long lastSequence;
 
   /**
@@ -72,9 +73,9 @@ public final class RequestLog {
    */
   RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
     this.memory = memory.order(ByteOrder.nativeOrder());
-    this.address = SystemCall.address(memory);
+    this.address = LibcFunction.address(memory);
     this.afterTransition = afterTransition;
-    if (memory.capacity() != BYTES || memory.getLong(0) != LAYOUT) {
+    if (memory.capacity() != BYTES || memory.getLong(0) != MAGIC) {
       throw new IOException(
           "the request log has an unknown layout; install the version that attached the array");
     }
@@ -94,7 +95,7 @@ public final class RequestLog {
   }
 
   static ByteBuffer header(long deviceBytes) {
-    return SystemCall.struct(PAGE_BYTES).putLong(0, LAYOUT).putLong(DEVICE_BYTES, deviceBytes);
+    return LibcFunction.struct(PAGE_BYTES).putLong(0, MAGIC).putLong(DEVICE_BYTES, deviceBytes);
   }
 
   /**
@@ -116,7 +117,7 @@ public final class RequestLog {
    * received SIGKILL during that page fault, the kernel would fail the request.
    */
   private void populate() {
-    if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
+    if (LibcFunction.MLOCK.call(address, BYTES, 0) < 0) {
       System.getLogger(RequestLog.class.getName())
           .log(
               System.Logger.Level.WARNING,
@@ -131,8 +132,8 @@ public final class RequestLog {
   /** Takes over the log and returns the requests that it holds, oldest first. */
   List<KernelRequest> recover() {
     List<KernelRequest> found = new ArrayList<>();
-    for (int slot = 0; slot < TOTAL; slot++) {
-      if (memory.getInt(start(slot) + STATE) != KernelRequest.State.FREE.ordinal()) {
+    for (int slot = 0; slot < TOTAL_CAPACITY; slot++) {
+      if (memory.getInt(slotStart(slot) + STATE) != KernelRequest.State.FREE.ordinal()) {
         KernelRequest request = load(slot);
         usedSlots.set(slot);
         if (request.state != KernelRequest.State.RECEIVING) {
@@ -147,7 +148,7 @@ public final class RequestLog {
   }
 
   private KernelRequest load(int slot) {
-    int at = start(slot);
+    int at = slotStart(slot);
     var request = new KernelRequest(slot);
     request.state = KernelRequest.State.values()[memory.getInt(at + STATE)];
     request.kind = KernelRequest.Kind.values()[memory.getInt(at + KIND)];
@@ -162,12 +163,12 @@ public final class RequestLog {
   /** Returns a zeroed slot for the next message, or null if none is free. */
   @Nullable KernelRequest allocate() {
     int slot = usedSlots.nextClearBit(0);
-    if (slot == TOTAL) {
+    if (slot == TOTAL_CAPACITY) {
       return null;
     }
     usedSlots.set(slot);
     for (int at = 0; at < SLOT_BYTES; at += Long.BYTES) {
-      memory.putLong(start(slot) + at, 0);
+      memory.putLong(slotStart(slot) + at, 0);
     }
     var request = new KernelRequest(slot);
     transition(request, KernelRequest.State.RECEIVING);
@@ -178,17 +179,17 @@ public final class RequestLog {
    * Finds free data pages for the request that is being received. Returns false if no gap is large
    * enough.
    */
-  boolean place(KernelRequest request, int bytes) {
+  boolean assignPages(KernelRequest request, int bytes) {
     int pages = Math.ceilDiv(bytes, PAGE_BYTES);
     int first = usedPages.nextClearBit(0);
-    while (first + pages <= TOTAL) {
-      int obstacle = usedPages.previousSetBit(first + pages - 1);
-      if (obstacle < first) {
+    while (first + pages <= TOTAL_CAPACITY) {
+      int lastUsedPage = usedPages.previousSetBit(first + pages - 1);
+      if (lastUsedPage < first) {
         request.page = first;
-        memory.putInt(start(request.slot) + PAGE, first);
+        memory.putInt(slotStart(request.slot) + PAGE, first);
         return true;
       }
-      first = usedPages.nextClearBit(obstacle);
+      first = usedPages.nextClearBit(lastUsedPage);
     }
     return false;
   }
@@ -197,7 +198,7 @@ public final class RequestLog {
    * Assigns a sequence number to a completely received request, and marks its data pages as used.
    */
   void commit(KernelRequest request) {
-    int at = start(request.slot);
+    int at = slotStart(request.slot);
     request.sequence = ++lastSequence;
     memory.putInt(at + KIND, request.kind.ordinal()).putLong(at + SEQUENCE, request.sequence);
     memory.putLong(at + OFFSET, request.offset).putLong(at + LENGTH, request.length);
@@ -206,7 +207,7 @@ public final class RequestLog {
   }
 
   void transition(KernelRequest request, KernelRequest.State state) {
-    int at = start(request.slot);
+    int at = slotStart(request.slot);
     memory.putInt(at + ERRNO, request.errno);
     VarHandle.releaseFence();
     memory.putInt(at + STATE, state.ordinal());
@@ -255,14 +256,14 @@ public final class RequestLog {
    * {@link KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
-    return start(request.slot) + MESSAGE;
+    return slotStart(request.slot) + MESSAGE;
   }
 
   int dataStart(KernelRequest request) {
     return DATA_START + request.page * PAGE_BYTES;
   }
 
-  private static int start(int slot) {
+  private static int slotStart(int slot) {
     return PAGE_BYTES + slot * SLOT_BYTES;
   }
 

@@ -69,9 +69,10 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a write, discard or zeroing request may be sent now. If an overlapping request blocks it, it is queued again when the blocking request completes.
+   * Returns whether a write, discard or zeroing request may be sent now. If an overlapping request
+   * blocks it, it is queued again when the blocking request completes.
    */
-  boolean takeTurn(KernelRequest change) {
+  boolean tryStart(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
     for (int i = others.size() - 1; i >= 0; i--) {
       KernelRequest other = others.get(i);
@@ -85,14 +86,14 @@ final class UnflushedWriteQueue {
     return true;
   }
 
-  private void endTurn(KernelRequest change) {
+  private void releaseWaiters(KernelRequest change) {
     replaying.remove(change);
     change.waiters.forEach(enqueue);
     change.waiters.clear();
   }
 
   /** Records that the node has executed a request that modifies data. */
-  void applied(KernelRequest change) {
+  void onApplied(KernelRequest change) {
     change.progress = KernelRequest.Progress.APPLIED;
     change.firstRefusalMillis = KernelRequest.NEVER;
     appliedPages += change.pages();
@@ -106,13 +107,13 @@ final class UnflushedWriteQueue {
         supersede(older, change);
       }
     }
-    endTurn(change);
+    releaseWaiters(change);
   }
 
   private void supersede(KernelRequest older, KernelRequest newer) {
-    boolean hidden =
+    boolean fullyOverwritten =
         newer.isAcknowledged() && newer.offset <= older.offset && older.end() <= newer.end();
-    if (hidden && older.progress != KernelRequest.Progress.QUEUED) {
+    if (fullyOverwritten && older.progress != KernelRequest.Progress.QUEUED) {
       remove(older, true);
     } else if (older.progress != KernelRequest.Progress.APPLIED) {
       log.copyOverlap(newer, older);
@@ -123,14 +124,14 @@ final class UnflushedWriteQueue {
    * Marks a change as failed. An acknowledged write stays in the request log, because the log may
    * hold the only copy of the write's data.
    */
-  void failed(KernelRequest change) {
+  void onFailed(KernelRequest change) {
     if (change.isAcknowledged()) {
       change.progress = KernelRequest.Progress.REFUSED;
       refused.add(change);
     } else {
       remove(change, false);
     }
-    endTurn(change);
+    releaseWaiters(change);
   }
 
   private void remove(KernelRequest change, boolean success) {
@@ -179,7 +180,7 @@ final class UnflushedWriteQueue {
 
   /** Postpones the replay of the remaining writes until the next flush. */
   void deferReplay() {
-    List.copyOf(replaying).forEach(this::failed);
+    List.copyOf(replaying).forEach(this::onFailed);
   }
 
   void retryRefused() {
@@ -188,7 +189,7 @@ final class UnflushedWriteQueue {
   }
 
   void failWriteThrough() {
-    List.copyOf(writeThrough).forEach(this::failed);
+    List.copyOf(writeThrough).forEach(this::onFailed);
   }
 
   /**
@@ -207,7 +208,8 @@ final class UnflushedWriteQueue {
 
   /**
    * Returns a counter that increases whenever a replayed write is removed from the request log. If
-   * the counter changes during a read, the read must be repeated. It may have missed the write twice: on the disks before the replay, and in the log after the removal.
+   * the counter changes during a read, the read must be repeated. It may have missed the write
+   * twice: on the disks before the replay, and in the log after the removal.
    */
   long generation() {
     return generation;

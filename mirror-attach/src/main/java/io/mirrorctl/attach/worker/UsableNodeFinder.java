@@ -38,7 +38,7 @@ public final class UsableNodeFinder {
   private final WorkerConfig config;
   private final NbdClientConfig client;
   private final Env env;
-  private final ArrayUuidVerifier array = new ArrayUuidVerifier();
+  private final ArrayUuidVerifier uuidVerifier = new ArrayUuidVerifier();
   private Duration delay = Duration.ZERO;
   private long foundMillis;
 
@@ -46,7 +46,7 @@ public final class UsableNodeFinder {
     this.config = config;
     this.client = clientConfig(config.tls());
     this.env = env;
-    array.check(config.description());
+    uuidVerifier.check(config.description());
   }
 
   private static NbdClientConfig clientConfig(NbdClientTls tls) {
@@ -96,65 +96,65 @@ public final class UsableNodeFinder {
    *
    * @param first the index of the preferred node
    * @param deviceBytes the minimum size that the array must have
-   * @param obstacles receives the reason for each failed attempt
+   * @param onFailure receives the reason for each failed attempt
    * @throws IOException if the client is refused permanently
    */
-  Found<NonBlockingNbdConnection> reattach(int first, long deviceBytes, Consumer<String> obstacles)
+  Found<NonBlockingNbdConnection> reattach(int first, long deviceBytes, Consumer<String> onFailure)
       throws IOException, InterruptedException {
     if (env.millis() - foundMillis >= STABLE_MILLIS) {
       delay = Duration.ZERO;
     }
-    var probes = new ParallelNodeProber(config.nodes().size(), first, this::sizeAt, env);
+    var probes = new ParallelNodeProber(config.nodes().size(), first, this::querySize, env);
     while (true) {
       env.sleep(delay);
       delay = BACKOFF.after(delay);
       ParallelNodeProber.Result probe = probes.next();
       try {
         probe.check();
-        NonBlockingNbdConnection pipeline = connect(probe.node(), deviceBytes);
+        NonBlockingNbdConnection connection = connect(probe.node(), deviceBytes);
         foundMillis = env.millis();
-        return new Found<>(probe.node(), pipeline);
+        return new Found<>(probe.node(), connection);
       } catch (IOException e) {
         String reason = String.valueOf(e.getMessage());
         if (reason.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)) {
           throw e;
         }
-        obstacles.accept(reason);
+        onFailure.accept(reason);
       }
     }
   }
 
   /** Queries the array's size on a node. Any thread may call this method. */
-  long sizeAt(int node) throws IOException {
+  long querySize(int node) throws IOException {
     return NbdExportInfoQuery.sizeBytes(config.nodes().get(node), client, env);
   }
 
   private NonBlockingNbdConnection connect(int node, long deviceBytes) throws IOException {
-    NonBlockingNbdConnection pipeline =
+    NonBlockingNbdConnection connection =
         NonBlockingNbdConnection.reattach(config.nodes().get(node), client, config.client(), env);
     try {
-      array.check(pipeline.description());
+      uuidVerifier.check(connection.description());
     } catch (DeviceException e) {
-      pipeline.detach(); // Otherwise, the other array would stay reserved for this host.
+      connection.detach(); // Otherwise, the other array would stay reserved for this host.
       throw e;
     }
     try {
-      if (pipeline.sizeBytes() < deviceBytes) {
+      if (connection.sizeBytes() < deviceBytes) {
         throw new IOException(
             "the size of the array is now %d bytes instead of %d; detach it and attach it again"
-                .formatted(pipeline.sizeBytes(), deviceBytes));
+                .formatted(connection.sizeBytes(), deviceBytes));
       }
       // Test the node with a read, because a node that cannot reach the disks then closes the
       // connection. The sector is random, because a particular sector may be slow.
-      int sector = pipeline.blockSizes().minimum();
-      pipeline.read(
+      int sector = connection.blockSizes().minimum();
+      connection.read(
           env.random().nextLong(deviceBytes / sector) * sector,
           ByteBuffer.allocate(sector),
           _ -> {});
-      pipeline.drain(Timeouts.NODE_REQUEST);
-      return pipeline;
+      connection.drain(Timeouts.NODE_REQUEST);
+      return connection;
     } catch (IOException e) {
-      pipeline.close();
+      connection.close();
       throw e;
     }
   }

@@ -45,7 +45,7 @@ public final class Worker {
     // Ignore these signals. They may be sent to a whole login session, but the supervisor still
     // needs the worker in order to unmount.
     for (int signal : new int[] {SIGHUP, SIGINT, SIGTERM}) {
-      int _ = SystemCall.SIGNAL.call(signal, SIG_IGN, 0);
+      int _ = LibcFunction.SIGNAL.call(signal, SIG_IGN, 0);
     }
     try (var supervisor =
         new SupervisorWorkerChannel(SocketChannel.open(UnixDomainSocketAddress.of(socket)))) {
@@ -68,16 +68,17 @@ public final class Worker {
       // An unsuitable Java runtime must fail here, before this worker takes over the device.
       NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
     }
-    supervisor.send(SupervisorWorkerChannel.Type.READY, String.join("\n", ownFiles(config.tls())));
-    SupervisorWorkerChannel.Message order = supervisor.receive();
-    if (order.type() == SupervisorWorkerChannel.Type.SERVE) {
+    supervisor.send(
+        SupervisorWorkerChannel.Type.READY, String.join("\n", requiredFiles(config.tls())));
+    SupervisorWorkerChannel.Message message = supervisor.receive();
+    if (message.type() == SupervisorWorkerChannel.Type.SERVE) {
       var loop = new EventLoop(config, log, supervisor, env);
       env.io().execute(() -> receiveCommands(supervisor, loop));
-      loop.run(Integer.parseInt(order.text()));
+      loop.run(Integer.parseInt(message.text()));
     }
   }
 
-  private static List<String> ownFiles(NbdClientTls tls) throws IOException {
+  private static List<String> requiredFiles(NbdClientTls tls) throws IOException {
     // This lookup opens every jar, so that an upgrade cannot remove a jar that the worker needs
     // later.
     long _ = Worker.class.getClassLoader().resources("no such resource").count();

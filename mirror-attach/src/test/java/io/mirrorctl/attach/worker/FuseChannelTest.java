@@ -56,7 +56,8 @@ class FuseChannelTest {
             Env.system().io(),
             () -> {
               try (kernel) {
-                while (worker.path.intake() != KernelBlockRequestChannel.Received.CLOSED) {
+                while (worker.path.lastReceiveResult()
+                    != KernelBlockRequestChannel.ReceiveResult.CLOSED) {
                   worker.step();
                   LockSupport.parkNanos(200_000);
                 }

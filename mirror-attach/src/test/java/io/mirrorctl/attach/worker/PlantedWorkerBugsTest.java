@@ -38,7 +38,7 @@ class PlantedWorkerBugsTest {
             bug(
                 "worker-order: overlapping changes are sent together",
                 "RequestForwarder",
-                "!changes.takeTurn(request)",
+                "!changes.tryStart(request)",
                 "false"),
             KILLS,
             "but was"),

@@ -40,7 +40,7 @@ class RequestLogTest {
   @Test
   void theFirstLayoutIsStillRead() throws IOException {
     ByteBuffer memory =
-        SystemCall.struct(39_227_392).put(0, "mctllog1".getBytes(UTF_8)).putLong(8, 1 << 20);
+        LibcFunction.struct(39_227_392).put(0, "mctllog1".getBytes(UTF_8)).putLong(8, 1 << 20);
     memory
         .position(4096 + 160)
         .putInt(4)

@@ -39,9 +39,10 @@ final class SimulatedDevice implements AutoCloseable {
   private IntSupplier chunk = () -> Integer.MAX_VALUE;
 
   SimulatedDevice(VolatileCacheNodes nodes, long seed) {
-    ByteBuffer pair = SystemCall.struct(8);
+    ByteBuffer pair = LibcFunction.struct(8);
     assertThat(
-            SystemCall.SOCKETPAIR.call(AF_UNIX, NONBLOCKING_STREAM, 0, SystemCall.address(pair), 0))
+            LibcFunction.SOCKETPAIR.call(
+                AF_UNIX, NONBLOCKING_STREAM, 0, LibcFunction.address(pair), 0))
         .isZero();
     client = new NativeFileDescriptor(pair.getInt(0));
     server = new NativeFileDescriptor(pair.getInt(4));
@@ -52,8 +53,8 @@ final class SimulatedDevice implements AutoCloseable {
   void fragment(Random random) {
     chunk = () -> 1 + random.nextInt(random.nextInt(4) == 0 ? 30 : 16_000);
     assertThat(
-            SystemCall.SETSOCKOPT.call(
-                server.descriptor(), SOL_SOCKET, SO_SNDBUF, SystemCall.address(header), 4))
+            LibcFunction.SETSOCKOPT.call(
+                server.descriptor(), SOL_SOCKET, SO_SNDBUF, LibcFunction.address(header), 4))
         .isZero();
   }
 
@@ -78,11 +79,11 @@ final class SimulatedDevice implements AutoCloseable {
 
   void run(int steps) {
     for (int i = 0; i < steps; i++) {
-      while (!outgoing.isEmpty() && transfer(SystemCall.WRITE, outgoing.peek())) {
+      while (!outgoing.isEmpty() && transfer(LibcFunction.WRITE, outgoing.peek())) {
         outgoing.remove();
       }
       worker.step();
-      if (transfer(SystemCall.READ, header)) {
+      if (transfer(LibcFunction.READ, header)) {
         receiveReply();
       }
     }
@@ -95,19 +96,19 @@ final class SimulatedDevice implements AutoCloseable {
     Call call = pending.get(header.getLong(8));
     assertThat(call).as("the request for a reply").isNotNull();
     call.errno = header.getInt(4);
-    if (call.errno != 0 || transfer(SystemCall.READ, call.data)) {
+    if (call.errno != 0 || transfer(LibcFunction.READ, call.data)) {
       pending.remove(header.getLong(8));
       call.done = true;
       header.clear();
     }
   }
 
-  private boolean transfer(SystemCall function, ByteBuffer buffer) {
+  private boolean transfer(LibcFunction function, ByteBuffer buffer) {
     if (buffer.hasRemaining()) {
       int bytes =
           function.call(
               client.descriptor(),
-              SystemCall.address(buffer),
+              LibcFunction.address(buffer),
               Math.min(chunk.getAsInt(), buffer.remaining()));
       buffer.position(buffer.position() + Math.max(0, bytes));
     }

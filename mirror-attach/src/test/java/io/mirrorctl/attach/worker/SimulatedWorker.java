@@ -78,7 +78,7 @@ final class SimulatedWorker {
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    path = new RequestForwarder(log, new MortalChannel(channels.apply(log)), 2, env);
+    path = new RequestForwarder(log, new KillableChannel(channels.apply(log)), 2, env);
     alive = true;
   }
 
@@ -101,7 +101,7 @@ final class SimulatedWorker {
   }
 
   synchronized void resized(long bytes) {
-    path.resized(bytes);
+    path.onResized(bytes);
   }
 
   synchronized void announceSize() throws IOException {
@@ -132,7 +132,7 @@ final class SimulatedWorker {
       if (!connected && reachable) {
         nodes.connect();
         connected = true;
-        path.connected(new Connection());
+        path.onConnected(new Connection());
       }
       if (!holdReadReplies) {
         network.addAll(heldReplies);
@@ -146,20 +146,20 @@ final class SimulatedWorker {
     } catch (DeviceException e) {
       nanos += e.failure() == IoFailure.TIMEOUT ? path.timeout().toNanos() : 0;
       disconnect();
-      path.disconnected(e);
+      path.onDisconnected(e);
     }
   }
 
-  private final class MortalChannel implements KernelBlockRequestChannel {
+  private final class KillableChannel implements KernelBlockRequestChannel {
     private final KernelBlockRequestChannel real;
 
-    MortalChannel(KernelBlockRequestChannel real) {
+    KillableChannel(KernelBlockRequestChannel real) {
       this.real = real;
     }
 
     @Override
-    public Received receive(KernelRequest request) {
-      Received result = real.receive(request);
+    public ReceiveResult receive(KernelRequest request) {
+      ReceiveResult result = real.receive(request);
       mayBeKilled();
       return result;
     }

@@ -41,7 +41,7 @@ class UsableNodeFinderTest {
     server.close();
   }
 
-  private UsableNodeFinder search(String... exports) throws IOException {
+  private UsableNodeFinder finder(String... exports) throws IOException {
     var config =
         new WorkerConfig(
             Stream.of(exports).map(server::uri).map(NbdUri::parse).toList(),
@@ -56,13 +56,13 @@ class UsableNodeFinderTest {
   }
 
   private NonBlockingNbdConnection connect() throws Exception {
-    return search("vol").reattach(0, BYTES, obstacles::add).connection();
+    return finder("vol").reattach(0, BYTES, obstacles::add).connection();
   }
 
   @Test
   void anArrayThatHasShrunkIsNotUsed() {
     assertThatThrownBy(() ->
-            search("vol")
+            finder("vol")
                 .reattach(
                     0,
                     2 * BYTES,
@@ -74,7 +74,7 @@ class UsableNodeFinderTest {
 
   @Test
   void aNodeWithoutTheArrayIsSkipped() throws Exception {
-    var found = search("missing", "vol").reattach(0, BYTES, obstacles::add);
+    var found = finder("missing", "vol").reattach(0, BYTES, obstacles::add);
     found.connection().close();
 
     assertThat(found.node()).isOne();
@@ -83,7 +83,7 @@ class UsableNodeFinderTest {
   @Test
   void aNodeWithoutDisksIsRetriedWithBackoff() throws Exception {
     var failures = new AtomicInteger(3);
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       if (failures.getAndDecrement() > 0) {
         throw new DeviceException(IoFailure.GONE, "the disks are offline");
       }

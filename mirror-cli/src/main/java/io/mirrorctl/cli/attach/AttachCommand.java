@@ -9,7 +9,7 @@ import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -46,7 +46,7 @@ import picocli.CommandLine.Parameters;
           + " attachments; nodes and disk servers on this host need the same value."
     })
 public final class AttachCommand extends DiskSubcommand {
-  private static final ImmutableSet<String> NOT_FOR_THE_SERVICE =
+  private static final ImmutableSet<String> NON_SERVICE_OPTIONS =
       ImmutableSet.of("at", "at-boot", "mkfs", "mount-options", "wait");
 
   @Parameters(paramLabel = "NAME", arity = "0..1", description = "The array.")
@@ -68,7 +68,7 @@ public final class AttachCommand extends DiskSubcommand {
       names = "--at",
       paramLabel = "DIR",
       description = "Mount the array's file system on this empty or new directory.")
-  private Optional<Path> at;
+  private Optional<Path> mountPoint;
 
   @Option(
       names = "--mkfs",
@@ -112,7 +112,7 @@ public final class AttachCommand extends DiskSubcommand {
       description =
           "Wait instead of failing if no node responds or another host has attached the"
               + " array.")
-  private boolean patient;
+  private boolean waitForNode;
 
   @Option(
       names = "--socket",
@@ -131,25 +131,30 @@ public final class AttachCommand extends DiskSubcommand {
     if (foreground && (mkfs.isPresent() || atBoot)) {
       throw usage("--foreground cannot be combined with --mkfs or --at-boot");
     }
-    Optional<BlankDeviceFormatter> fileSystem = parsed(() -> mkfs.map(BlankDeviceFormatter::new));
+    Optional<BlankDeviceFormatter> fileSystem =
+        parseArgument(() -> mkfs.map(BlankDeviceFormatter::new));
     Optional<Path> directory =
-        at.isPresent() ? Optional.of(at.get().toFile().getCanonicalFile().toPath()) : at;
+        mountPoint.isPresent()
+            ? Optional.of(mountPoint.get().toFile().getCanonicalFile().toPath())
+            : mountPoint;
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    var boot = new SystemdMountConfig(HostFilesAndPrograms.local(), array);
+    var boot = new SystemdMountConfig(HostSystem.local(), array);
     Optional<SystemdMountConfig.Plan> plan =
         atBoot
             ? Optional.of(
-                parsed(() -> boot.plan(serviceOptions(), directory, mountOptions.orElse(""))))
+                parseArgument(
+                    () -> boot.plan(serviceOptions(), directory, mountOptions.orElse(""))))
             : Optional.empty();
     if (plan.isPresent() && boot.check(plan.get()) && boot.isRunning()) {
       boot.install(plan.get(), notes);
       return printAttached(array, directory, console);
     }
-    BlockDeviceAttachment.checkFree(array, directory);
+    BlockDeviceAttachment.checkNotAttached(array, directory);
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
-    BlockDeviceBackend disk = via.isPresent() ? via.get().checked() : BlockDeviceBackend.best();
+    BlockDeviceBackend backend =
+        via.isPresent() ? via.get().requireAvailable() : BlockDeviceBackend.firstAvailable();
     DiscoveredNodes found = nodes(array, console);
     if (directory.isPresent()) {
       Files.createDirectories(directory.get());
@@ -159,14 +164,16 @@ public final class AttachCommand extends DiskSubcommand {
             array,
             found.nodes(),
             found.tls(),
-            disk,
+            backend,
             mkfs.isPresent() ? Optional.empty() : directory,
             mountOptions.orElse(""),
-            patient);
+            waitForNode);
     if (foreground) {
       BlockDeviceAttachment attachment =
           BlockDeviceAttachment.start(
-              request, begun -> ServerLifecycle.onEnd(() -> end(begun, console)), Env.system());
+              request,
+              created -> ServerLifecycle.onShutdown(() -> shutDown(created, console)),
+              Env.system());
       ServerLifecycle.serve(attachment.readyLine(), console);
       return ExitCode.DONE;
     }
@@ -214,12 +221,12 @@ public final class AttachCommand extends DiskSubcommand {
     return ExitCode.DONE;
   }
 
-  private static void end(BlockDeviceAttachment attachment, Console console) {
+  private static void shutDown(BlockDeviceAttachment attachment, Console console) {
     attachment.announceDetach();
-    var _ = ServerLifecycle.extendStopTimeout(attachment.watchProgress());
+    var _ = ServerLifecycle.extendStopTimeout(attachment.newProgressCheck());
     // A closed attachment has failed, and the process then exits with the status of that failure.
     if (!attachment.isClosed()) {
-      ServerLifecycle.end(attachment, console);
+      ServerLifecycle.closeAndExit(attachment, console);
     }
   }
 
@@ -251,7 +258,7 @@ public final class AttachCommand extends DiskSubcommand {
       throws IOException, InterruptedException {
     NbdClientTls tls = diskTls();
     if (nbd.isEmpty()) {
-      DiscoveredNodes found = DiscoveredNodes.run(this::node, array, patient, console);
+      DiscoveredNodes found = DiscoveredNodes.discover(this::node, array, waitForNode, console);
       return tls.equals(NbdClientTls.DEFAULT) ? found : new DiscoveredNodes(found.nodes(), tls);
     }
     try {
@@ -268,9 +275,9 @@ public final class AttachCommand extends DiskSubcommand {
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();
-    NodeConfigFile.keysOf(spec().commandLine().getParseResult())
+    NodeConfigFile.toSettings(spec().commandLine().getParseResult())
         .forEach((key, value) -> {
-          if (!NOT_FOR_THE_SERVICE.contains(key)) {
+          if (!NON_SERVICE_OPTIONS.contains(key)) {
             List<?> values = value instanceof List<?> several ? several : List.of(value);
             values.forEach(one -> options.add("--" + key + "=" + one));
           }

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.attach;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.attach.ExternalProgramRunner;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -16,8 +16,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that it is blank. The absence of a known signature is not sufficient, because a damaged file
- * system may also lack a signature.
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that
+ * it is blank. The absence of a known signature is not sufficient, because a damaged file system
+ * may also lack a signature.
  */
 record BlankDeviceFormatter(String type) {
   BlankDeviceFormatter {
@@ -45,7 +46,7 @@ record BlankDeviceFormatter(String type) {
           e);
     }
     if (contents.isEmpty()) {
-      HostFilesAndPrograms.local().run("mkfs." + type, device.toString());
+      HostSystem.local().run("mkfs." + type, device.toString());
       notes.accept("formatted as " + type);
     } else if (ExternalProgramRunner.runUnchecked(
             "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString())

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.attach.AttachedArray;
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -37,7 +37,7 @@ public final class DetachCommand extends Subcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     AttachedArray.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
-    var boot = new SystemdMountConfig(HostFilesAndPrograms.local(), array(name));
+    var boot = new SystemdMountConfig(HostSystem.local(), array(name));
     boolean removesUnits = forget && boot.exists();
     Optional<AttachedArray> attached = AttachedArray.find(name);
     if (attached.isPresent()) {

@@ -33,16 +33,16 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
    *
    * @param wait whether to retry until the node is running and has joined its cluster
    */
-  static DiscoveredNodes run(
+  static DiscoveredNodes discover(
       Supplier<NodeClient> local, String array, boolean wait, Console console)
       throws IOException, InterruptedException {
     boolean reported = false;
     while (true) {
       NodeClient node = local.get();
       try (var _ =
-          WaitReasonPrinter.with(console, node)) { // A starting node replies when it is ready.
+          WaitReasonPrinter.start(console, node)) { // A starting node replies when it is ready.
         return query(node, array);
-      } catch (CommandException | NodeClient.NodeEnded e) {
+      } catch (CommandException | NodeClient.NodeDisconnectedException e) {
         ExitCode code = CommandFailure.of(e).code();
         String reason =
             e.getMessage()
@@ -61,8 +61,8 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
 
   static DiscoveredNodes query(NodeClient node, String array)
       throws IOException, InterruptedException {
-    List<String> own = node.ask(new NodeRequest.NbdAddresses());
-    if (own.isEmpty()) {
+    List<String> localAddresses = node.call(new NodeRequest.NbdAddresses());
+    if (localAddresses.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
           "the node serves no arrays over NBD; restart it with --nbd ADDR, or pass"
@@ -71,7 +71,7 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
     Optional<KnownServerAddresses> topology = topology(node, array);
     boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();
     List<NbdUri> nodes = new ArrayList<>();
-    own.forEach(address ->
+    localAddresses.forEach(address ->
         nodes.add(new NbdUri(tls, uri(address, array).address(), array, Optional.empty())));
     // On another node, the name of an array that is not shared would refer to different data.
     topology
@@ -89,10 +89,10 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {
     try {
-      return Optional.of(node.ask(new NodeRequest.Discover()));
+      return Optional.of(node.call(new NodeRequest.Discover()));
     } catch (CommandException e) {
       if (e.code() != ExitCode.USAGE
-          && node.ask(new NodeRequest.Detail(array)).bitmap().kind().equals("clustered")) {
+          && node.call(new NodeRequest.Detail(array)).bitmap().kind().equals("clustered")) {
         throw e;
       }
       return Optional.empty();

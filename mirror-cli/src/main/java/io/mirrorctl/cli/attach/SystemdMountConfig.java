@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.Iterables;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
@@ -28,8 +28,8 @@ import java.util.regex.Pattern;
  * directory when the array is not mounted. An automount could protect the mount point too, but
  * would need a kernel module.
  */
-record SystemdMountConfig(HostFilesAndPrograms host, String array) {
-  private static final String UNITS = "/etc/systemd/system/";
+record SystemdMountConfig(HostSystem host, String array) {
+  private static final String UNIT_DIRECTORY = "/etc/systemd/system/";
 
   /** The files to install, by path, and the mount point. */
   record Plan(Map<String, String> files, Optional<Path> directory) {}
@@ -53,7 +53,7 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
     files.put(optionsFile(), header() + SystemdUnitEscaper.arguments("OPTIONS", options));
     directory.ifPresent(path ->
         files.put(
-            UNITS + SystemdUnitEscaper.mountUnit(path),
+            UNIT_DIRECTORY + SystemdUnitEscaper.mountUnit(path),
             header()
                 + """
                 [Unit]
@@ -99,20 +99,20 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
           "/etc/fstab has an entry for %s; remove it, or choose another directory"
               .formatted(plan.directory().get()));
     }
-    List<String> own = ownFiles();
-    for (String file : Iterables.concat(own, plan.files().keySet())) {
+    List<String> installed = installedFiles();
+    for (String file : Iterables.concat(installed, plan.files().keySet())) {
       if (host.read(file).filter(text -> !text.equals(plan.files().get(file))).isPresent()) {
         throw new CommandException(
             ExitCode.PROTECTED,
             "%s exists with other settings and is not overwritten; %s"
                 .formatted(
                     file,
-                    own.contains(file)
+                    installed.contains(file)
                         ? "first run mirrorctl detach %s --forget".formatted(array)
                         : "remove it if it is no longer needed"));
       }
     }
-    return own.size() == plan.files().size();
+    return installed.size() == plan.files().size();
   }
 
   private boolean isInFstab(Path directory) throws IOException {
@@ -151,7 +151,7 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
 
   /** Returns whether the array is attached at the next boot. */
   boolean isEnabled() {
-    return Files.isSymbolicLink(host.path(UNITS + "multi-user.target.wants/" + service()));
+    return Files.isSymbolicLink(host.path(UNIT_DIRECTORY + "multi-user.target.wants/" + service()));
   }
 
   boolean isRunning() {
@@ -159,15 +159,15 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
   }
 
   boolean exists() throws IOException {
-    return isEnabled() || !ownFiles().isEmpty();
+    return isEnabled() || !installedFiles().isEmpty();
   }
 
   /** Reverses {@link #install}. The array must be detached. */
   void remove(Consumer<String> notes) throws IOException {
     host.run("systemctl", "disable", "--now", service());
-    for (String file : ownFiles()) {
-      if (file.startsWith(UNITS)) {
-        host.run("systemctl", "disable", file.substring(UNITS.length()));
+    for (String file : installedFiles()) {
+      if (file.startsWith(UNIT_DIRECTORY)) {
+        host.run("systemctl", "disable", file.substring(UNIT_DIRECTORY.length()));
         host.read(file)
             .orElse("")
             .lines()
@@ -189,19 +189,20 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
     }
   }
 
-  private List<String> ownFiles() throws IOException {
+  private List<String> installedFiles() throws IOException {
     List<String> candidates = new ArrayList<>(List.of(optionsFile()));
-    if (Files.isDirectory(host.path(UNITS))) {
-      try (DirectoryStream<Path> units = Files.newDirectoryStream(host.path(UNITS), "*.mount")) {
-        units.forEach(unit -> candidates.add(UNITS + unit.getFileName()));
+    if (Files.isDirectory(host.path(UNIT_DIRECTORY))) {
+      try (DirectoryStream<Path> units =
+          Files.newDirectoryStream(host.path(UNIT_DIRECTORY), "*.mount")) {
+        units.forEach(unit -> candidates.add(UNIT_DIRECTORY + unit.getFileName()));
       }
     }
-    List<String> own = new ArrayList<>();
+    List<String> installed = new ArrayList<>();
     for (String file : candidates) {
       if (host.read(file).orElse("").startsWith(header())) {
-        own.add(file);
+        installed.add(file);
       }
     }
-    return own;
+    return installed;
   }
 }

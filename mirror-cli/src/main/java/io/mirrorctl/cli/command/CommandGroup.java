@@ -113,7 +113,7 @@ public enum CommandGroup {
   }
 
   /** Returns the names of the group's commands that are not hidden. */
-  public ImmutableSet<String> ownNames() {
+  public ImmutableSet<String> commandNames() {
     return names(commands);
   }
 
@@ -125,7 +125,7 @@ public enum CommandGroup {
   private static ImmutableSet<String> names(List<Class<?>> commands) {
     return commands.stream()
         .map(command -> command.getAnnotation(Command.class))
-        .filter(about -> !about.hidden())
+        .filter(annotation -> !annotation.hidden())
         .map(Command::name)
         .collect(ImmutableSet.toImmutableSet());
   }
@@ -136,12 +136,12 @@ public enum CommandGroup {
     for (CommandGroup group : values()) {
       text.append("%n%s:%n".formatted(group.heading));
       for (Class<?> command : group.commands) {
-        Command about = command.getAnnotation(Command.class);
-        if (!about.hidden()) {
+        Command annotation = command.getAnnotation(Command.class);
+        if (!annotation.hidden()) {
           text.append("  ")
-              .append(help.colorScheme().commandText(about.name()))
-              .append(" ".repeat(NAME_COLUMNS - about.name().length()))
-              .append("%s%n".formatted(about.description()[0]));
+              .append(help.colorScheme().commandText(annotation.name()))
+              .append(" ".repeat(NAME_COLUMNS - annotation.name().length()))
+              .append("%s%n".formatted(annotation.description()[0]));
         }
       }
     }

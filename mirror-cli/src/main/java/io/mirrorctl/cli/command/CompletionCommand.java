@@ -82,10 +82,11 @@ final class CompletionCommand extends Subcommand {
         case disks ->
             array.isEmpty()
                 ? Stream.of()
-                : node().ask(new NodeRequest.Detail(array(array.get()))).members().stream()
+                : node().call(new NodeRequest.Detail(array(array.get()))).members().stream()
                     .map(ArrayDetail.Member::path);
         case nodes ->
-            node().ask(new NodeRequest.Members()).nodes().stream().map(ClusterMembers.Member::name);
+            node().call(new NodeRequest.Members()).nodes().stream()
+                .map(ClusterMembers.Member::name);
       };
     }
   }

@@ -25,9 +25,9 @@ import picocli.CommandLine.Model.PositionalParamSpec;
  * determines whether array, disk or node names are completed for it.
  */
 final class CompletionScript {
-  private static final ImmutableSet<String> ARRAYS = ImmutableSet.of("NAME", "ARRAY");
-  private static final ImmutableSet<String> MEMBERS = ImmutableSet.of("DISK", "OLD", "NEW");
-  private static final String NODE = "NODE";
+  private static final ImmutableSet<String> ARRAY_LABELS = ImmutableSet.of("NAME", "ARRAY");
+  private static final ImmutableSet<String> MEMBER_LABELS = ImmutableSet.of("DISK", "OLD", "NEW");
+  private static final String NODE_LABEL = "NODE";
 
   /** The commands whose disk arguments are not members of the array yet. */
   private static final ImmutableSet<String> NEW_DISK_COMMANDS =
@@ -36,31 +36,32 @@ final class CompletionScript {
   /** The command whose array argument names an array that is not running yet. */
   private static final String NEW_ARRAY_COMMAND = "assemble";
 
-  private final CommandLine all;
+  private final CommandLine root;
 
-  CompletionScript(CommandLine all) {
-    this.all = all;
+  CompletionScript(CommandLine root) {
+    this.root = root;
   }
 
   /** Returns the script, which works in bash, and in zsh with its emulation of bash completion. */
   String text() throws IOException {
-    return AutoComplete.bash("mirrorctl", all)
+    return AutoComplete.bash("mirrorctl", root)
         + Resources.toString(Resources.getResource(getClass(), "live-completion.sh"), UTF_8)
             .replace("@GROUPS@", pattern(groups()))
             .replace("@VALUE_OPTIONS@", pattern(valueOptions()))
-            .replace("@ARRAYS@", pattern(places((command, arg) -> isArray(command, arg))))
-            .replace("@DISKS@", pattern(places((command, arg) -> isMember(command, arg))))
-            .replace("@NODES@", pattern(places((_, arg) -> arg.paramLabel().equals(NODE))));
+            .replace("@ARRAYS@", pattern(argumentKeys((command, arg) -> isArray(command, arg))))
+            .replace("@DISKS@", pattern(argumentKeys((command, arg) -> isMember(command, arg))))
+            .replace(
+                "@NODES@", pattern(argumentKeys((_, arg) -> arg.paramLabel().equals(NODE_LABEL))));
   }
 
   private static boolean isArray(CommandSpec command, ArgSpec arg) {
     return arg.isPositional()
-        && ARRAYS.contains(arg.paramLabel())
+        && ARRAY_LABELS.contains(arg.paramLabel())
         && !command.name().equals(NEW_ARRAY_COMMAND);
   }
 
   private static boolean isMember(CommandSpec command, ArgSpec arg) {
-    return MEMBERS.contains(arg.paramLabel())
+    return MEMBER_LABELS.contains(arg.paramLabel())
         && (arg.isOption() || !NEW_DISK_COMMANDS.contains(command.name()));
   }
 
@@ -69,40 +70,40 @@ final class CompletionScript {
    * that query a node. Each result has the form {@code command:position} or {@code
    * command:--option}. For a subcommand, the command part is written as {@code group/command}.
    */
-  private Collection<String> places(BiPredicate<CommandSpec, ArgSpec> wanted) {
-    var places = new TreeSet<String>();
-    addPlaces(all, "", wanted, places);
-    return places;
+  private Collection<String> argumentKeys(BiPredicate<CommandSpec, ArgSpec> filter) {
+    var keys = new TreeSet<String>();
+    addArgumentKeys(root, "", filter, keys);
+    return keys;
   }
 
-  private static void addPlaces(
+  private static void addArgumentKeys(
       CommandLine group,
       String prefix,
-      BiPredicate<CommandSpec, ArgSpec> wanted,
-      Collection<String> places) {
+      BiPredicate<CommandSpec, ArgSpec> filter,
+      Collection<String> keys) {
     for (CommandLine command : group.getSubcommands().values()) {
       CommandSpec spec = command.getCommandSpec();
       if (spec.usageMessage().hidden()) {
         continue;
       }
-      addPlaces(command, prefix + spec.name() + "/", wanted, places);
+      addArgumentKeys(command, prefix + spec.name() + "/", filter, keys);
       if (spec.userObject() instanceof NodeSubcommand) {
         spec.args().stream()
-            .filter(arg -> wanted.test(spec, arg))
-            .forEach(arg -> places.add(prefix + spec.name() + ":" + place(arg)));
+            .filter(arg -> filter.test(spec, arg))
+            .forEach(arg -> keys.add(prefix + spec.name() + ":" + positionOrName(arg)));
       }
     }
   }
 
   /** Returns the commands that have subcommands. */
   private Collection<String> groups() {
-    return all.getSubcommands().values().stream()
+    return root.getSubcommands().values().stream()
         .filter(command -> !command.getSubcommands().isEmpty())
         .map(CommandLine::getCommandName)
         .collect(toCollection(TreeSet::new));
   }
 
-  private static String place(ArgSpec arg) {
+  private static String positionOrName(ArgSpec arg) {
     return switch (arg) {
       case OptionSpec option -> option.longestName();
       case PositionalParamSpec positional -> Integer.toString(positional.index().min());
@@ -115,7 +116,7 @@ final class CompletionScript {
   /** Returns the options that take a value. */
   private Collection<String> valueOptions() {
     var options = new TreeSet<String>();
-    all.getSubcommands().values().stream()
+    root.getSubcommands().values().stream()
         .flatMap(command ->
             Stream.concat(Stream.of(command), command.getSubcommands().values().stream()))
         .flatMap(command -> command.getCommandSpec().options().stream())

@@ -28,12 +28,12 @@ final class HelpCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException {
-    CommandLine all = spec().root().commandLine();
+    CommandLine rootCommand = spec().root().commandLine();
     if (topic.isEmpty()) {
-      all.usage(console.out());
+      rootCommand.usage(console.out());
       list(console.out());
     } else {
-      explain(topic.get(), all.getSubcommands().get(topic.get()), console.out());
+      explain(topic.get(), rootCommand.getSubcommands().get(topic.get()), console.out());
     }
     console.out().flush();
     return ExitCode.DONE;
@@ -62,8 +62,8 @@ final class HelpCommand extends Subcommand {
   private static void list(PrintWriter out) throws IOException {
     out.print("\nTopics (mirrorctl help TOPIC):\n\n");
     for (String name : HelpTopics.NAMES) {
-      String about = HelpTopics.text(name).orElseThrow().lines().findFirst().orElseThrow();
-      out.print("  %-14s %s%n".formatted(name, about));
+      String summary = HelpTopics.text(name).orElseThrow().lines().findFirst().orElseThrow();
+      out.print("  %-14s %s%n".formatted(name, summary));
     }
   }
 }

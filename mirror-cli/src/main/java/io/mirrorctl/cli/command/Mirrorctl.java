@@ -85,14 +85,14 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     List<Class<?>> named = new ArrayList<>();
     List<String> others = new ArrayList<>();
     for (Class<?> command : COMMANDS) {
-      Command about = command.getAnnotation(Command.class);
-      if (words.contains(about.name())) {
-        if (words.getFirst().equals(about.name()) && command != HelpCommand.class) {
+      Command annotation = command.getAnnotation(Command.class);
+      if (words.contains(annotation.name())) {
+        if (words.getFirst().equals(annotation.name()) && command != HelpCommand.class) {
           return commandLine(List.of(command));
         }
         named.add(command);
-      } else if (!about.hidden()) {
-        others.add(about.name());
+      } else if (!annotation.hidden()) {
+        others.add(annotation.name());
       }
     }
     CommandLine commandLine = commandLine(named);
@@ -118,7 +118,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     commandLine.setCaseInsensitiveEnumValuesAllowed(true);
     UsageErrors.registerConverters(commandLine);
     commandLine.setParameterExceptionHandler((e, _) -> root.reportUsageError(e));
-    commandLine.setExecutionExceptionHandler((e, failed, _) -> root.failed(e, failed));
+    commandLine.setExecutionExceptionHandler((e, failed, _) -> root.reportFailure(e, failed));
     commandLine.setExecutionStrategy(parsed -> {
       if (root.debug) {
         // The log level must be set before the first logger is created.
@@ -136,7 +136,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   @Override
-  public CommandLine parserOf(String... arguments) {
+  public CommandLine newParser(String... arguments) {
     return commandLineFor(arguments);
   }
 
@@ -153,18 +153,19 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   private int reportUsageError(ParameterException e) {
-    console(e.getCommandLine()).fail(new CommandFailure(ExitCode.USAGE, UsageErrors.message(e)));
+    console(e.getCommandLine())
+        .printFailure(new CommandFailure(ExitCode.USAGE, UsageErrors.message(e)));
     return ExitCode.USAGE.code();
   }
 
-  private int failed(Exception e, CommandLine at) {
+  private int reportFailure(Exception e, CommandLine commandLine) {
     if (e instanceof ParameterException p) {
       return reportUsageError(p);
     }
     CommandFailure failure = CommandFailure.of(e);
-    console(at).fail(failure);
+    console(commandLine).printFailure(failure);
     if (debug) {
-      e.printStackTrace(at.getErr());
+      e.printStackTrace(commandLine.getErr());
     }
     return failure.code().code();
   }
@@ -172,8 +173,8 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   static final class Version implements IVersionProvider {
     @Override
     public String[] getVersion() {
-      String built = Mirrorctl.class.getPackage().getImplementationVersion();
-      return new String[] {"mirrorctl " + (built == null ? "of no release" : built)};
+      String version = Mirrorctl.class.getPackage().getImplementationVersion();
+      return new String[] {"mirrorctl " + (version == null ? "of no release" : version)};
     }
   }
 }

@@ -37,7 +37,7 @@ final class UsageErrors {
 
   /** Registers converters that report invalid values without Java terminology. */
   static void registerConverters(CommandLine commandLine) {
-    commandLine.registerConverter(ByteSize.class, plainly(ByteSize::parse));
+    commandLine.registerConverter(ByteSize.class, withPlainErrors(ByteSize::parse));
     ITypeConverter<Integer> number =
         text -> {
           try {
@@ -50,7 +50,7 @@ final class UsageErrors {
     commandLine.registerConverter(Integer.class, number);
   }
 
-  private static <T> ITypeConverter<T> plainly(ITypeConverter<T> converter) {
+  private static <T> ITypeConverter<T> withPlainErrors(ITypeConverter<T> converter) {
     return text -> {
       try {
         return converter.convert(text);
@@ -95,11 +95,11 @@ final class UsageErrors {
    */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();
-    CommandLine at = e.getCommandLine();
-    Set<String> options = at.getCommandSpec().optionsMap().keySet();
-    if (at.getParent() != null) {
-      return SpellingSuggester.of(
-          typed, e.isUnknownOption() ? options : at.getSubcommands().keySet());
+    CommandLine commandLine = e.getCommandLine();
+    Set<String> options = commandLine.getCommandSpec().optionsMap().keySet();
+    if (commandLine.getParent() != null) {
+      return SpellingSuggester.suggest(
+          typed, e.isUnknownOption() ? options : commandLine.getSubcommands().keySet());
     }
     List<String> words = e.getUnmatched();
     String second = words.size() > 1 ? words.get(1).replaceFirst("^--", "") : "";
@@ -108,9 +108,9 @@ final class UsageErrors {
     }
     Set<String> commands = CommandGroup.names();
     String word = typed.replaceFirst("^--", "");
-    String meant = FOREIGN_COMMAND_NAMES.getOrDefault(word, word);
-    return commands.contains(meant)
-        ? Optional.of("mirrorctl " + meant)
-        : SpellingSuggester.of(typed, e.isUnknownOption() ? options : commands);
+    String intended = FOREIGN_COMMAND_NAMES.getOrDefault(word, word);
+    return commands.contains(intended)
+        ? Optional.of("mirrorctl " + intended)
+        : SpellingSuggester.suggest(typed, e.isUnknownOption() ? options : commands);
   }
 }

@@ -22,13 +22,12 @@ public final class MdadmAutoAssemblyExclusion {
    *
    * @return a note for the operator
    */
-  public static Optional<String> apply(
-      HostFilesAndPrograms host, UUID array, boolean startsAtBoot) {
+  public static Optional<String> apply(HostSystem host, UUID array, boolean startsAtBoot) {
     String line = "ARRAY <ignore> UUID=" + MdUuid.format(array);
     String advice =
         "Linux starts this array automatically at boot; to prevent that, run update-initramfs -u after adding this line to %s: %s"
             .formatted(CONFIGURATION, line);
-    if (!startsAtBoot || !Files.exists(host.path(HostFilesAndPrograms.SETUP_STATE))) {
+    if (!startsAtBoot || !Files.exists(host.path(HostSystem.SETUP_STATE))) {
       return Optional.of(advice);
     }
     if (!Files.exists(host.path(CONFIGURATION))) {

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.setup;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.hash.Hashing;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -107,7 +107,7 @@ record CertificateAuthority(String keyStore) {
       Collections.addAll(command, "-startdate", "1970/01/02", "-validity", "73000");
       Collections.addAll(command, "-keystore", file.toString(), "-storepass", PASSWORD);
       Collections.addAll(command, options);
-      HostFilesAndPrograms.local().programs().run(command);
+      HostSystem.local().programs().run(command);
       return Base64.getEncoder().encodeToString(Files.readAllBytes(file));
     } finally {
       Files.deleteIfExists(file);

@@ -44,8 +44,8 @@ record ClusterDefinition(
     checkArgument(
         name.matches("[A-Za-z0-9][A-Za-z0-9._-]*"),
         "the cluster name may contain only letters, digits and ._-, and must begin with a letter or digit");
-    Optional<String> objection = SuperblockArrayName.clusterValidationError(name);
-    checkArgument(objection.isEmpty(), "%s", objection.orElse(""));
+    Optional<String> nameError = SuperblockArrayName.clusterValidationError(name);
+    checkArgument(nameError.isEmpty(), "%s", nameError.orElse(""));
     hosts = List.copyOf(hosts);
     requireNonNull(authority);
     checkArgument(hosts.size() <= MAX_HOSTS, "a cluster can have at most %s hosts", MAX_HOSTS);
@@ -55,7 +55,7 @@ record ClusterDefinition(
       checkArgument(seen.add(host.address()), "two hosts have the address %s", host.address());
     }
     zookeeper.ifPresent(servers -> {
-      var _ = ZooKeeperLocation.of(servers, Optional.empty()).cluster(name);
+      var _ = ZooKeeperLocation.of(servers, Optional.empty()).optionsFor(name);
     });
   }
 
@@ -115,7 +115,7 @@ record ClusterDefinition(
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);
-    next.replaceAll(host -> hosts.stream().filter(host::sameMachine).findFirst().orElse(host));
+    next.replaceAll(host -> hosts.stream().filter(host::isSameMachine).findFirst().orElse(host));
     if (zookeeper.isEmpty()) {
       checkArgument(
           next.size() >= VOTERS,

@@ -55,7 +55,7 @@ record ClusterHost(String name, String address, int serverId) {
     return new Endpoint.Tcp(address, port).toString();
   }
 
-  boolean sameMachine(ClusterHost other) {
+  boolean isSameMachine(ClusterHost other) {
     return name.equals(other.name) && address.equals(other.address);
   }
 }

@@ -140,7 +140,7 @@ final class HostConfigFileGenerator {
     }
     commands.add(
         Stream.concat(Stream.of("mirrorctl", "serve-disk", disk.path()), options.stream())
-            .map(ShellQuoter::of)
+            .map(ShellQuoter::quote)
             .collect(joining(" ")));
     addService(
         "mirrorctl-disk@%s.service".formatted(disk.name()),

@@ -19,10 +19,10 @@ interface HostNetwork {
   boolean isLocal(String address) throws IOException;
 
   /** Returns whether a server could listen on a local port. */
-  boolean isFree(String address, int port);
+  boolean isPortFree(String address, int port);
 
   /** Returns whether a port accepts connections. */
-  boolean responds(String address, int port);
+  boolean acceptsConnections(String address, int port);
 
   /** The real network. */
   final class Sockets implements HostNetwork {
@@ -46,7 +46,7 @@ interface HostNetwork {
     }
 
     @Override
-    public boolean isFree(String address, int port) {
+    public boolean isPortFree(String address, int port) {
       try (var _ = new ServerSocket(port, 1, InetAddresses.forString(address))) {
         return true;
       } catch (IOException e) {
@@ -55,7 +55,7 @@ interface HostNetwork {
     }
 
     @Override
-    public boolean responds(String address, int port) {
+    public boolean acceptsConnections(String address, int port) {
       try (var socket = new Socket()) {
         socket.connect(
             new InetSocketAddress(InetAddresses.forString(address), port), TIMEOUT_MILLIS);

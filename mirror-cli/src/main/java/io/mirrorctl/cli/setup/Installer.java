@@ -6,7 +6,7 @@ import com.google.common.base.Splitter;
 import com.google.common.collect.Iterables;
 import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -25,9 +25,9 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The installer that brings the files and systemd units of a host to the desired state. It detects all conflicts before making the first change. It records the setup
- * state before starting any service, so the operator can complete an interrupted run by repeating
- * the command.
+ * The installer that brings the files and systemd units of a host to the desired state. It detects
+ * all conflicts before making the first change. It records the setup state before starting any
+ * service, so the operator can complete an interrupted run by repeating the command.
  */
 final class Installer {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
@@ -39,17 +39,13 @@ final class Installer {
    */
   record Step(String action, String target) {}
 
-  private final HostFilesAndPrograms host;
+  private final HostSystem host;
   private final Optional<SetupState> previous;
   private final Map<String, String> generated;
   private final boolean dryRun;
   private final Consumer<Step> steps;
 
-  Installer(
-      HostFilesAndPrograms host,
-      Optional<SetupState> previous,
-      boolean dryRun,
-      Consumer<Step> steps) {
+  Installer(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
     this.host = host;
     this.previous = previous;
     this.generated = previous.map(SetupState::files).orElse(Map.of());
@@ -64,36 +60,38 @@ final class Installer {
    */
   void install(HostSetupSettings settings, boolean waitForNode) throws IOException {
     checkNoOtherNode();
-    var wanted = new HostConfigFileGenerator(settings);
+    var desired = new HostConfigFileGenerator(settings);
     Map<String, String> writes = new LinkedHashMap<>();
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
-    for (Map.Entry<String, String> file : wanted.files().entrySet()) {
+    for (Map.Entry<String, String> file : desired.files().entrySet()) {
       if (needsWrite(file.getKey(), file.getValue(), settings)) {
         writes.put(file.getKey(), file.getValue());
       }
       if (writes.containsKey(file.getKey())
           || !file.getValue().equals(generated.get(file.getKey()))) {
-        wanted.unitOf(file.getKey()).ifPresent(restarts::add);
+        desired.unitOf(file.getKey()).ifPresent(restarts::add);
       }
     }
-    removeExcept(wanted.units(), wanted.files().keySet());
+    removeExcept(desired.units(), desired.files().keySet());
     if (!dryRun) {
       write(
-          writes, new SetupState(settings, wanted.files(), wanted.units(), List.copyOf(restarts)));
+          writes,
+          new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts)));
     }
     writes.keySet().forEach(file -> steps.accept(new Step("write", file)));
     if (!host.runsSystemd()) {
-      wanted.commands().forEach(command -> steps.accept(new Step("run", command)));
+      desired.commands().forEach(command -> steps.accept(new Step("run", command)));
       return;
     }
-    for (String unit : wanted.units()) {
+    for (String unit : desired.units()) {
       activate(
           unit,
           restarts.remove(unit),
           waitForNode || !unit.equals(HostConfigFileGenerator.NODE_UNIT));
       if (!dryRun) {
-        new SetupState(settings, wanted.files(), wanted.units(), List.copyOf(restarts)).save(host);
+        new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts))
+            .save(host);
       }
     }
   }
@@ -102,7 +100,7 @@ final class Installer {
   void uninstall() throws IOException {
     removeExcept(List.of(), Set.of());
     if (!dryRun) {
-      SizeLimitedFileIo.delete(host.path(HostFilesAndPrograms.SETUP_STATE));
+      SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
     }
   }
 
@@ -140,7 +138,7 @@ final class Installer {
           "%s exists and was not written by setup; move it away, and repeat this command"
               .formatted(file));
     }
-    checkEditsCover(file, generated.get(file), text, current.get());
+    checkEditsIncludeChange(file, generated.get(file), text, current.get());
     steps.accept(new Step("keep", file));
     return false;
   }
@@ -182,8 +180,8 @@ final class Installer {
    * make. The check compares values instead of lines, because the operator may have extended a list
    * such as {@code allow}.
    */
-  private static void checkEditsCover(String file, String before, String after, String edited)
-      throws CommandException {
+  private static void checkEditsIncludeChange(
+      String file, String before, String after, String edited) throws CommandException {
     Set<String> present = words(edited);
     if (present.containsAll(Sets.difference(words(after), words(before)))
         && Collections.disjoint(present, Sets.difference(words(before), words(after)))) {
@@ -215,7 +213,7 @@ final class Installer {
     Map<String, Optional<String>> replaced = new HashMap<>();
     try {
       if (previous.isEmpty()) {
-        replaced.put(HostFilesAndPrograms.SETUP_STATE, Optional.empty());
+        replaced.put(HostSystem.SETUP_STATE, Optional.empty());
         state.save(host); // After a crash, the next run must reuse the generated keys.
       }
       for (Map.Entry<String, String> file : files.entrySet()) {

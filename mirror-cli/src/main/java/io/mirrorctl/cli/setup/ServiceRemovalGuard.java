@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.setup;
 
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -16,12 +16,12 @@ import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** A guard that refuses to remove services on which an array or a mount depends. */
-record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeClient node) {
+record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node) {
   void checkNoAttachments() throws IOException {
     Optional<String> attached =
-        first("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
+        firstEntry("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
     Optional<String> enabled =
-        first(
+        firstEntry(
                 "/etc/systemd/system/multi-user.target.wants",
                 path -> path.getFileName().toString().startsWith("mirrorctl-attach@"))
             .map(unit -> unit.substring(unit.indexOf('@') + 1, unit.lastIndexOf('.')));
@@ -34,7 +34,7 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
     }
   }
 
-  private Optional<String> first(String directory, Predicate<Path> filter) throws IOException {
+  private Optional<String> firstEntry(String directory, Predicate<Path> filter) throws IOException {
     if (!Files.isDirectory(host.path(directory))) {
       return Optional.empty();
     }
@@ -51,14 +51,18 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
     }
     // A node that still waits for ZooKeeper would never reply.
     if (!host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
-      checkUnreachable(settings, disks, "the node on this host is not running; run systemctl start " + HostConfigFileGenerator.NODE_UNIT);
+      checkUnreachable(
+          settings,
+          disks,
+          "the node on this host is not running; run systemctl start "
+              + HostConfigFileGenerator.NODE_UNIT);
       return;
     }
     List<String> urls = disks.stream().map(settings::url).toList();
     for (ArraySummary array : node.status()) {
       ArrayDetail detail;
       try {
-        detail = node.ask(new NodeRequest.Detail(array.name()));
+        detail = node.call(new NodeRequest.Detail(array.name()));
       } catch (CommandException e) {
         // An array that is waiting or halted here may still be running on other nodes.
         checkUnreachable(settings, disks, e.getMessage());
@@ -81,23 +85,21 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
    *
    * @param reason why the local node cannot report them
    */
-  private void checkUnreachable(HostSetupSettings settings, List<HostSetupSettings.Export> disks, String reason)
+  private void checkUnreachable(
+      HostSetupSettings settings, List<HostSetupSettings.Export> disks, String reason)
       throws CommandException {
     ClusterHost self = settings.self();
     for (HostSetupSettings.Export disk : disks) {
       for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
         if (!other.equals(self)
-            && network.responds(self.address(), disk.port())
-            && network.responds(other.address(), ClusterHost.NODE_PORT)) {
+            && network.acceptsConnections(self.address(), disk.port())
+            && network.acceptsConnections(other.address(), ClusterHost.NODE_PORT)) {
           throw new CommandException(
               ExitCode.PROTECTED,
               "%1$s may be using the disk %2$s:%3$s. This cannot be checked, because %4$s. If no array needs the disk, run systemctl stop mirrorctl-disk@%3$s instead"
-                  .formatted(
-                      other.name(), self.name(), disk.name(), reason));
+                  .formatted(other.name(), self.name(), disk.name(), reason));
         }
       }
     }
   }
-
-  
 }

@@ -4,7 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.LockFile;
@@ -50,14 +50,14 @@ public final class SetupCommand extends Subcommand {
 
   @Mixin private DryRunOption dryRun;
 
-  private final HostFilesAndPrograms host;
+  private final HostSystem host;
   private final HostNetwork network;
 
   SetupCommand() {
-    this(HostFilesAndPrograms.local(), new HostNetwork.Sockets());
+    this(HostSystem.local(), new HostNetwork.Sockets());
   }
 
-  SetupCommand(HostFilesAndPrograms host, HostNetwork network) {
+  SetupCommand(HostSystem host, HostNetwork network) {
     this.host = host;
     this.network = network;
   }
@@ -70,7 +70,7 @@ public final class SetupCommand extends Subcommand {
     List<Installer.Step> steps = new ArrayList<>();
     List<String> summary;
     try (var _ =
-        LockFile.take(host.path("/run/mirrorctl-setup"))
+        LockFile.tryAcquire(host.path("/run/mirrorctl-setup"))
             .orElseThrow(() ->
                 new IOException(
                     "another setup is running on this host; wait until it has finished"))) {
@@ -169,7 +169,7 @@ public final class SetupCommand extends Subcommand {
         || voters.stream()
                 .filter(voter ->
                     voter.equals(settings.self())
-                        || network.responds(voter.address(), ClusterHost.ZOOKEEPER_PORT))
+                        || network.acceptsConnections(voter.address(), ClusterHost.ZOOKEEPER_PORT))
                 .count()
             > voters.size() / 2;
   }

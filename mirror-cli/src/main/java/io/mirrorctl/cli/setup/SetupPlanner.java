@@ -68,7 +68,7 @@ record SetupPlanner(
     for (int port :
         Sets.difference(
             settings.ports(), previous.map(HostSetupSettings::ports).orElse(Set.of()))) {
-      if (!network.isFree(self.address(), port)) {
+      if (!network.isPortFree(self.address(), port)) {
         throw new CommandException(
             ExitCode.FAILED,
             "another program listens on %s; find it with ss -ltnp, and stop it"
@@ -159,7 +159,7 @@ record SetupPlanner(
   }
 
   private boolean isRunning(ClusterHost host) {
-    return network.responds(
+    return network.acceptsConnections(
         host.address(), host.votes() ? ClusterHost.ZOOKEEPER_PORT : ClusterHost.NODE_PORT);
   }
 
@@ -205,7 +205,7 @@ record SetupPlanner(
     previous.ifPresent(old ->
         checkArgument(
             old.cluster().isPresent()
-                ? old.self().sameMachine(self)
+                ? old.self().isSameMachine(self)
                 : old.name().equals(self.name()),
             "this host was set up as %s, and its name and address cannot change; keep them in --hosts, or first run mirrorctl setup --remove",
             old.name()));
@@ -233,13 +233,13 @@ record SetupPlanner(
         continue;
       }
       checkUnused(path);
-      while (!network.isFree(self.address(), port)) {
+      while (!network.isPortFree(self.address(), port)) {
         port++;
       }
       disks.add(
           new HostSetupSettings.Export(
               freeName(path, disks),
-              PersistentDeviceNameResolver.HOST.best(path.toString()),
+              PersistentDeviceNameResolver.HOST.preferredName(path.toString()),
               port++));
     }
     return disks;
@@ -267,13 +267,15 @@ record SetupPlanner(
   }
 
   private static void checkUnused(Path path) throws IOException {
-    try (OpenDiskSet open = OpenDiskSet.toOverwrite(DiskOpener.DEFAULT, List.of(path.toString()))) {
-      Optional<String> contents = ExistingDataDetector.findBesideArrays(open.devices().getFirst());
+    try (OpenDiskSet open =
+        OpenDiskSet.openForOverwrite(DiskOpener.DEFAULT, List.of(path.toString()))) {
+      Optional<String> contents =
+          ExistingDataDetector.findIgnoringArrays(open.devices().getFirst());
       if (contents.isPresent()) {
         throw new CommandException(
             ExitCode.PROTECTED,
             "%s holds %s; choose a blank disk. To destroy the data on a block device, run blkdiscard --force --zeroout %s"
-                .formatted(path, contents.get(), ShellQuoter.of(path.toString())));
+                .formatted(path, contents.get(), ShellQuoter.quote(path.toString())));
       }
     }
   }

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.setup;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
 import java.util.List;
@@ -29,8 +29,8 @@ record SetupState(
     pendingRestarts = List.copyOf(pendingRestarts);
   }
 
-  static Optional<SetupState> load(HostFilesAndPrograms host) throws IOException {
-    Optional<String> text = host.read(HostFilesAndPrograms.SETUP_STATE);
+  static Optional<SetupState> load(HostSystem host) throws IOException {
+    Optional<String> text = host.read(HostSystem.SETUP_STATE);
     try {
       return text.isEmpty()
           ? Optional.empty()
@@ -38,15 +38,15 @@ record SetupState(
     } catch (IOException e) {
       throw new IOException(
           "cannot read %s: %s; restore it from a backup, or edit the files in /etc/mirrorctl/ manually"
-              .formatted(HostFilesAndPrograms.SETUP_STATE, e.getMessage()),
+              .formatted(HostSystem.SETUP_STATE, e.getMessage()),
           e);
     }
   }
 
-  void save(HostFilesAndPrograms host) throws IOException {
+  void save(HostSystem host) throws IOException {
     String text = VersionedJsonCodec.encode(this);
-    if (!host.read(HostFilesAndPrograms.SETUP_STATE).equals(Optional.of(text))) {
-      host.write(HostFilesAndPrograms.SETUP_STATE, text);
+    if (!host.read(HostSystem.SETUP_STATE).equals(Optional.of(text))) {
+      host.write(HostSystem.SETUP_STATE, text);
     }
   }
 }

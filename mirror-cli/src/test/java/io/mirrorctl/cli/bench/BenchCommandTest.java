@@ -14,7 +14,7 @@ class BenchCommandTest {
 
   @Tag("slow")
   @Test
-  void everyLoadIsGivenToBothAndNoFileIsLeft() {
+  void everyWorkloadRunsOnAPlainDiskAndAMirrorAndLeavesNoFiles() {
     var run = Cli.run("bench", "--json", "--dir", directory, "--size=16M", "--time=20ms");
 
     assertThat(run.code()).as(run.err()).isZero();

@@ -55,7 +55,7 @@ class AdviceTest {
   }
 
   /** Runs the command line that the message contains. */
-  private void follow(String message, String disk) {
+  private void followAdvice(String message, String disk) {
     Matcher command = COMMAND.matcher(message);
     assertThat(command.find()).as(message).isTrue();
     List<String> words = List.of(command.group(1).replace("DISK", disk).split(" "));
@@ -79,7 +79,7 @@ class AdviceTest {
     String message = refused("add", "m", small);
 
     assertThat(message).containsSubsequence("larger disk", "file system", "is lost", "--force");
-    follow(message, "");
+    followAdvice(message, "");
 
     done("add", "m", small, "--wait");
   }
@@ -93,7 +93,7 @@ class AdviceTest {
       done("remove", "m", disks.get(i));
     }
 
-    follow(refused("grow", "m", "--size", "max"), "");
+    followAdvice(refused("grow", "m", "--size", "max"), "");
 
     done("grow", "m", "--size", "max", "--assume-clean");
     assertThat(done("detail", "m").out())
@@ -111,7 +111,7 @@ class AdviceTest {
     String message = refused("grow", "m", "--size", "6M");
 
     assertThat(message).contains(spare + ", a spare,");
-    follow(message, "");
+    followAdvice(message, "");
     done("grow", "m", "--size", "6M", "--assume-clean");
     assertThat(disks).hasSize(2);
   }
@@ -121,7 +121,7 @@ class AdviceTest {
     rig.mirror();
     for (int i = 0; i < 2; i++) {
       Path large = rig.file("large" + i, 2 * NodeRig.DISK_BYTES);
-      follow(refused("grow", "m", "--size", "12M"), large.toString());
+      followAdvice(refused("grow", "m", "--size", "12M"), large.toString());
       done("wait", "m");
     }
 
@@ -161,7 +161,7 @@ class AdviceTest {
     Cli.Run added = done("add", "m", spare);
 
     assertThat(added.out()).contains(spare + " is a spare");
-    follow(added.out(), "");
+    followAdvice(added.out(), "");
     done("wait", "m", "--for", "in-sync");
     assertThat(done("status").out()).contains("[3/3] [UUU]");
   }

@@ -45,7 +45,7 @@ class ArbiterTest {
 
   @Tag("slow")
   @Test
-  void theNodeThatMayStayKeepsTheArrayAndTheOtherReturnsWhenItMay() throws Exception {
+  void theNodeThatTheArbiterApprovesKeepsTheArrayAndTheOtherRejoinsOnceApproved() throws Exception {
     Files.createFile(directory.resolve("may-n1"));
     List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
     try (var zookeeper =

@@ -123,8 +123,7 @@ class ArrayIdentityTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void arraysWhoseDisksHaveChangedNamesInPairsAreServedAsThemselves(boolean typed)
-      throws Exception {
+  void arraysKeepTheirIdentityWhenTheirDiskNamesAreSwapped(boolean typed) throws Exception {
     create("one", "a", "b");
     create("two", "c", "d");
     rotate("a", "c");
@@ -145,7 +144,7 @@ class ArrayIdentityTest {
   }
 
   @Test
-  void alsoIfOnlyOneOfEachOrMoreThanTwoHaveChangedNames() throws Exception {
+  void arraysKeepTheirIdentityWhenDiskNamesAreRotatedAmongThreeArrays() throws Exception {
     create("one", "a", "b");
     create("two", "c", "d");
     create("three", "e", "f");
@@ -165,7 +164,7 @@ class ArrayIdentityTest {
   }
 
   @Test
-  void noArrayIsServedAsAnotherWhoseDisksAreGone() throws Exception {
+  void noArrayIsServedInPlaceOfOneWhoseDisksAreMissing() throws Exception {
     create("one", "a", "b");
     create("two", "c", "d");
     for (String disk : List.of("a", "b")) {
@@ -231,7 +230,7 @@ class ArrayIdentityTest {
   }
 
   @Test
-  void twoArraysOfOneNameAreToldApartByWhatTheyWereHere() throws Exception {
+  void twoArraysWithTheSameNameAreDistinguishedByTheNodesSavedState() throws Exception {
     create("data", "a", "b");
     create("data", "c", "d");
     MemberImages.write(
@@ -274,7 +273,7 @@ class ArrayIdentityTest {
 
   /** The configuration has changed, and the old disks are still present. */
   @Test
-  void otherDisksThatAreConfiguredOnPurposeAreTaken() throws Exception {
+  void newlyConfiguredDisksOverrideTheRememberedOnes() throws Exception {
     create("data", "a", "b");
     create("next", "c", "d");
     start(config(wanted("data", false, "a", "b")));
@@ -286,7 +285,7 @@ class ArrayIdentityTest {
   }
 
   @Test
-  void anArrayMayHaveAnotherNameHereThanInItsSuperblocks() throws Exception {
+  void theLocalNameOfAnArrayMayDifferFromItsSuperblocks() throws Exception {
     create("old", "a", "b");
     start(config(wanted("new", false, "a", "b")));
 
@@ -352,7 +351,7 @@ class ArrayIdentityTest {
 
   /** The name is new on the node, and the disks have not moved. */
   @Test
-  void anArrayOfTheConfigurationCanBeUsedUnderANameThatIsNew() throws Exception {
+  void aConfiguredArrayCanBeUsedUnderANewName() throws Exception {
     create("v", "a", "b");
     start(config(wanted("v", false, "a", "b")));
     awaitRemembered("\"v\"");
@@ -427,7 +426,7 @@ class ArrayIdentityTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void theDiskThatTookAnothersPlaceIsFoundAtTheNextStart(boolean oldIsThere) throws Exception {
+  void aReplacementDiskIsFoundAtTheNextStart(boolean oldIsThere) throws Exception {
     ScanConfig scan = replaced();
     node.close();
     if (!oldIsThere) {
@@ -444,7 +443,7 @@ class ArrayIdentityTest {
 
   /** The second new disk gets the device number that the first disk had. */
   @Test
-  void twoDisksThatTookTheOldOnesPlacesAreFoundAtTheNextStart() throws Exception {
+  void twoReplacementDisksAreFoundAtTheNextStart() throws Exception {
     ScanConfig scan = replaced();
     MemberImages.sparse(at("x4"), 8 << 20);
     Cli.Run second = run("replace", "web", at("x2"), "--with", at("x4"), "--wait");

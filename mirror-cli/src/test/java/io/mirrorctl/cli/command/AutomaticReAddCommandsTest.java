@@ -133,7 +133,7 @@ class AutomaticReAddCommandsTest {
   }
 
   @Test
-  void aDiskThatTheOperatorLeftOutStaysOut() {
+  void aDiskThatTheOperatorExcludedIsNotReAdded() {
     done("assemble", "m", a, b);
     Awaitility.await()
         .atMost(TestTimeout.AFTER)

@@ -102,7 +102,7 @@ class CompletionTest {
   }
 
   @Test
-  void wordsOfACommandInAGroupAreCompletedToo() throws Exception {
+  void argumentsOfSubcommandsAreCompleted() throws Exception {
     assertThat(complete("ha", "prefer", "v")).containsExactly("vol0", "vol1");
     assertThat(complete("ha", "prefer", "vol0", "n")).containsExactly("n1", "n2");
     assertThat(complete("target", "map", "iqn.x", ":", "y", "s")).containsExactly("scratch");
@@ -110,7 +110,7 @@ class CompletionTest {
   }
 
   @Test
-  void theRestIsCompletedWithoutTheNode() throws Exception {
+  void commandsAndOptionsAreCompletedWithoutQueryingTheNode() throws Exception {
     assertThat(complete("det")).containsExactlyInAnyOrder("detach", "detail");
     assertThat(complete("nod")).contains("nodes");
     assertThat(complete("memb")).as("an earlier name").isEmpty();
@@ -126,7 +126,7 @@ class CompletionTest {
 
   @Tag("slow")
   @Test
-  void theWordsAreThoseTheNodeKnows() throws Exception {
+  void completionWordsListsTheNodesArraysAndDisks() throws Exception {
     try (NodeRig rig = NodeRig.start(directory)) {
       List<Path> disks = rig.mirror();
 

@@ -63,7 +63,7 @@ class ConnectedInitiatorTest {
   }
 
   @Test
-  void itsArrayIsKeptAndItIsShownUntilItIsDenied() throws Exception {
+  void aConnectedInitiatorIsListedAndPreventsAStopUntilItIsDenied() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       var events = new LinkedBlockingQueue<String>();

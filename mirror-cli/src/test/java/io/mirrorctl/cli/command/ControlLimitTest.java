@@ -18,7 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests more concurrent commands than a node accepts. */
 @Timeout(TestTimeout.SECONDS)
 class ControlLimitTest {
-  private static final int MOST = 128;
+  private static final int MAX_CONNECTIONS = 128;
 
   @TempDir Path directory;
 
@@ -27,7 +27,7 @@ class ControlLimitTest {
   void anExcessCommandIsRefusedWithAReasonAndServedLater() throws Exception {
     List<SocketChannel> monitors = new ArrayList<>();
     try (NodeRig rig = NodeRig.start(directory)) {
-      for (int i = 0; i < MOST; i++) {
+      for (int i = 0; i < MAX_CONNECTIONS; i++) {
         SocketChannel monitor = SocketChannel.open(UnixDomainSocketAddress.of(rig.socket()));
         monitors.add(monitor);
         monitor.write(ByteBuffer.wrap("{\"do\":\"monitor\"}\n".getBytes(UTF_8)));

@@ -35,7 +35,7 @@ class ExitCodesTest {
    * Runs each line as a command. Disks are named by their files, and a comment may follow the
    * command.
    */
-  private void each(int code, String commands) {
+  private void assertExitCodes(int code, String commands) {
     var all = new SoftAssertions();
     for (String line : commands.lines().toList()) {
       String command = line.replaceAll(" +#.*", "");
@@ -61,7 +61,7 @@ class ExitCodesTest {
     rig.file("empty", NodeRig.DISK_BYTES);
     rig.file("small", 2 << 20);
     rig.members(BitmapKind.INTERNAL, "c", "d");
-    each(
+    assertExitCodes(
         1,
         """
         detail n                          # an array may come
@@ -123,7 +123,7 @@ class ExitCodesTest {
   void aUsageErrorExitsWithStatusTwo() throws IOException {
     rig.mirror();
     rig.file("empty", NodeRig.DISK_BYTES);
-    each(
+    assertExitCodes(
         2,
         """
         detail
@@ -162,7 +162,7 @@ class ExitCodesTest {
     rig.members(BitmapKind.INTERNAL, "c", "d");
     rig.members(BitmapKind.CLUSTERED, "e", "f");
     NodeRig.overwrite(rig.file("letters", NodeRig.DISK_BYTES), 0, "dear reader, do not overwrite");
-    each(
+    assertExitCodes(
         4,
         """
         add m ./c                         # holds another array
@@ -176,14 +176,14 @@ class ExitCodesTest {
         grow m --size 2M --dry-run\
         """);
     done("fail m ./b");
-    each(4, "fail m ./a"); // This is the last member.
+    assertExitCodes(4, "fail m ./a"); // This is the last member.
 
     done("assemble n ./c --run");
     done("stop n");
-    each(4, "assemble n ./d --run"); // This disk lacks the later writes.
+    assertExitCodes(4, "assemble n ./d --run"); // This disk lacks the later writes.
     done("assemble n ./d --run --force");
-    each(4, "add n ./c"); // Both disks have been used separately.
+    assertExitCodes(4, "add n ./c"); // Both disks have been used separately.
     done("stop n");
-    each(4, "assemble n ./c ./d");
+    assertExitCodes(4, "assemble n ./c ./d");
   }
 }

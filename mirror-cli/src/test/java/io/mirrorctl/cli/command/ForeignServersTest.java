@@ -93,7 +93,7 @@ class ForeignServersTest {
   }
 
   @Test
-  void sharedArraysAreNotCreatedThereUnlessOverridden() throws Exception {
+  void sharedArraysAreNotCreatedOnAForeignServerUnlessOverridden() throws Exception {
     String disk = nbdkit("a", false);
     String advised = advised(create(disk, "--cluster", "c"));
     assertThat(create(disk).code()).as("one for a single node").isZero();
@@ -104,7 +104,7 @@ class ForeignServersTest {
   }
 
   @Test
-  void sharedArraysAreNotAssembledThere() throws Exception {
+  void sharedArraysAreNotAssembledOnAForeignServer() throws Exception {
     String disk = nbdkit("a", false);
     assertThat(create(disk, "--cluster", "c", "--force").code()).isZero();
     String advised = advised(node.run("assemble", "m", disk));
@@ -115,7 +115,7 @@ class ForeignServersTest {
   }
 
   @Test
-  void sharedArraysGetNoSuchDisk() throws Exception {
+  void aDiskOnAForeignServerIsNotAddedToASharedArray() throws Exception {
     assertThat(create(nbdkit("a", true), "--cluster", "c").code()).isZero();
     node.done("assemble", "m", nbdkitUri("a"));
     String disk = nbdkit("b", false);
@@ -132,7 +132,7 @@ class ForeignServersTest {
   }
 
   @Test
-  void anArrayOfOneNodeDoesNotBecomeASharedOneThere() throws Exception {
+  void anArrayOnAForeignServerCannotBecomeShared() throws Exception {
     String disk = nbdkit("a", false);
     assertThat(create(disk, "--assume-clean").code()).isZero();
     node.done("assemble", "m", disk);

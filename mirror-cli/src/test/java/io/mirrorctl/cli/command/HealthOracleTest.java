@@ -106,7 +106,9 @@ class HealthOracleTest {
 
   private static Future<Boolean> stalledWrite(HealthRig node) throws Exception {
     Future<Boolean> write = Await.start(Env.system().io(), () -> write(node));
-    assertThat(Await.ends(write, Duration.ofSeconds(10)) && write.state() == Future.State.SUCCESS)
+    assertThat(
+            Await.completesWithin(write, Duration.ofSeconds(10))
+                && write.state() == Future.State.SUCCESS)
         .isFalse();
     return write;
   }
@@ -245,7 +247,8 @@ class HealthOracleTest {
     HealthRig one = head(zookeeper, "n1", shared);
     HealthRig two = head(zookeeper, "n2", shared);
     one.succeed("target", "create", TARGET, "--mode", "active-active");
-    await().until(() -> one.node().ask(new NodeRequest.Targets()).getFirst().heads().size() == 2);
+    await()
+        .until(() -> one.node().execute(new NodeRequest.Targets()).getFirst().heads().size() == 2);
 
     List<NodeEvent> events = new CopyOnWriteArrayList<>();
     List.of(one, two).forEach(node -> resources.push(node.node().listen(events::add)));

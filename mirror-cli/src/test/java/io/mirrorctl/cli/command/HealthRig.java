@@ -32,7 +32,7 @@ record HealthRig(NodeDaemon node, Path directory) {
   }
 
   Health health() throws IOException {
-    return node.ask(new NodeRequest.Problems());
+    return node.execute(new NodeRequest.Problems());
   }
 
   Optional<Problem> find(ProblemCode code) throws IOException {

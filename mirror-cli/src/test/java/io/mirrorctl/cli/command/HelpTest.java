@@ -21,7 +21,7 @@ class HelpTest {
   private static final Pattern REFERENCE = Pattern.compile("mirrorctl\\s+help\\s+([a-z-]+)");
 
   /** Options of mdadm and systemctl, which the help identifies as such. */
-  private static final Set<String> OF_OTHERS = Set.of("--examine", "--now");
+  private static final Set<String> FOREIGN_OPTIONS = Set.of("--examine", "--now");
 
   static List<String> topics() {
     return HelpTopics.NAMES;
@@ -46,7 +46,7 @@ class HelpTest {
   @MethodSource("topics")
   void aTopicMentionsOnlyOptionsAndTopicsThatExist(String topic) throws IOException {
     String text = HelpTopics.text(topic).orElseThrow();
-    Set<String> options = new HashSet<>(OF_OTHERS);
+    Set<String> options = new HashSet<>(FOREIGN_OPTIONS);
     for (CommandLine command : Mirrorctl.commandLine().getSubcommands().values()) {
       options.addAll(command.getCommandSpec().optionsMap().keySet());
     }
@@ -80,7 +80,7 @@ class HelpTest {
   }
 
   @Test
-  void helpOfACommandIsWhatItsOptionPrints() {
+  void theHelpCommandMatchesTheHelpOption() {
     assertThat(text("fail")).isEqualTo(Cli.run("fail", "--help").out());
   }
 

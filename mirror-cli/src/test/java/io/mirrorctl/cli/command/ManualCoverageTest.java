@@ -61,11 +61,11 @@ class ManualCoverageTest {
       case "java.md java", "java.md xml" -> true; // JavaPageTest, JavaGuideIT
       case "security.md properties" ->
           block.text().contains("secureClientPort"); // SecurityPageTest
-      default -> ManualFilesTest.isOfANode(block);
+      default -> ManualFilesTest.isNodeConfig(block);
     };
   }
 
-  private static List<Words> notTyped() {
+  private static List<Words> untestedBlocks() {
     return NOT_TYPED
         .lines()
         .map(Splitter.on('|').trimResults()::splitToList)
@@ -73,7 +73,7 @@ class ManualCoverageTest {
         .toList();
   }
 
-  private static List<Words> askedForByTests() throws IOException {
+  private static List<Words> testedBlocks() throws IOException {
     var asked = new ArrayList<Words>();
     for (Path sources : Checkout.inEachModule("src/test/java")) {
       try (Stream<Path> files = Files.walk(sources)) {
@@ -89,8 +89,8 @@ class ManualCoverageTest {
 
   @Test
   void everyBlockIsTestedOrHasAReason() throws IOException {
-    List<Words> named = new ArrayList<>(askedForByTests());
-    named.addAll(notTyped());
+    List<Words> named = new ArrayList<>(testedBlocks());
+    named.addAll(untestedBlocks());
     List<Block> blocks = Manual.blocks();
 
     assertThat(blocks).hasSizeGreaterThan(70);
@@ -103,11 +103,11 @@ class ManualCoverageTest {
   }
 
   @Test
-  void noReasonOutlivesTheLackOfATest() throws IOException {
-    List<Words> asked = askedForByTests();
+  void noTestedBlockIsListedAsExempt() throws IOException {
+    List<Words> asked = testedBlocks();
 
     assertThat(Manual.blocks())
-        .filteredOn(block -> notTyped().stream().anyMatch(words -> words.areIn(block)))
+        .filteredOn(block -> untestedBlocks().stream().anyMatch(words -> words.areIn(block)))
         .noneMatch(block -> asked.stream().anyMatch(words -> words.areIn(block)));
   }
 }

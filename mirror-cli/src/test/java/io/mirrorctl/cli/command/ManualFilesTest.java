@@ -60,12 +60,12 @@ class ManualFilesTest {
     return process.exitValue();
   }
 
-  static boolean isOfANode(Block block) {
+  static boolean isNodeConfig(Block block) {
     return block.kind().equals("yaml") && !block.text().contains("scrape_configs");
   }
 
   static List<Block> ofNodes() {
-    return Manual.blocks().stream().filter(ManualFilesTest::isOfANode).toList();
+    return Manual.blocks().stream().filter(ManualFilesTest::isNodeConfig).toList();
   }
 
   /** Most blocks are lines to add to the configuration file of a cluster node. */

@@ -36,8 +36,8 @@ public final class MetricQueries {
    */
   public static Set<String> missing(String metrics) throws IOException {
     Set<String> missing = new TreeSet<>();
-    for (JsonNode asking : asking()) {
-      String query = asking.get("expr").asString();
+    for (JsonNode queryNode : queryNodes()) {
+      String query = queryNode.get("expr").asString();
       List<MatchResult> selectors = SELECTOR.matcher(query).results().toList();
       List<String> samples = new ArrayList<>();
       for (MatchResult selector : selectors) {
@@ -59,7 +59,7 @@ public final class MetricQueries {
                   .matcher(query)
                   .results()
                   .flatMap(labels -> Stream.of(labels.group(1).split(", *"))),
-              SHOWN.matcher(asking.toString()).results().map(label -> label.group(1)))
+              SHOWN.matcher(queryNode.toString()).results().map(label -> label.group(1)))
           .filter(label -> !selectors.isEmpty() && !PROMETHEUS.contains(label))
           .filter(label -> samples.stream().noneMatch(s -> s.contains(label + "=\"")))
           .forEach(label -> missing.add("%s in %s".formatted(label, query)));
@@ -68,7 +68,7 @@ public final class MetricQueries {
   }
 
   /** Returns everything that contains a query: the targets of panels, and the alerts. */
-  private static List<JsonNode> asking() throws IOException {
+  private static List<JsonNode> queryNodes() throws IOException {
     JsonNode board = new ObjectMapper().readTree(read("grafana/mirrorctl.json"));
     JsonNode alarms = new YAMLMapper().readTree(read("prometheus/alerts.yml"));
     List<JsonNode> all = new ArrayList<>(board.findParents("expr"));

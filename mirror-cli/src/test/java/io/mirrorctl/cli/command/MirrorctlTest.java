@@ -30,7 +30,7 @@ class MirrorctlTest {
 
   @ParameterizedTest
   @MethodSource("commands")
-  void everyCommandHasHelpAndTheOptionsOfAll(String command) {
+  void everyCommandHasHelpAndTheGlobalOptions(String command) {
     var run = Cli.run(command, "--help");
 
     assertThat(run.code()).isZero();
@@ -76,14 +76,14 @@ class MirrorctlTest {
   }
 
   @Test
-  void aCommandThatIsMistypedIsGuessed() {
+  void aMistypedCommandGetsASuggestion() {
     assertThat(Cli.run("asemble", "v", "a").err())
         .isEqualTo("mirrorctl: unknown command asemble; did you mean assemble?\n");
     assertThat(Cli.run("xyzzy").err()).startsWith("mirrorctl: unknown command xyzzy");
   }
 
   @Test
-  void aMistypedWordAfterACommandIsGuessedToo() {
+  void aMistypedSubcommandGetsASuggestion() {
     assertThat(Cli.run("ha", "stauts", "--socket", "s").err())
         .isEqualTo("mirrorctl: unknown command stauts; did you mean status?\n");
     assertThat(Cli.run("target", "--mode", "proxy", "list").err())
@@ -94,7 +94,8 @@ class MirrorctlTest {
 
   @ParameterizedTest
   @CsvSource({"target, list", "ha, status"})
-  void theSocketOptionMayPrecedeTheLastWord(String group, String command, @TempDir Path directory) {
+  void theSocketOptionMayPrecedeTheSubcommand(
+      String group, String command, @TempDir Path directory) {
     Path socket = directory.resolve("s");
 
     Cli.Run before = Cli.run(group, "--socket", socket, command);
@@ -122,7 +123,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void numbersAreDecimalWhateverTheyBeginWith() {
+  void numbersAreDecimalRegardlessOfTheirPrefix() {
     var grow = new CommandLine(new GrowCommand());
     UsageErrors.registerConverters(grow);
 
@@ -134,7 +135,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void wordsOfOtherProgramsAreUnderstoodEnoughToHelp() {
+  void theSyntaxOfOtherToolsGetsASuggestion() {
     assertThat(Cli.run("list").err()).endsWith("; did you mean mirrorctl status?\n");
     assertThat(Cli.run("--create", "/dev/md0").err())
         .endsWith("; did you mean mirrorctl create?\n");

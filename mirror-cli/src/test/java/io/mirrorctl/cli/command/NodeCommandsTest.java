@@ -138,7 +138,7 @@ class NodeCommandsTest {
 
   /** Corresponds to mdadm's test 01r1fail. */
   @Test
-  void aMemberFailsLeavesAndComesBack() throws IOException {
+  void aMemberIsFailedRemovedAndReAdded() throws IOException {
     List<Path> disks = rig.mirror();
 
     assertThat(done("fail", "m", disks.get(1)).out())
@@ -300,7 +300,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void clientsGetTheLogicalBlocksThatAreAskedFor() throws IOException {
+  void clientsGetTheRequestedLogicalBlockSize() throws IOException {
     rig.mirror();
 
     assertThat(done("grow", "m", "--logical-block-size", "4096", "--dry-run").out())
@@ -313,7 +313,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void aClusteredArrayTakenByForceKeepsItsLogicalBlocks() throws IOException {
+  void aClusteredArrayAssembledByForceKeepsItsLogicalBlockSize() throws IOException {
     List<Path> disks = rig.members(BitmapKind.CLUSTERED, "a", "b");
     done("assemble", "m", disks.get(0), disks.get(1), "--force");
 
@@ -325,7 +325,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void checkListsWhatDiffersAndRepairTakesTheDiskThatIsNamed() throws IOException {
+  void checkListsMismatchesAndRepairCopiesFromTheSpecifiedDisk() throws IOException {
     List<Path> disks = rig.mirror();
     assertThat(done("check", "m").out()).contains("no differences");
     NodeRig.overwrite(disks.get(1), IN_DATA, "not the same");
@@ -383,7 +383,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void aCheckThatIsCancelledSaysSoAndFails() throws Exception {
+  void aCancelledCheckReportsTheCancellationAndFails() throws Exception {
     rig.mirror();
     done("sync", "m", "--pause");
     CompletableFuture<Cli.Run> check =
@@ -449,7 +449,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void aClusteredArrayIsTakenOnlyWithForce() throws IOException {
+  void aStandaloneNodeAssemblesAClusteredArrayOnlyWithForce() throws IOException {
     List<Path> disks = rig.members(BitmapKind.CLUSTERED, "a", "b");
 
     Cli.Run refused = rig.run("assemble", "m", disks.get(0), disks.get(1));
@@ -510,7 +510,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void stoppingAnArrayEndsItsClientsAndNoOther() throws IOException {
+  void stoppingAnArrayDisconnectsOnlyItsClients() throws IOException {
     rig.mirror();
     try (NbdDevice client =
         NbdDevice.connect(

@@ -31,10 +31,10 @@ final class PrintedCommand {
       ImmutableSet.of("array", "as", "claim", "disk", "manual", "note", "store");
 
   /** Commands that the launcher handles itself, before Java starts. */
-  private static final ImmutableSet<String> OF_THE_LAUNCHER = ImmutableSet.of("archive-classes");
+  private static final ImmutableSet<String> LAUNCHER_COMMANDS = ImmutableSet.of("archive-classes");
 
   /** Options that the texts identify as belonging to other programs. */
-  private static final ImmutableSet<String> OF_OTHERS =
+  private static final ImmutableSet<String> FOREIGN_OPTIONS =
       ImmutableSet.of(
           "--add-exports",
           "--add-opens",
@@ -69,13 +69,13 @@ final class PrintedCommand {
   private static final Pattern WORD = Pattern.compile("'[^']*'|\"[^\"]*\"|\\S+");
   private static final Pattern OPTION =
       Pattern.compile("(?<![\\w-])--[a-z][a-z-]*[a-z](?![a-z*-])");
-  private static final Pattern FILLED_IN =
+  private static final Pattern PLACEHOLDER =
       Pattern.compile("%(?:\\d+\\$)?[sdi]|[A-Z][A-Z0-9:_-]*|\\$\\{?\\w+}?");
   // This variable is used in the unit of a disk server.
   private static final Map<String, String> KNOWN = Map.of("$OPTIONS", "--nbd=10.0.0.7:10810");
 
   /** Sample values, keyed by their labels in the help. */
-  private static final Map<String, String> OF_TARGETS =
+  private static final Map<String, String> TARGET_SAMPLES =
       Map.of(
           "IQN", "iqn.2026-01.com.example:x",
           "INITIATOR", "iqn.2026-01.com.example:y",
@@ -131,7 +131,7 @@ final class PrintedCommand {
    * names.
    */
   static List<String> unknownOptions(PrintedText text) {
-    Set<String> known = new HashSet<>(OF_OTHERS);
+    Set<String> known = new HashSet<>(FOREIGN_OPTIONS);
     addOptions(ALL, known);
     return OPTION
         .matcher(text.text())
@@ -172,23 +172,23 @@ final class PrintedCommand {
   private Optional<String> problem() {
     String name = words.getFirst();
     if (!name.startsWith("-") && !ALL.getSubcommands().containsKey(name)) {
-      return PROSE.contains(name) || OF_THE_LAUNCHER.contains(name)
+      return PROSE.contains(name) || LAUNCHER_COMMANDS.contains(name)
           ? Optional.empty()
-          : Optional.of(said("there is no command " + name));
+          : Optional.of(formatProblem("there is no command " + name));
     }
     String problem = "";
-    for (int n = words.size(); n >= leastWords(); n--) {
+    for (int n = words.size(); n >= minWords(); n--) {
       Optional<String> found = problem(typed(n));
       if (found.isEmpty()) {
         return Optional.empty();
       }
       problem = found.get();
     }
-    return Optional.of(said(problem));
+    return Optional.of(formatProblem(problem));
   }
 
   /** Returns the number of words up to the last one that cannot be part of a sentence. */
-  private int leastWords() {
+  private int minWords() {
     int least = words.size();
     if (least == 2 && words.getFirst().equals("help")) {
       return least; // The sentence ends with the topic.
@@ -214,7 +214,7 @@ final class PrintedCommand {
     return kind == Kind.NAMED || typed.size() == 1 ? Optional.empty() : refusal(typed);
   }
 
-  private String said(String problem) {
+  private String formatProblem(String problem) {
     return "mirrorctl %s: %s".formatted(String.join(" ", words), problem);
   }
 
@@ -227,8 +227,8 @@ final class PrintedCommand {
       OptionSpec option =
           i == 0 || command == null ? null : command.getCommandSpec().findOption(words.get(i - 1));
       typed.add(
-          FILLED_IN.matcher(word).matches() && option == null
-              ? OF_TARGETS.getOrDefault(label(command, i), filledIn(word, option, i))
+          PLACEHOLDER.matcher(word).matches() && option == null
+              ? TARGET_SAMPLES.getOrDefault(label(command, i), filledIn(word, option, i))
               : filledIn(word, option, i));
     }
     return typed;
@@ -254,7 +254,7 @@ final class PrintedCommand {
     if (KNOWN.containsKey(word)) {
       return KNOWN.get(word);
     }
-    if (!FILLED_IN.matcher(word).matches()) {
+    if (!PLACEHOLDER.matcher(word).matches()) {
       return word.replaceAll("%(?:\\d+\\$)?d", "2").replaceAll("%(?:\\d+\\$)?[si]", "x" + place);
     }
     if (word.equals("TOPIC")) {

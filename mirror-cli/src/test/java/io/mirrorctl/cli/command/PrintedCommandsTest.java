@@ -21,9 +21,9 @@ class PrintedCommandsTest {
           + " punctuation behind it";
 
   private static List<String> problems(
-      List<PrintedText> texts, Function<PrintedText, List<String>> look) {
+      List<PrintedText> texts, Function<PrintedText, List<String>> checker) {
     return texts.stream()
-        .flatMap(text -> look.apply(text).stream().map(p -> text.place() + ": " + p))
+        .flatMap(text -> checker.apply(text).stream().map(p -> text.place() + ": " + p))
         .toList();
   }
 

@@ -32,8 +32,8 @@ import org.junit.jupiter.api.io.TempDir;
 class ReassemblyTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
-  private CommandRig stays;
-  private CommandRig returns;
+  private CommandRig survivor;
+  private CommandRig rejoiningNode;
   private Path a;
   private Path b;
 
@@ -42,20 +42,20 @@ class ReassemblyTest {
     zookeeper =
         EmbeddedZooKeeper.start(
             EmbeddedZooKeeper.Options.in(directory.resolve("zk")).withTick(Duration.ofSeconds(1)));
-    stays = CommandRig.start(zookeeper, directory, "stays");
-    returns = CommandRig.start(zookeeper, directory, "returns");
+    survivor = CommandRig.start(zookeeper, directory, "stays");
+    rejoiningNode = CommandRig.start(zookeeper, directory, "returns");
     List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
     a = disks.get(0);
     b = disks.get(1);
-    stays.done("assemble", "m", a, b);
-    returns.done("assemble", "m", a, b);
+    survivor.done("assemble", "m", a, b);
+    rejoiningNode.done("assemble", "m", a, b);
   }
 
   @AfterEach
   void stop() throws IOException {
     try (var _ = zookeeper;
-        var _ = stays;
-        var _ = returns) {
+        var _ = survivor;
+        var _ = rejoiningNode) {
       // The resources are closed in reverse order.
     }
   }
@@ -66,17 +66,17 @@ class ReassemblyTest {
 
   /** Ejects the node while it has no path to disk A and disk B is marked faulty. */
   private Path cutOffFromTheOnlyDiskInUse() throws IOException {
-    stays.done("fail", "m", b);
+    survivor.done("fail", "m", b);
     Path away = a.resolveSibling("away");
     Files.move(a, away);
-    stays.done("eject", "returns");
-    soon().until(() -> !isThere());
-    soon().until(() -> returns.run("members").code() == 0);
+    survivor.done("eject", "returns");
+    soon().until(() -> !isAssembled());
+    soon().until(() -> rejoiningNode.run("members").code() == 0);
     return away;
   }
 
-  private boolean isThere() {
-    return returns.run("detail", "m").code() == 0;
+  private boolean isAssembled() {
+    return rejoiningNode.run("detail", "m").code() == 0;
   }
 
   private static void write(CommandRig node, byte value) throws IOException {
@@ -110,47 +110,49 @@ class ReassemblyTest {
 
   @Test
   void aNodeNeverReassemblesFromAStaleDisk() throws Exception {
-    write(stays, (byte) 1);
+    write(survivor, (byte) 1);
     Path away = cutOffFromTheOnlyDiskInUse();
-    stays.done("re-add", "m", b);
-    stays.done("wait", "m");
-    stays.done("fail", "m", a);
-    write(stays, (byte) 2);
-    stays.done("stop", "m");
+    survivor.done("re-add", "m", b);
+    survivor.done("wait", "m");
+    survivor.done("fail", "m", a);
+    write(survivor, (byte) 2);
+    survivor.done("stop", "m");
 
     Files.move(away, a);
 
-    soon().until(this::isThere);
-    assertThat(read(returns)).isEqualTo(filled((byte) 2));
+    soon().until(this::isAssembled);
+    assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 2));
   }
 
   @Tag("slow")
   @Test
   void aNodeReassemblesWithADiskThatTheOthersHaveReAdded() throws Exception {
     Path away = cutOffFromTheOnlyDiskInUse();
-    stays.done("re-add", "m", b);
-    stays.done("wait", "m");
-    assertThat(isThere()).isFalse();
+    survivor.done("re-add", "m", b);
+    survivor.done("wait", "m");
+    assertThat(isAssembled()).isFalse();
 
     Files.move(away, a);
 
-    soon().until(this::isThere);
-    assertThat(returns.done("detail", "m").out()).contains("in-sync").doesNotContain("faulty");
-    write(stays, (byte) 3);
-    assertThat(read(returns)).isEqualTo(filled((byte) 3));
+    soon().until(this::isAssembled);
+    assertThat(rejoiningNode.done("detail", "m").out())
+        .contains("in-sync")
+        .doesNotContain("faulty");
+    write(survivor, (byte) 3);
+    assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 3));
   }
 
   @Test
   void aNodeReassemblesWithoutADiskThatTheOthersHaveFailed() throws Exception {
     Path away = a.resolveSibling("away");
     Files.move(a, away);
-    stays.done("eject", "returns");
-    soon().until(() -> !isThere());
+    survivor.done("eject", "returns");
+    soon().until(() -> !isAssembled());
 
-    stays.done("fail", "m", a);
+    survivor.done("fail", "m", a);
 
-    soon().until(this::isThere);
-    write(stays, (byte) 4);
-    assertThat(read(returns)).isEqualTo(filled((byte) 4));
+    soon().until(this::isAssembled);
+    write(survivor, (byte) 4);
+    assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 4));
   }
 }

@@ -30,7 +30,7 @@ class ReleasedReportsTest {
   /** The types of the printed values, by command and key. */
   private final Map<String, Set<String>> printed = new TreeMap<>();
 
-  private void see(String command, Cli.Run run) {
+  private void recordOutput(String command, Cli.Run run) {
     assertThat(run.out()).as("%s: %s", command, run.err()).isNotEmpty();
     walk(command + " ", run.json());
   }
@@ -50,7 +50,7 @@ class ReleasedReportsTest {
     }
   }
 
-  private static boolean isStillThere(String kind, Set<String> now) {
+  private static boolean isStillPrinted(String kind, Set<String> now) {
     return now != null && (kind.equals("null") || now.contains(kind) || now.equals(Set.of("null")));
   }
 
@@ -64,31 +64,31 @@ class ReleasedReportsTest {
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         var node = CommandRig.start(zookeeper, directory, "n1")) {
-      see("detail", node.run("assemble", "m", a, b, "--json"));
-      see("status", node.run("status", "--json"));
-      see("members", node.run("members", "--json"));
-      see("locks", node.run("locks", "--json"));
-      see("dry-run", node.run("add", "m", spare, "--dry-run", "--json"));
-      see("regroup", node.run("regroup", "--json"));
+      recordOutput("detail", node.run("assemble", "m", a, b, "--json"));
+      recordOutput("status", node.run("status", "--json"));
+      recordOutput("members", node.run("members", "--json"));
+      recordOutput("locks", node.run("locks", "--json"));
+      recordOutput("dry-run", node.run("add", "m", spare, "--dry-run", "--json"));
+      recordOutput("regroup", node.run("regroup", "--json"));
       metrics = Http.get(node.node().httpAddress().orElseThrow(), "/metrics").body();
-      see("stop", node.run("stop", "m", "--json"));
+      recordOutput("stop", node.run("stop", "m", "--json"));
       NodeRig.overwrite(b, 4 << 20, "another text");
-      see("compare", Cli.run("compare", a, b, "--json"));
+      recordOutput("compare", Cli.run("compare", a, b, "--json"));
       node.done("assemble", "m", a, b);
-      see("check", node.run("check", "m", "--json"));
-      see("repair", node.run("repair", "m", "--json"));
-      see("detail", node.run("fail", "m", b, "--json"));
+      recordOutput("check", node.run("check", "m", "--json"));
+      recordOutput("repair", node.run("repair", "m", "--json"));
+      recordOutput("detail", node.run("fail", "m", b, "--json"));
     }
-    see("examine", Cli.run("examine", a, "--json"));
-    see("examine-bitmap", Cli.run("examine-bitmap", a, "--json"));
-    see("zero-superblock", Cli.run("zero-superblock", a, "--dry-run", "--json"));
-    see("create", Cli.run("create", "new", spare, b, "--force", "--json"));
-    see("examine-bitmap", Cli.run("examine-bitmap", b, "--json")); // All bits are set.
+    recordOutput("examine", Cli.run("examine", a, "--json"));
+    recordOutput("examine-bitmap", Cli.run("examine-bitmap", a, "--json"));
+    recordOutput("zero-superblock", Cli.run("zero-superblock", a, "--dry-run", "--json"));
+    recordOutput("create", Cli.run("create", "new", spare, b, "--force", "--json"));
+    recordOutput("examine-bitmap", Cli.run("examine-bitmap", b, "--json")); // All bits are set.
 
     List<String> missing = new ArrayList<>();
     for (String line : Files.readAllLines(RELEASED.resolve("keys.txt"))) {
       int kind = line.lastIndexOf(' ');
-      if (!isStillThere(line.substring(kind + 1), printed.get(line.substring(0, kind)))) {
+      if (!isStillPrinted(line.substring(kind + 1), printed.get(line.substring(0, kind)))) {
         missing.add(line);
       }
     }

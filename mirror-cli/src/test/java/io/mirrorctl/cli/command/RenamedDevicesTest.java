@@ -92,13 +92,13 @@ class RenamedDevicesTest {
    */
   private void forget(String... arrays) throws IOException {
     for (String array : arrays) {
-      awaitNoted("\"%s\"".formatted(array));
+      awaitRemembered("\"%s\"".formatted(array));
     }
     node.close();
-    Files.delete(notes());
+    Files.delete(stateFile());
   }
 
-  private Path notes() {
+  private Path stateFile() {
     return directory.resolve("state/n1.json");
   }
 
@@ -108,13 +108,13 @@ class RenamedDevicesTest {
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
                 .withArrays(typed)
-                .withScan(scan.withLast(notes())),
+                .withScan(scan.withLast(stateFile())),
             Env.system());
   }
 
-  private void awaitNoted(String text) {
+  private void awaitRemembered(String text) {
     Awaitility.await()
-        .until(() -> Files.exists(notes()) && Files.readString(notes()).contains(text));
+        .until(() -> Files.exists(stateFile()) && Files.readString(stateFile()).contains(text));
   }
 
   private Cli.Run run(Object... arguments) {
@@ -186,7 +186,7 @@ class RenamedDevicesTest {
     NodeRequest.Assemble[] option =
         typed ? new NodeRequest.Assemble[] {typed("one", "a", "b")} : new NodeRequest.Assemble[0];
     start(config, option);
-    awaitNoted("\"one\"");
+    awaitRemembered("\"one\"");
 
     for (List<String> order :
         List.of(
@@ -200,7 +200,7 @@ class RenamedDevicesTest {
 
       assertThat(run("status").out()).as("%s", order).contains("one : clean", "[2/2]");
       assertThat(served("one")).isEqualTo("one");
-      awaitNoted(at("a"));
+      awaitRemembered(at("a"));
     }
   }
 
@@ -232,7 +232,7 @@ class RenamedDevicesTest {
     assertThat(replaced.code()).as(replaced.err()).isZero();
     assertThat(replaced.out()).contains("one needs uuid: ", "[\"/dev/loop*\"]");
     assertThat(run("remove", "one", at("b")).code()).isZero();
-    awaitNoted(at("new"));
+    awaitRemembered(at("new"));
 
     boot(oldIsThere ? new String[] {"b", "new", "a"} : new String[] {"new", "a"});
     start(config);
@@ -249,7 +249,7 @@ class RenamedDevicesTest {
     boot("a", "b");
     create("one", all("a", "b"));
     start(ScanConfig.NONE, typed("one", "a", "b"));
-    awaitNoted("\"one\"");
+    awaitRemembered("\"one\"");
     Path copy = Files.copy(directory.resolve("b"), directory.resolve("copy"));
     node.device("one").write(4096, ByteBuffer.wrap(new byte[4096]));
     WantedArray byUuid = printed().arrays().getFirst();
@@ -279,10 +279,10 @@ class RenamedDevicesTest {
     WantedArray array = printed().arrays().getFirst();
     forget("one");
     String server = "nbd+unix:///?socket=" + directory.resolve("not-started");
-    new LastKnownDisks(Optional.of(notes()))
-        .keep(
+    new LastKnownDisks(Optional.of(stateFile()))
+        .record(
             "one",
-            new LastKnownDisks.Last(
+            new LastKnownDisks.ArrayDisks(
                 array.uuid().orElseThrow(), ImmutableList.of(at("a"), server), ImmutableList.of()));
 
     start(new ScanConfig(List.of(at("a"), server), List.of(array)));
@@ -301,7 +301,7 @@ class RenamedDevicesTest {
 
     assertThat(run("remove", "one", "failed").code()).isZero();
 
-    assertThat(node.ask(new NodeRequest.Detail("one")).members())
+    assertThat(node.execute(new NodeRequest.Detail("one")).members())
         .extracting(ArrayDetail.Member::path)
         .containsExactly(at("a"));
   }

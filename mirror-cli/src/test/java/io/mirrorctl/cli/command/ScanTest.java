@@ -254,7 +254,7 @@ class ScanTest {
   }
 
   @Test
-  void stopEndsTheWaiting() throws Exception {
+  void stopCancelsTheWaitForDisks() throws Exception {
     UUID uuid = create("a");
     Files.move(directory.resolve("a-1.img"), directory.resolve("a-1.away"));
     start(wanted("vol", uuid));
@@ -266,7 +266,7 @@ class ScanTest {
   }
 
   @Test
-  void twoCopiesOfAMemberAreNotGuessedAbout() throws Exception {
+  void neitherOfTwoCopiesOfAMemberIsChosenAutomatically() throws Exception {
     UUID uuid = create("a");
     Files.copy(directory.resolve("a-0.img"), directory.resolve("a-copy.img"));
     start(wanted("vol", uuid));

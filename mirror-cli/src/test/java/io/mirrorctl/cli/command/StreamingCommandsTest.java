@@ -55,7 +55,7 @@ class StreamingCommandsTest {
             .start(() -> {
               try {
                 new NodeClient(rig.socket())
-                    .ask(new NodeRequest.Monitor(), NodeEvent.class, listener);
+                    .call(new NodeRequest.Monitor(), NodeEvent.class, listener);
               } catch (IOException | InterruptedException e) {
                 // The node has stopped.
               }
@@ -148,7 +148,7 @@ class StreamingCommandsTest {
   }
 
   @Test
-  void statusIsWatchedUntilTheNodeEnds() throws Exception {
+  void statusIsWatchedUntilTheNodeExits() throws Exception {
     List<Path> disks = rig.mirror();
     var out = new StringWriter();
     var err = new StringWriter();

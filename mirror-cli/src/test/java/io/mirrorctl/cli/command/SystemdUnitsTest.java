@@ -117,7 +117,7 @@ class SystemdUnitsTest {
 
   /** Logins begin after remote-fs.target, and an attachment may wait for its nodes for hours. */
   @Test
-  void anAttachmentWithoutNodesHoldsUpNoLogins() throws IOException {
+  void anAttachmentWithoutNodesDoesNotDelayLogins() throws IOException {
     assertThat(settings("mirrorctl-attach@.service").get("Before"))
         .containsExactly("shutdown.target");
   }

@@ -45,7 +45,7 @@ class WildcardPortalWarningTest {
   }
 
   @Test
-  void theEventTheMonitorAndTheGaugeReportItOnceBothServeATarget() throws Exception {
+  void aWildcardPortalIsReportedByEventMonitorAndGaugeOnceBothHeadsServeATarget() throws Exception {
     Path heard = Files.createFile(directory.resolve("heard"));
     Thread monitor;
     try (var zookeeper =

@@ -17,7 +17,7 @@ import java.util.stream.Stream;
  * and the states of units are tracked.
  */
 public final class FakeSystemd {
-  public final HostFilesAndPrograms host;
+  public final HostSystem host;
   public final List<String> commands = new ArrayList<>();
   public final Set<String> enabled = new LinkedHashSet<>();
   public final Set<String> active = new HashSet<>();
@@ -28,7 +28,7 @@ public final class FakeSystemd {
   public FakeSystemd(Path root) throws IOException {
     Files.createDirectories(root.resolve("run/systemd/system"));
     Files.createDirectories(root.resolve("etc"));
-    host = new HostFilesAndPrograms(root, this::run);
+    host = new HostSystem(root, this::run);
   }
 
   private void run(List<String> command) throws IOException {

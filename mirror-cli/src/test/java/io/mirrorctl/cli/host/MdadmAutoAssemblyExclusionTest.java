@@ -14,13 +14,13 @@ class MdadmAutoAssemblyExclusionTest {
   @Test
   void onlyAHostThatSetupManagesIsChanged(@TempDir Path directory) throws IOException {
     var system = new FakeSystemd(directory);
-    HostFilesAndPrograms host = system.host;
+    HostSystem host = system.host;
     var array = new UUID(1, 2);
     host.write(FILE, "MAILADDR root");
     host.write("/usr/sbin/update-initramfs", "");
     assertThat(MdadmAutoAssemblyExclusion.apply(host, array, true).orElseThrow())
         .contains("after adding this line");
-    host.write(HostFilesAndPrograms.SETUP_STATE, "");
+    host.write(HostSystem.SETUP_STATE, "");
     assertThat(MdadmAutoAssemblyExclusion.apply(host, array, false).orElseThrow())
         .contains("after adding this line");
     assertThat(MdadmAutoAssemblyExclusion.apply(host, array, true).orElseThrow())

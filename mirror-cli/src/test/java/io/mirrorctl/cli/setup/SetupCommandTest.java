@@ -1,16 +1,16 @@
 package io.mirrorctl.cli.setup;
 
-import io.mirrorctl.node.daemon.ScanConfig;
-import io.mirrorctl.node.daemon.process.NodeDaemon;
-import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.core.env.Env;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
@@ -62,12 +62,12 @@ class SetupCommandTest {
     }
 
     @Override
-    public boolean isFree(String address, int port) {
-      return !responds(address, port);
+    public boolean isPortFree(String address, int port) {
+      return !acceptsConnections(address, port);
     }
 
     @Override
-    public boolean responds(String address, int port) {
+    public boolean acceptsConnections(String address, int port) {
       return listening.contains(address + ":" + port);
     }
 
@@ -299,10 +299,21 @@ class SetupCommandTest {
   void aDiskThatOtherNodesMayUseIsKeptWhileAnArrayIsNotRunningLocally() throws Exception {
     Machine h1 = firstHost("--disk " + disk("sdb"));
     listening.addAll(List.of("192.0.2.1:10810", "192.0.2.2:10809"));
-    var waiting = new WantedArray("vol", List.of(directory.resolve("missing").toString()), Optional.empty(), false, false, false);
-    NodeConfig config = NodeConfig.of("h1").withSocket(Files.createDirectories(h1.path("/run/mirrorctl")).resolve("node.sock")).withScan(new ScanConfig(List.of(), List.of(waiting)));
+    var waiting =
+        new WantedArray(
+            "vol",
+            List.of(directory.resolve("missing").toString()),
+            Optional.empty(),
+            false,
+            false,
+            false);
+    NodeConfig config =
+        NodeConfig.of("h1")
+            .withSocket(Files.createDirectories(h1.path("/run/mirrorctl")).resolve("node.sock"))
+            .withScan(new ScanConfig(List.of(), List.of(waiting)));
     try (var _ = NodeDaemon.start(config, Env.system())) {
-      assertThat(h1.unchanged(4, "--remove-disk sdb")).contains("h2 may be using the disk h1:sdb", "vol has not been started");
+      assertThat(h1.unchanged(4, "--remove-disk sdb"))
+          .contains("h2 may be using the disk h1:sdb", "vol has not been started");
       assertThat(h1.unchanged(4, "--remove")).contains("systemctl stop mirrorctl-disk@sdb");
 
       listening.remove("192.0.2.1:10810");

@@ -24,7 +24,7 @@ public final class ByteProgressDisplay implements AutoCloseable {
    */
   ByteProgressDisplay(ConsoleProgressBar progress, String task, long totalBytes, Ticker ticker) {
     this.progress = progress;
-    this.task = task + " of " + ByteSize.text(totalBytes);
+    this.task = task + " of " + ByteSize.format(totalBytes);
     this.totalBytes = totalBytes;
     this.ticker = ticker;
     this.startNanos = ticker.read();
@@ -35,14 +35,14 @@ public final class ByteProgressDisplay implements AutoCloseable {
    *
    * @param bytes the total number of bytes processed; never less than in the previous call
    */
-  public void at(long bytes) {
+  public void update(long bytes) {
     if (totalBytes <= 0) {
       return;
     }
     double seconds = (double) Math.max(1, ticker.read() - startNanos) / TimeUnit.SECONDS.toNanos(1);
     double perSecond = bytes / seconds;
-    String speed = ByteSize.text((long) perSecond) + "/s";
-    progress.at(
+    String speed = ByteSize.format((long) perSecond) + "/s";
+    progress.update(
         task,
         100.0 * bytes / totalBytes,
         bytes == 0 ? speed : speed + ", " + timeLeft(Math.round((totalBytes - bytes) / perSecond)));

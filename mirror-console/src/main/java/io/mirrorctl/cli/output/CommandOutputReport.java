@@ -94,19 +94,19 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
     /** Adds a field whose value is printed as it is. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value) {
-      return field(key, label, value, Objects.toString(plain(value), "none"));
+      return field(key, label, value, Objects.toString(unwrap(value), "none"));
     }
 
     /** Adds a field with a separate human-readable text. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value, String text) {
-      parts.add(new Field(key, label, plain(value), text));
+      parts.add(new Field(key, label, unwrap(value), text));
       return this;
     }
 
-    private static @Nullable Object plain(@Nullable Object value) {
+    private static @Nullable Object unwrap(@Nullable Object value) {
       return switch (value) {
-        case Optional<?> optional -> plain(optional.orElse(null));
+        case Optional<?> optional -> unwrap(optional.orElse(null));
         case OptionalInt number -> number.isPresent() ? number.getAsInt() : null;
         case OptionalLong number -> number.isPresent() ? number.getAsLong() : null;
         case List<?> list -> List.copyOf(list);
@@ -134,8 +134,8 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
 
     /** Adds a line that is coloured if the output supports colours. */
     @CanIgnoreReturnValue
-    public Builder line(String text, OutputSeverity tone) {
-      parts.add(new Line(text, tone));
+    public Builder line(String text, OutputSeverity severity) {
+      parts.add(new Line(text, severity));
       return this;
     }
 

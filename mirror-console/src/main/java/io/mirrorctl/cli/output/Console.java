@@ -98,12 +98,12 @@ public record Console(
   /** Prints a note, which is not part of the result, on standard error. */
   @FormatMethod
   public void note(@FormatString String text, Object... arguments) {
-    err.println(PREFIX + "note: " + TerminalTextEscaper.of(text.formatted(arguments)));
+    err.println(PREFIX + "note: " + TerminalTextEscaper.escape(text.formatted(arguments)));
     err.flush();
   }
 
   /** Shows the user why the command failed. */
-  public void fail(CommandFailure failure) {
+  public void printFailure(CommandFailure failure) {
     err.println(PREFIX + failure.text());
     err.flush();
   }

@@ -19,12 +19,12 @@ public final class ConsoleProgressBar implements AutoCloseable {
    */
   private static final int COLUMNS = 79;
 
-  private static final int BAR = 20;
-  private static final long REDRAW_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
-  private static final long QUIET_NANOS = TimeUnit.SECONDS.toNanos(2);
+  private static final int BAR_WIDTH = 20;
+  private static final long REDRAW_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long INITIAL_DELAY_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final String CLEAR_TO_END = "\033[K";
 
-  private final PrintWriter to;
+  private final PrintWriter out;
   private final boolean terminal;
   private final Ticker ticker;
   private long quietUntil;
@@ -39,11 +39,11 @@ public final class ConsoleProgressBar implements AutoCloseable {
    *
    * @param terminal whether the output is a terminal
    */
-  public ConsoleProgressBar(PrintWriter to, boolean terminal, Ticker ticker) {
-    this.to = to;
+  public ConsoleProgressBar(PrintWriter out, boolean terminal, Ticker ticker) {
+    this.out = out;
     this.terminal = terminal;
     this.ticker = ticker;
-    this.quietUntil = ticker.read() + QUIET_NANOS;
+    this.quietUntil = ticker.read() + INITIAL_DELAY_NANOS;
   }
 
   /** Disables the initial delay, so that short operations are shown too. Returns this object. */
@@ -57,15 +57,15 @@ public final class ConsoleProgressBar implements AutoCloseable {
    *
    * @param task the name of the work in one or two words
    * @param percent 0 to 100
-   * @param more further details, such as the speed and the remaining time
+   * @param details further details, such as the speed and the remaining time
    */
-  public void at(String task, double percent, String more) {
+  public void update(String task, double percent, String details) {
     if (ticker.read() - quietUntil < 0) {
       return;
     }
     if (terminal) {
-      latest = bar(percent) + TerminalTextEscaper.of("%s, %s".formatted(task, more));
-      if (shown.isEmpty() || ticker.read() - shownAt >= REDRAW_NANOS) {
+      latest = bar(percent) + TerminalTextEscaper.escape("%s, %s".formatted(task, details));
+      if (shown.isEmpty() || ticker.read() - shownAt >= REDRAW_INTERVAL_NANOS) {
         draw();
       }
       return;
@@ -77,20 +77,21 @@ public final class ConsoleProgressBar implements AutoCloseable {
     }
     if (tenth > lastTenth) {
       lastTenth = tenth;
-      to.println(TerminalTextEscaper.of("%s: %d %%, %s".formatted(task, 10 * tenth, more)));
-      to.flush();
+      out.println(TerminalTextEscaper.escape("%s: %d %%, %s".formatted(task, 10 * tenth, details)));
+      out.flush();
     }
   }
 
   private static String bar(double percent) {
-    int filled = (int) (Math.clamp(percent, 0, 100) * BAR / 100);
-    return "[%s%s] %3d %% ".formatted("#".repeat(filled), ".".repeat(BAR - filled), (int) percent);
+    int filled = (int) (Math.clamp(percent, 0, 100) * BAR_WIDTH / 100);
+    return "[%s%s] %3d %% "
+        .formatted("#".repeat(filled), ".".repeat(BAR_WIDTH - filled), (int) percent);
   }
 
   private void draw() {
     String line = latest.length() > COLUMNS ? latest.substring(0, COLUMNS) : latest;
-    to.print("\r" + line + CLEAR_TO_END);
-    to.flush();
+    out.print("\r" + line + CLEAR_TO_END);
+    out.flush();
     shown = latest;
     shownAt = ticker.read();
   }
@@ -102,8 +103,8 @@ public final class ConsoleProgressBar implements AutoCloseable {
       draw();
     }
     if (!shown.isEmpty()) {
-      to.println();
-      to.flush();
+      out.println();
+      out.flush();
     }
   }
 }

@@ -66,7 +66,7 @@ final class KeyValueOutputRenderer {
   }
 
   private static String quoted(Object value) {
-    String text = value == null ? "" : TerminalTextEscaper.of(value.toString());
+    String text = value == null ? "" : TerminalTextEscaper.escape(value.toString());
     return NEEDS_NO_QUOTES.matcher(text).matches() ? text : "'" + text.replace("'", "'\\''") + "'";
   }
 }

@@ -9,16 +9,16 @@ public enum OutputSeverity {
   /** A failure that has made something unavailable. */
   BAD("\033[31m");
 
-  private static final String END = "\033[0m";
+  private static final String RESET = "\033[0m";
 
-  private final String start;
+  private final String escapeSequence;
 
-  OutputSeverity(String start) {
-    this.start = start;
+  OutputSeverity(String escapeSequence) {
+    this.escapeSequence = escapeSequence;
   }
 
   /** Returns the text wrapped in the escape sequences for this color. */
-  public String paint(String text) {
-    return this == PLAIN ? text : start + text + END;
+  public String colorize(String text) {
+    return this == PLAIN ? text : escapeSequence + text + RESET;
   }
 }

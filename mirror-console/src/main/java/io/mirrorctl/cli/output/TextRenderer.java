@@ -22,14 +22,14 @@ final class TextRenderer {
 
   static String render(List<CommandOutputReport> reports, boolean colours) {
     var renderer = new TextRenderer(colours);
-    renderer.below(reports, "");
+    renderer.printAll(reports, "");
     return renderer.out.toString();
   }
 
   /**
    * Prints reports one below the other, separated by a blank line unless both have only one line.
    */
-  private void below(List<CommandOutputReport> reports, String indent) {
+  private void printAll(List<CommandOutputReport> reports, String indent) {
     long linesBefore = 0;
     for (CommandOutputReport report : reports) {
       var renderer = new TextRenderer(colours);
@@ -69,7 +69,7 @@ final class TextRenderer {
           if (items.table()) {
             table(items.reports(), indent);
           } else {
-            below(items.reports(), indent);
+            printAll(items.reports(), indent);
           }
         }
       }
@@ -79,16 +79,16 @@ final class TextRenderer {
   private void table(List<CommandOutputReport> rows, String indent) {
     List<List<String>> lines = new ArrayList<>();
     for (CommandOutputReport row : rows) {
-      if (visible(row).isEmpty()) {
+      if (visibleFields(row).isEmpty()) {
         continue;
       }
       if (lines.isEmpty()) {
-        lines.add(visible(row).stream().map(CommandOutputReport.Field::label).toList());
+        lines.add(visibleFields(row).stream().map(CommandOutputReport.Field::label).toList());
       }
       lines.add(
-          visible(row).stream()
+          visibleFields(row).stream()
               .map(CommandOutputReport.Field::text)
-              .map(TerminalTextEscaper::of)
+              .map(TerminalTextEscaper::escape)
               .toList());
     }
     for (List<String> cells : lines) {
@@ -104,7 +104,7 @@ final class TextRenderer {
     }
   }
 
-  private static List<CommandOutputReport.Field> visible(CommandOutputReport row) {
+  private static List<CommandOutputReport.Field> visibleFields(CommandOutputReport row) {
     return row.parts().stream()
         .filter(CommandOutputReport.Field.class::isInstance)
         .map(CommandOutputReport.Field.class::cast)
@@ -124,10 +124,10 @@ final class TextRenderer {
     line(indent, text, OutputSeverity.PLAIN);
   }
 
-  private void line(String indent, String text, OutputSeverity tone) {
-    String plain = TerminalTextEscaper.of(text).stripTrailing();
+  private void line(String indent, String text, OutputSeverity severity) {
+    String plain = TerminalTextEscaper.escape(text).stripTrailing();
     out.append(plain.isEmpty() ? "" : indent)
-        .append(colours ? tone.paint(plain) : plain)
+        .append(colours ? severity.colorize(plain) : plain)
         .append('\n');
   }
 }

@@ -12,7 +12,7 @@ public final class TextWrapper {
   private TextWrapper() {}
 
   /** Wraps a text between words. A word that is too long for a line gets a line of its own. */
-  public static String of(String text) {
+  public static String wrap(String text) {
     var paragraph = new StringBuilder();
     int column = 0;
     for (String word : Splitter.on(' ').split(text)) {

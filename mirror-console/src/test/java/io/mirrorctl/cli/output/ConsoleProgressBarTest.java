@@ -32,11 +32,11 @@ class ConsoleProgressBarTest {
   }
 
   @Test
-  void aLogGetsALineForEveryTenth() {
+  void aLogGetsALineEveryTenPercent() {
     try (var progress = bytes(1000 << 20, false)) {
       for (int percent = 0; percent <= 100; percent++) {
         millis = 1000L * percent;
-        progress.at((10L * percent) << 20);
+        progress.update((10L * percent) << 20);
       }
     }
 
@@ -48,37 +48,37 @@ class ConsoleProgressBarTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void onlyWorkOfTwoSecondsIsShown(boolean terminal) {
+  void progressIsShownOnlyForWorkThatTakesAtLeastTwoSeconds(boolean terminal) {
     try (var progress = new ConsoleProgressBar(new PrintWriter(text), terminal, ticker)) {
       millis = 1999;
-      progress.at("compare", 100, "short");
+      progress.update("compare", 100, "short");
     }
     assertThat(text.toString()).isEmpty();
 
     try (var progress = new ConsoleProgressBar(new PrintWriter(text), terminal, ticker)) {
-      progress.at("compare", 50, "early");
+      progress.update("compare", 50, "early");
       millis += 2000;
-      progress.at("compare", 50, "long");
+      progress.update("compare", 50, "long");
     }
     assertThat(text.toString()).contains("50 %", "long").doesNotContain("early");
   }
 
   @Test
-  void aJumpIsOneLine() {
+  void aJumpInProgressPrintsOneLine() {
     try (var progress = bytes(1000, false)) {
       millis = 1000;
-      progress.at(555);
-      progress.at(556);
+      progress.update(555);
+      progress.update(556);
     }
 
     assertThat(text.toString()).isEqualTo("copy of 1000 bytes: 50 %, 555 bytes/s, 1 s left\n");
   }
 
   @Test
-  void nothingToDoIsNoProgress() {
+  void aTotalOfZeroPrintsNothing() {
     for (boolean terminal : List.of(false, true)) {
       try (var progress = bytes(0, terminal)) {
-        progress.at(0);
+        progress.update(0);
       }
     }
 
@@ -86,12 +86,12 @@ class ConsoleProgressBarTest {
   }
 
   @Test
-  void workThatFollowsGetsItsLinesToo() {
+  void eachNewPhasePrintsItsOwnProgress() {
     try (var progress = progress(false)) {
-      progress.at("resync", 55.5, "x");
-      progress.at("recovery", 52, "y");
-      progress.at("recovery", 11, "once more");
-      progress.at("recovery", 19.9, "z");
+      progress.update("resync", 55.5, "x");
+      progress.update("recovery", 52, "y");
+      progress.update("recovery", 11, "once more");
+      progress.update("recovery", 19.9, "z");
     }
 
     assertThat(text.toString().lines())
@@ -102,9 +102,9 @@ class ConsoleProgressBarTest {
   void aTerminalGetsABarThatEndsItsLine() {
     try (var progress = bytes(100 << 20, true)) {
       millis = 1000;
-      progress.at(25 << 20);
+      progress.update(25 << 20);
       millis = 2000;
-      progress.at(100 << 20);
+      progress.update(100 << 20);
     }
 
     assertThat(text.toString())
@@ -118,7 +118,7 @@ class ConsoleProgressBarTest {
     try (var progress = bytes(1000, true)) {
       for (int i = 0; i < 1000; i++) {
         millis = i;
-        progress.at(i);
+        progress.update(i);
       }
     }
 
@@ -129,7 +129,7 @@ class ConsoleProgressBarTest {
   @Test
   void aLineFitsOnTheTerminal() {
     try (var progress = progress(true)) {
-      progress.at("check", 10, "long ".repeat(100));
+      progress.update("check", 10, "long ".repeat(100));
     }
 
     assertThat(text.toString().replace("\033[K", "").strip()).hasSizeLessThan(80);

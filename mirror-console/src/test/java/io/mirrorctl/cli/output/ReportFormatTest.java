@@ -52,7 +52,7 @@ class ReportFormatTest {
   }
 
   @Test
-  void programsSeeKeysAndRawValues() {
+  void jsonContainsKeysAndRawValues() {
     assertThat(ReportFormat.JSON.render(List.of(REPORT)).replaceAll("\\s", ""))
         .isEqualTo(
             """
@@ -63,7 +63,7 @@ class ReportFormatTest {
   }
 
   @Test
-  void severalReportsAreAnArrayAndOneIsNot() {
+  void onlyMultipleReportsArePrintedAsAJsonArray() {
     assertThat(ReportFormat.JSON.render(List.of(member(1, "a"), member(2, "b")))).startsWith("[");
     assertThat(ReportFormat.JSON.render(List.of(member(1, "a")))).startsWith("{");
     assertThat(ReportFormat.TEXT.render(List.of(member(1, "a"), member(2, "b")))).contains("\n\n");
@@ -71,7 +71,7 @@ class ReportFormatTest {
   }
 
   @Test
-  void shellsSeeVariablesTheyCanEvaluate() {
+  void theExportFormatCanBeEvaluatedByAShell() {
     assertThat(ReportFormat.EXPORT.render(List.of(REPORT)))
         .isEqualTo(
             """
@@ -118,9 +118,9 @@ class ReportFormatTest {
   void aParagraphFitsOnATerminalWhateverItsWords() {
     String text = "a b ".repeat(100) + "x".repeat(90) + " end";
 
-    assertThat(TextWrapper.of(text).lines().filter(line -> !line.contains("xx")))
+    assertThat(TextWrapper.wrap(text).lines().filter(line -> !line.contains("xx")))
         .hasSizeGreaterThan(5)
         .allSatisfy(line -> assertThat(line).hasSizeLessThan(80));
-    assertThat(TextWrapper.of(text).replaceAll("\\s+", " ")).isEqualTo(text);
+    assertThat(TextWrapper.wrap(text).replaceAll("\\s+", " ")).isEqualTo(text);
   }
 }

@@ -109,8 +109,9 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that one of this node's abandoned writes could still modify. Only members that still receive writes are included, because other nodes may rely
-   * on their data.
+   * Returns the numbers of the members that one of this node's abandoned writes could still modify.
+   * Only members that still receive writes are included, because other nodes may rely on their
+   * data.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -136,11 +137,13 @@ public interface ArrayControl {
    *
    * <p>If a member has failed only on this node, this method is called twice. The first call does
    * not wait for the requests in flight to the failed member. Between the two calls, the other node
-   * decides whether the failed member stays in the array. If it does, the second call waits for its requests to complete.
+   * decides whether the failed member stays in the array. If it does, the second call waits for its
+   * requests to complete.
    *
    * @param failing the numbers of the members that are being failed, to which no more requests are
    *     sent
-   * @param again whether this is a repeated call, made after the other node received the previous response
+   * @param again whether this is a repeated call, made after the other node received the previous
+   *     response
    * @return this node's I/O state, which the membership change must take into account
    */
   Held hold(Set<Integer> failing, boolean again);
@@ -208,11 +211,11 @@ public interface ArrayControl {
    * #adopt} for the dead node's slot. The caller must also ensure that no node starts copying
    * during this call.
    *
-   * @param gone the slots of all dead nodes, which no longer copy anything
+   * @param deadSlots the slots of all dead nodes, which no longer copy anything
    * @throws IOException if the write cannot be completed now, for example because another node is
    *     copying that range
    */
-  void finishWrite(int slot, Set<Integer> gone) throws IOException;
+  void finishWrite(int slot, Set<Integer> deadSlots) throws IOException;
 
   /**
    * Notifies the array that another node is about to start using it. The array then renews its
@@ -226,11 +229,11 @@ public interface ArrayControl {
    * write may have overwritten the members' metadata. No node changes the set of members during the
    * call.
    *
-   * @param superblocks the slot of the node that must also rewrite the superblocks, without
-   *     changing them
+   * @param superblockWriterSlot the slot of the node that must also rewrite the superblocks,
+   *     without changing them
    * @throws IOException if the rewrite fails, in which case this node must stop using the array
    */
-  void rewrite(int superblocks) throws IOException;
+  void rewrite(int superblockWriterSlot) throws IOException;
 
   /**
    * Ends this node's use of the array. Requests in flight and future requests fail, and nothing

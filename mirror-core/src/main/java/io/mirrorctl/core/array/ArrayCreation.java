@@ -235,7 +235,7 @@ public final class ArrayCreation {
     BlockDevice smallestDisk = smallestOf(disks, smallest);
     MemberLayout layout = layout(request, smallest, request.sizeSectors(), smallestDisk);
     if (request.checksums().isPresent()) {
-      layout = layout(request, smallest, sizeBesideChecksums(request, layout), smallestDisk);
+      layout = layout(request, smallest, sizeWithChecksums(request, layout), smallestDisk);
     }
     long unit = Math.max(unitSectors(disks), request.logicalBlockSize() / SectorRange.SECTOR_BYTES);
     if (layout.size() % unit != 0) {
@@ -243,7 +243,7 @@ public final class ArrayCreation {
     }
     ImmutableList.Builder<MemberLayout> layouts = ImmutableList.builder();
     for (BlockDevice disk : disks) {
-      layouts.add(required(layout.on(sectors(disk)), disk));
+      layouts.add(requireFit(layout.forDeviceSize(sectors(disk)), disk));
     }
     return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), env);
   }
@@ -252,41 +252,42 @@ public final class ArrayCreation {
    * Returns the array size, in sectors, that leaves room for checksums on a member with the given
    * layout.
    */
-  private static long sizeBesideChecksums(Request request, MemberLayout layout)
+  private static long sizeWithChecksums(Request request, MemberLayout layout)
       throws ArrayException {
     if (request.bitmap() == BitmapKind.NONE) {
       throw ArrayException.failed("checksums need a write-intent bitmap; omit --bitmap none");
     }
-    long most =
-        ChecksumArea.largestArray(
+    long maxBytes =
+        ChecksumArea.maxArrayBytes(
             layout.dataSize() * SectorRange.SECTOR_BYTES,
             layout.slots(),
             ChecksumArea.MAX_VALUES_PER_PAGE);
-    long wanted = request.sizeSectors() == 0 ? most : layout.size() * SectorRange.SECTOR_BYTES;
-    if (wanted > most || wanted < ChecksumArea.BLOCK_BYTES) {
+    long requestedBytes =
+        request.sizeSectors() == 0 ? maxBytes : layout.size() * SectorRange.SECTOR_BYTES;
+    if (requestedBytes > maxBytes || requestedBytes < ChecksumArea.BLOCK_BYTES) {
       throw ArrayException.failed(
           "with checksums the array needs at least 4K, and the disks have room for %dK; change --size, or use larger disks"
-              .formatted(most >> 10));
+              .formatted(maxBytes >> 10));
     }
-    return wanted / SectorRange.SECTOR_BYTES;
+    return requestedBytes / SectorRange.SECTOR_BYTES;
   }
 
-  private static void checkName(String what, String name, int most) throws ArrayException {
+  private static void checkName(String what, String name, int maxBytes) throws ArrayException {
     int bytes = name.getBytes(UTF_8).length;
-    if (bytes > most) {
+    if (bytes > maxBytes) {
       throw ArrayException.failed(
-          "%s \"%s\" has %d bytes, more than %d".formatted(what, name, bytes, most));
+          "%s \"%s\" has %d bytes, more than %d".formatted(what, name, bytes, maxBytes));
     }
   }
 
   private static MemberLayout layout(
       Request request, long deviceSectors, long size, BlockDevice disk) throws ArrayException {
     MemberLayout layout =
-        required(
+        requireFit(
             MemberLayout.plan(
                 deviceSectors, size, request.bitmap(), request.slots(), request.chunkBytes()),
             disk);
-    return request.badBlockLog() ? required(layout.withBadBlockLog(), disk) : layout;
+    return request.badBlockLog() ? requireFit(layout.withBadBlockLog(), disk) : layout;
   }
 
   /**
@@ -307,7 +308,7 @@ public final class ArrayCreation {
     return disk.sizeBytes() / SectorRange.SECTOR_BYTES;
   }
 
-  private static MemberLayout required(MemberLayout.Outcome outcome, BlockDevice disk)
+  private static MemberLayout requireFit(MemberLayout.Outcome outcome, BlockDevice disk)
       throws ArrayException {
     return switch (outcome) {
       case MemberLayout.Outcome.Fits fits -> fits.layout();
@@ -317,11 +318,11 @@ public final class ArrayCreation {
   }
 
   private static void checkEmpty(BlockDevice disk, boolean force) throws IOException {
-    Optional<String> foreign = ExistingDataDetector.find(disk);
-    if (foreign.isPresent() && !force) {
+    Optional<String> existingData = ExistingDataDetector.find(disk);
+    if (existingData.isPresent() && !force) {
       throw ArrayException.refused(
           "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
-              .formatted(disk.name(), foreign.get()));
+              .formatted(disk.name(), existingData.get()));
     }
   }
 
@@ -387,14 +388,14 @@ public final class ArrayCreation {
 
   private void writeBeforeSuperblock(BlockDevice disk, MemberLayout layout) throws IOException {
     if (request.force()) {
-      DiskReuseDetector.eraseBefore(disk, layout.dataOffset());
+      DiskReuseDetector.eraseForNewMember(disk, layout.dataOffset());
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
       BitmapSlotInitializer.writeAll(disk, area.get(), header(layout), request.assumeClean());
     }
     Optional<OwnershipClaimArea> claims = layout.claimArea();
-    if (claims.isPresent() && OwnershipClaimArea.fits(disk)) {
+    if (claims.isPresent() && OwnershipClaimArea.supportsDevice(disk)) {
       claims.get().clear(disk);
     }
     if (layout.bblogSize() > 0) {
@@ -421,7 +422,7 @@ public final class ArrayCreation {
     ChecksumCodec.encodeLabel(
         label, setUuid, new ChecksumCodec.Label(area, reads == Checksums.Verify.ALL));
     disk.write(
-        layout.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelAt(bytes),
+        layout.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelOffset(bytes),
         label,
         WriteOption.NONE);
   }

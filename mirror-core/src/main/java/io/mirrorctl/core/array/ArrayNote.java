@@ -49,10 +49,10 @@ public final class ArrayNote {
   private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
   private final MetadataAreaLocator areas;
-  private final DiskIdentityMonitor expected;
+  private final DiskIdentityMonitor identityMonitor;
   private final ClusterPort cluster;
   private final Env env;
-  private final ReentrantLock writing = new ReentrantLock();
+  private final ReentrantLock writeLock = new ReentrantLock();
 
   /**
    * Whether this node has used the array's note (a short text that is stored on the members). The
@@ -68,7 +68,7 @@ public final class ArrayNote {
       MemberSetManager members,
       MemberWriteDispatcher writes,
       MetadataAreaLocator areas,
-      DiskIdentityMonitor expected,
+      DiskIdentityMonitor identityMonitor,
       ClusterPort cluster,
       Env env) {
     this.access = access;
@@ -76,7 +76,7 @@ public final class ArrayNote {
     this.members = members;
     this.writes = writes;
     this.areas = areas;
-    this.expected = expected;
+    this.identityMonitor = identityMonitor;
     this.cluster = cluster;
     this.env = env;
     this.eventsAtAssembly = members.current().events();
@@ -92,16 +92,17 @@ public final class ArrayNote {
   }
 
   /**
-   * Unseals an existing note after assembly, by removing the event count that the last clean stop recorded in it. This keeps the note valid even if this node crashes later. A note that is already stale remains so until
-   * it is replaced.
+   * Unseals an existing note after assembly, by removing the event count that the last clean stop
+   * recorded in it. This keeps the note valid even if this node crashes later. A note that is
+   * already stale remains so until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
       return;
     }
-    writing.lock();
+    writeLock.lock();
     try {
-      Optional<Note> note = newest().note();
+      Optional<Note> note = readNewest().note();
       if (note.isPresent()) {
         used = true;
         if (note.get().seal() != 0 && !isStale(note.get())) {
@@ -109,7 +110,7 @@ public final class ArrayNote {
         }
       }
     } finally {
-      writing.unlock();
+      writeLock.unlock();
     }
   }
 
@@ -121,9 +122,9 @@ public final class ArrayNote {
     if (!used || cluster.isShared()) {
       return;
     }
-    writing.lock();
+    writeLock.lock();
     try {
-      Optional<Note> note = newest().note().filter(found -> !isStale(found));
+      Optional<Note> note = readNewest().note().filter(found -> !isStale(found));
       MemberSet set = members.current();
       for (MirrorLeg leg : set.inSync()) {
         Optional<ArrayNoteArea> area = area(leg.member());
@@ -138,7 +139,7 @@ public final class ArrayNote {
           access.name(),
           e.getMessage());
     } finally {
-      writing.unlock();
+      writeLock.unlock();
     }
   }
 
@@ -151,8 +152,8 @@ public final class ArrayNote {
    */
   public Optional<Note> read() throws IOException {
     used = true;
-    Newest newest = newest();
-    if (newest.isAnyBehind() && !access.isReadOnly()) {
+    NewestNote newest = readNewest();
+    if (newest.isAnyDiskOutdated() && !access.isReadOnly()) {
       env.ioWhenPossible(this::rewriteOnAllDisks);
     }
     return newest.note();
@@ -161,11 +162,11 @@ public final class ArrayNote {
   /**
    * The result of reading the note from the disks.
    *
-   * @param isAnyBehind whether any disk lacks the newest note
+   * @param isAnyDiskOutdated whether any disk lacks the newest note
    */
-  private record Newest(Optional<Note> note, boolean isAnyBehind) {}
+  private record NewestNote(Optional<Note> note, boolean isAnyDiskOutdated) {}
 
-  private Newest newest() throws IOException {
+  private NewestNote readNewest() throws IOException {
     List<Optional<Note>> all = new ArrayList<>();
     IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + access.name());
     for (MirrorLeg leg : members.current().inSync()) {
@@ -185,7 +186,7 @@ public final class ArrayNote {
     }
     Optional<Note> newest =
         all.stream().flatMap(Optional::stream).max(Comparator.comparingLong(Note::number));
-    return new Newest(newest, all.stream().anyMatch(one -> !one.equals(newest)));
+    return new NewestNote(newest, all.stream().anyMatch(one -> !one.equals(newest)));
   }
 
   /**
@@ -205,29 +206,29 @@ public final class ArrayNote {
    */
   public long write(String text, int attributes) throws IOException {
     used = true;
-    writing.lock();
+    writeLock.lock();
     try {
       boolean fits = text.getBytes(UTF_8).length <= ArrayNoteArea.MAX_TEXT_BYTES;
-      long number = newest().note().map(Note::number).orElse(0L) + 1;
+      long number = readNewest().note().map(Note::number).orElse(0L) + 1;
       write(new Note(number, fits ? text : "", attributes, 0));
       return fits && hasRoom() ? number : 0;
     } finally {
-      writing.unlock();
+      writeLock.unlock();
     }
   }
 
   private boolean hasRoom() {
-    return members.current().receiving().stream().allMatch(leg -> area(leg.member()).isPresent());
+    return members.current().writable().stream().allMatch(leg -> area(leg.member()).isPresent());
   }
 
   private void write(Note note) throws IOException {
     writes
-        .write(
+        .newWrite(
             new SectorRange(0, 0),
-            MirroredWriteOperation.Durable.ITSELF,
+            MirroredWriteOperation.Durability.THIS_WRITE,
             () -> {},
             leg -> {
-              expected.check(leg);
+              identityMonitor.check(leg);
               Optional<ArrayNoteArea> area = area(leg.member());
               if (area.isPresent()) {
                 area.get().write(leg.member().device(), uuid, note);
@@ -237,7 +238,7 @@ public final class ArrayNote {
   }
 
   /** Copies the note to a disk whose rebuild has started or that has become in sync. */
-  void happened(ArrayEvent event) {
+  void onEvent(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
     if (used && isNewDisk && !access.isReadOnly()) {
@@ -246,9 +247,9 @@ public final class ArrayNote {
   }
 
   private void rewriteOnAllDisks() {
-    writing.lock();
+    writeLock.lock();
     try {
-      Optional<Note> note = newest().note();
+      Optional<Note> note = readNewest().note();
       if (note.isPresent()) {
         write(note.get());
       }
@@ -259,7 +260,7 @@ public final class ArrayNote {
           access.name(),
           e.getMessage());
     } finally {
-      writing.unlock();
+      writeLock.unlock();
     }
   }
 
@@ -269,10 +270,10 @@ public final class ArrayNote {
    * resized concurrently, which would move the note area.
    */
   private Optional<ArrayNoteArea> area(Member member) {
-    Superblock own = member.superblock();
-    if (!OwnershipClaimArea.fits(member.device())) {
+    Superblock superblock = member.superblock();
+    if (!OwnershipClaimArea.supportsDevice(member.device())) {
       return Optional.empty();
     }
-    return ArrayNoteArea.of(own, areas.slotSectors(own));
+    return ArrayNoteArea.of(superblock, areas.slotSectors(superblock));
   }
 }

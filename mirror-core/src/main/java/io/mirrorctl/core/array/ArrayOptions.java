@@ -12,7 +12,9 @@ import java.util.Optional;
  * @param run whether to start the array even if some members listed in the most recent superblock
  *     are missing
  * @param force whether to override safety checks. With force, disks are used even if they may hold
- *     content that is newer than their superblocks, and that content is erased. Force also lets this node use a clustered array alone, provided that no other node is using it, and take over a shared array whose recorded owner is inactive.
+ *     content that is newer than their superblocks, and that content is erased. Force also lets
+ *     this node use a clustered array alone, provided that no other node is using it, and take over
+ *     a shared array whose recorded owner is inactive.
  * @param readPolicy the policy that selects the member for each read
  * @param maxReadErrors the maximum number of read errors since assembly; a member with more errors
  *     is failed

@@ -3,9 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import java.io.IOException;
 
-/**
- * Reserves and releases the redo area, the journal for atomic writes at the end of an array.
- */
+/** Reserves and releases the redo area, the journal for atomic writes at the end of an array. */
 public final class ArrayRedo {
   private final RedoAreaReservation reservation;
 

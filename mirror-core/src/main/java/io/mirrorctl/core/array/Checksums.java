@@ -45,7 +45,7 @@ public final class Checksums {
 
   /** Returns the checksum work that must be done in the background. */
   public BackgroundChecksumUpdater work() {
-    return checksums.work();
+    return checksums.updater();
   }
 
   /** Returns whether the array has checksums. */
@@ -90,7 +90,7 @@ public final class Checksums {
    * @throws ArrayException if the array has no bitmap, or a disk has no room for checksums
    */
   public void checkOn() throws IOException {
-    checksums.checkOn();
+    checksums.checkCanEnable();
   }
 
   /**

@@ -53,9 +53,10 @@ public interface ClusterPort {
   long deaths();
 
   /**
-   * Returns whether an error on one node makes the cluster probe the member before failing it on all nodes. The probe detects whether only this node has lost its path to the member.
-   * The member is listed in {@link SetChange#suspects} until its failure is {@link
-   * SetChange#confirm confirmed}.
+   * Returns whether an error on one node makes the cluster probe the member before failing it on
+   * all nodes. The probe detects whether only this node has lost its path to the member. The member
+   * is listed in {@link SetChange#suspects} until its failure is {@link SetChange#confirm
+   * confirmed}.
    */
   default boolean checksPaths() {
     return false;
@@ -235,7 +236,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the possible effects of this node's late writes. These are writes from before the node rejoined, which may have reached a disk after it was declared dead. This method is called during assembly.
+   * Returns the possible effects of this node's late writes. These are writes from before the node
+   * rejoined, which may have reached a disk after it was declared dead. This method is called
+   * during assembly.
    */
   default Optional<PostLeaseWriteImpact> late() {
     return Optional.empty();
@@ -299,8 +302,9 @@ public interface ClusterPort {
     Set<Integer> suspects();
 
     /**
-     * Confirms that the given members are to be failed on all nodes, because no other node has a better path to them. If one of these members {@linkplain ArrayControl#isBack responds
-     * again}, it is re-added after the change.
+     * Confirms that the given members are to be failed on all nodes, because no other node has a
+     * better path to them. If one of these members {@linkplain ArrayControl#isBack responds again},
+     * it is re-added after the change.
      */
     void confirm(Set<Integer> numbers);
 

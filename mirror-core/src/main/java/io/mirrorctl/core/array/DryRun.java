@@ -15,27 +15,29 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A dry run of changes to an array's members. It shows whether a change would currently be refused, and why. It performs the same checks as the real change, but writes nothing and does not consult the other nodes that use the array. Each method throws the same
- * exception as the corresponding {@link Members} method.
+ * A dry run of changes to an array's members. It shows whether a change would currently be refused,
+ * and why. It performs the same checks as the real change, but writes nothing and does not consult
+ * the other nodes that use the array. Each method throws the same exception as the corresponding
+ * {@link Members} method.
  *
  * <p>Threading: thread-safe; the methods read from disks.
  */
 public final class DryRun {
   private final Members disks;
-  private final NewMemberDiskInitializer preparation;
-  private final ReAddEligibility returns;
+  private final NewMemberDiskInitializer diskInitializer;
+  private final ReAddEligibility reAddEligibility;
   private final MemberSetManager members;
   private final ArrayAccessMode access;
 
   DryRun(
       Members disks,
-      NewMemberDiskInitializer preparation,
-      ReAddEligibility returns,
+      NewMemberDiskInitializer diskInitializer,
+      ReAddEligibility reAddEligibility,
       ArrayAccessMode access,
       MemberSetManager members) {
     this.disks = disks;
-    this.preparation = preparation;
-    this.returns = returns;
+    this.diskInitializer = diskInitializer;
+    this.reAddEligibility = reAddEligibility;
     this.members = members;
     this.access = access;
   }
@@ -55,10 +57,10 @@ public final class DryRun {
    * disk would join.
    */
   public Entry add(BlockDevice device, boolean force) throws IOException {
-    if (!force && returns.formerMember(device).isPresent()) {
+    if (!force && reAddEligibility.formerMember(device).isPresent()) {
       return reAdd(device);
     }
-    checkNew(device, force);
+    checkNewDisk(device, force);
     return Entry.NEW;
   }
 
@@ -75,22 +77,22 @@ public final class DryRun {
     if (writesInFlight.isPresent()) {
       throw writesInFlight.get();
     }
-    disks.checkUnknown(device, members.current().minus(old));
-    preparation.checkRoom(device);
-    Optional<CandidateDisk> former = returns.formerMember(device);
+    disks.checkNotInArray(device, members.current().minus(old));
+    diskInitializer.checkCapacity(device);
+    Optional<CandidateDisk> former = reAddEligibility.formerMember(device);
     if (former.isPresent() && !force) {
-      int _ = returns.checkReturn(former.get(), null);
+      int _ = reAddEligibility.checkReAdd(former.get(), null);
       return entry(former.get());
     }
-    preparation.check(device, force);
+    diskInitializer.checkOverwritable(device, force);
     return Entry.NEW;
   }
 
-  private void checkNew(BlockDevice device, boolean force) throws IOException {
+  private void checkNewDisk(BlockDevice device, boolean force) throws IOException {
     access.checkWritable();
-    disks.checkUnknown(device);
-    preparation.check(device, force);
-    preparation.checkRoom(device);
+    disks.checkNotInArray(device);
+    diskInitializer.checkOverwritable(device, force);
+    diskInitializer.checkCapacity(device);
   }
 
   /**
@@ -99,10 +101,10 @@ public final class DryRun {
    */
   public Entry reAdd(BlockDevice device) throws IOException {
     access.checkWritable();
-    disks.checkUnknown(device);
-    CandidateDisk former = returns.checkFormerMember(device);
-    int _ = returns.checkReturn(former, null);
-    preparation.checkRoom(device);
+    disks.checkNotInArray(device);
+    CandidateDisk former = reAddEligibility.checkFormerMember(device);
+    int _ = reAddEligibility.checkReAdd(former, null);
+    diskInitializer.checkCapacity(device);
     return entry(former);
   }
 
@@ -114,12 +116,12 @@ public final class DryRun {
     access.checkWritable();
     MirrorLeg leg = disks.findFaulty(disk);
     CandidateDisk candidate = MemberIdentityCheck.read(leg.member(), members.current());
-    int _ = returns.checkReturn(candidate, leg.member());
+    int _ = reAddEligibility.checkReAdd(candidate, leg.member());
     return entry(candidate);
   }
 
   private Entry entry(CandidateDisk former) throws IOException {
-    return preparation.isKnownToBitmap(former, RollbackDetection.read(List.of(former)))
+    return diskInitializer.canRebuildFromBitmap(former, RollbackDetection.read(List.of(former)))
         ? Entry.KNOWN_TO_BITMAP
         : Entry.FILLED_ANEW;
   }
@@ -129,7 +131,7 @@ public final class DryRun {
     MirrorLeg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
     Members.checkNotBeingReplaced(members.current(), old);
-    checkNew(device, force);
+    checkNewDisk(device, force);
   }
 
   /** Checks whether {@link Members#replaceWithSpare} would be refused. */
@@ -137,7 +139,7 @@ public final class DryRun {
     access.checkWritable();
     MirrorLeg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
-    var _ = Members.replacing(members.current(), old, disks.find(spare).member());
+    var _ = Members.withReplacement(members.current(), old, disks.find(spare).member());
   }
 
   /** Checks whether {@link Members#remove} would be refused. */
@@ -159,6 +161,6 @@ public final class DryRun {
   /** Checks whether {@link Members#growSize} would be refused. */
   public void growSize(long sectors, boolean force) throws IOException {
     access.checkWritable();
-    var _ = disks.resizing().check(members.current(), sectors, force);
+    var _ = disks.resizer().checkSize(members.current(), sectors, force);
   }
 }

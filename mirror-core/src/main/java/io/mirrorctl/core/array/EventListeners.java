@@ -14,7 +14,7 @@ final class EventListeners implements Consumer<ArrayEvent> {
 
   private final List<ArrayEvent.Listener> listeners = new CopyOnWriteArrayList<>();
 
-  void listen(ArrayEvent.Listener listener) {
+  void add(ArrayEvent.Listener listener) {
     listeners.add(listener);
   }
 

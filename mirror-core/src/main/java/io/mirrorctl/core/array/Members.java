@@ -61,57 +61,57 @@ public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
 
   private final ArrayAccessMode access;
-  private final MaxMemberSectorSize unit;
-  private final RangeLock ranges;
-  private final ResyncThreadCoordinator syncGate;
-  private final AdminCommandLock commands;
-  private final DiskWatchdog watch;
-  private final DiskIdentityMonitor expected;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final RangeLock rangeLock;
+  private final ResyncThreadCoordinator resyncCoordinator;
+  private final AdminCommandLock commandLock;
+  private final DiskWatchdog watchdog;
+  private final DiskIdentityMonitor identityMonitor;
   private final MemberSetManager members;
   private final ClusterPort cluster;
-  private final RemovedDiskIoTracker removed;
+  private final RemovedDiskIoTracker removedDisks;
   private final ArrayControl control;
-  private final NewMemberDiskInitializer preparation;
-  private final ReAddEligibility returns;
-  private final ArrayResizer resizing;
+  private final NewMemberDiskInitializer diskInitializer;
+  private final ReAddEligibility reAddEligibility;
+  private final ArrayResizer resizer;
   private final Env env;
 
   Members(
       ArrayAccessMode access,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      RangeLock ranges,
-      ResyncThreadCoordinator syncGate,
-      AdminCommandLock commands,
-      DiskWatchdog watch,
-      DiskIdentityMonitor expected,
+      RangeLock rangeLock,
+      ResyncThreadCoordinator resyncCoordinator,
+      AdminCommandLock commandLock,
+      DiskWatchdog watchdog,
+      DiskIdentityMonitor identityMonitor,
       ClusterPort cluster,
       Env env,
-      RemovedDiskIoTracker removed,
+      RemovedDiskIoTracker removedDisks,
       ArrayControl control,
-      NewMemberDiskInitializer preparation,
-      ReAddEligibility returns,
-      ArrayResizer resizing) {
+      NewMemberDiskInitializer diskInitializer,
+      ReAddEligibility reAddEligibility,
+      ArrayResizer resizer) {
     this.access = access;
-    this.unit = unit;
-    this.ranges = ranges;
-    this.syncGate = syncGate;
-    this.commands = commands;
-    this.watch = watch;
-    this.expected = expected;
+    this.maxSectorSize = maxSectorSize;
+    this.rangeLock = rangeLock;
+    this.resyncCoordinator = resyncCoordinator;
+    this.commandLock = commandLock;
+    this.watchdog = watchdog;
+    this.identityMonitor = identityMonitor;
     this.members = members;
     this.cluster = cluster;
-    this.removed = removed;
+    this.removedDisks = removedDisks;
     this.control = control;
-    this.preparation = preparation;
-    this.returns = returns;
-    this.resizing = resizing;
+    this.diskInitializer = diskInitializer;
+    this.reAddEligibility = reAddEligibility;
+    this.resizer = resizer;
     this.env = env;
   }
 
   /** Returns an object that checks whether a change would be refused, without making it. */
   public DryRun dryRun() {
-    return new DryRun(this, preparation, returns, access, members);
+    return new DryRun(this, diskInitializer, reAddEligibility, access, members);
   }
 
   /**
@@ -136,8 +136,8 @@ public final class Members {
    */
   DiskId identify(String disk) throws IOException {
     MemberSet set = members.current();
-    if (set.first(member -> member.disk().equals(disk)).isEmpty()) {
-      for (DiskFailureHistory entry : members.failures().read().disks().reverse()) {
+    if (set.findFirst(member -> member.disk().equals(disk)).isEmpty()) {
+      for (DiskFailureHistory entry : members.failureLog().read().disks().reverse()) {
         if (entry.disk().name().equals(disk)
             && entry.cause() != DiskFailureCause.REMOVED
             && !set.has(entry.disk().uuid())) {
@@ -154,15 +154,15 @@ public final class Members {
    * @return false if the disk is in use, for example because a re-add was already in progress
    */
   private boolean cancelReAdd(DiskId disk, DiskFailureCause cause) throws IOException {
-    DiskFailureRecorder journal = members.failures();
-    if (!journal.isOpen()) {
+    DiskFailureRecorder recorder = members.failureLog();
+    if (!recorder.isOpen()) {
       return true;
     }
     MemberSet set = members.current();
-    while (set.find(disk.uuid()).filter(MirrorLeg::receives).isEmpty()) {
+    while (set.find(disk.uuid()).filter(MirrorLeg::receivesWrites).isEmpty()) {
       long events = set.events();
       var failure = new DiskFailure(cause, events - 1, events);
-      journal.update(record -> record.failed(disk, failure, env.wallClock().instant()));
+      recorder.update(record -> record.withFailure(disk, failure, env.wallClock().instant()));
       set = members.awaitChanges();
       if (set.events() == events) {
         return true;
@@ -172,32 +172,32 @@ public final class Members {
   }
 
   private void fail(Member member) throws IOException {
-    var failing = new Failing(member);
+    var failing = new FailMemberStep(member);
     if (failing.apply(members.current()) == members.current()) {
       return;
     }
     checkOthersRespond(member);
-    member.device().dismiss(Failing.CAUSE);
+    member.device().setPendingRemoval(FailMemberStep.CAUSE);
     boolean failed = false;
     // Shorten the disk timeout, because clients wait while the change accesses the other members
     // again.
-    watch.shortenTimeout();
+    watchdog.shortenTimeout();
     try {
-      member.failed(DiskFailureCause.OPERATOR);
+      member.recordFailureCause(DiskFailureCause.OPERATOR);
       members.change(failing);
       failed = true;
     } finally {
-      watch.restoreTimeout();
+      watchdog.restoreTimeout();
       if (!failed) {
-        member.device().dismiss(null);
+        member.device().setPendingRemoval(null);
         member.clearFailureCause();
       }
     }
   }
 
   /**
-   * Checks that another in-sync member responds before the given one is failed. Without this check, the array could fail its only
-   * working disk and then wait for an unresponsive disk.
+   * Checks that another in-sync member responds before the given one is failed. Without this check,
+   * the array could fail its only working disk and then wait for an unresponsive disk.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
@@ -206,12 +206,17 @@ public final class Members {
             .filter(other -> other != failing)
             .toList();
     if (!others.isEmpty()
-        && (others.stream().allMatch(other -> other.device().isSilent())
+        && (others.stream().allMatch(other -> other.device().isStalled())
             || !isAnyResponding(others))) {
-      String silent = others.getFirst().disk();
+      String unresponsiveDisk = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not respond, so failing %s would leave no responding disk that has all data; if %s is the broken disk, run mirrorctl fail %s %s"
-              .formatted(silent, failing.disk(), silent, access.name(), ShellQuoter.of(silent)));
+              .formatted(
+                  unresponsiveDisk,
+                  failing.disk(),
+                  unresponsiveDisk,
+                  access.name(),
+                  ShellQuoter.quote(unresponsiveDisk)));
     }
   }
 
@@ -220,33 +225,33 @@ public final class Members {
    * that a disk hangs.
    */
   private boolean isAnyResponding(List<Member> disks) throws InterruptedIOException {
-    var answered = new AtomicBoolean();
-    var over = new CountDownLatch(1);
-    var left = new AtomicInteger(disks.size());
+    var responded = new AtomicBoolean();
+    var done = new CountDownLatch(1);
+    var remaining = new AtomicInteger(disks.size());
     for (Member disk : disks) {
       env.ioWhenPossible(() -> {
-        boolean isWell = respondsToProbe(disk);
-        if (isWell) {
-          answered.set(true);
+        boolean responds = respondsToProbe(disk);
+        if (responds) {
+          responded.set(true);
         }
-        if (left.decrementAndGet() == 0 || isWell) {
-          over.countDown();
+        if (remaining.decrementAndGet() == 0 || responds) {
+          done.countDown();
         }
       });
     }
-    Future<?> end =
+    Future<?> timeout =
         env.timer()
-            .schedule(over::countDown, DiskWatchdog.SHORT_TIMEOUT_NANOS, TimeUnit.NANOSECONDS);
+            .schedule(done::countDown, DiskWatchdog.SHORT_TIMEOUT_NANOS, TimeUnit.NANOSECONDS);
     try {
-      over.await();
+      done.await();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException(
           "interrupted while checking whether the other disks respond");
     } finally {
-      end.cancel(false);
+      timeout.cancel(false);
     }
-    return answered.get();
+    return responded.get();
   }
 
   private boolean respondsToProbe(Member disk) {
@@ -260,16 +265,16 @@ public final class Members {
   }
 
   /** A change of the member set that marks a member as faulty at an operator's request. */
-  private record Failing(Member member) implements MemberSetManager.Step {
+  private record FailMemberStep(Member member) implements MemberSetManager.Step {
     static final String CAUSE = "failed by the operator";
 
     @Override
     public MemberSet apply(MemberSet set) throws ArrayException {
-      MirrorLeg now = set.find(member).orElse(null);
-      if (now == null || now.isFaulty()) {
+      MirrorLeg current = set.find(member).orElse(null);
+      if (current == null || current.isFaulty()) {
         return set;
       }
-      if (now.isInSync() && set.inSync().size() == 1) {
+      if (current.isInSync() && set.inSync().size() == 1) {
         throw ArrayException.refused(
             member
                 + " is the last in-sync member; without it the array has no data; first add another disk, and wait until it is in sync");
@@ -285,7 +290,7 @@ public final class Members {
 
   /** Removes a faulty member or a spare on every node, and closes its device. */
   public void remove(String disk) throws IOException {
-    commands.run(() -> {
+    commandLock.run(() -> {
       access.checkWritable();
       DiskId id = identify(disk);
       // A member that is in use is refused below.
@@ -299,14 +304,14 @@ public final class Members {
 
   /** Removes an unused member from the array and closes its device. */
   void detach(MirrorLeg leg) throws IOException {
-    commands.run(() -> {
+    commandLock.run(() -> {
       members.change(set -> without(set, leg));
-      removed.release(leg.member());
+      removedDisks.release(leg.member());
     });
   }
 
   static MemberSet without(MemberSet set, MirrorLeg leg) throws ArrayException {
-    if (set.find(leg.member()).orElse(leg).receives()) {
+    if (set.find(leg.member()).orElse(leg).receivesWrites()) {
       throw ArrayException.failed(
           leg.member().disk() + " is in use (" + leg.state().word() + "); fail it first");
     }
@@ -314,7 +319,9 @@ public final class Members {
   }
 
   /**
-   * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the array is re-added instead. On success the array owns the device; on failure the caller still does.
+   * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the
+   * array is re-added instead. On success the array owns the device; on failure the caller still
+   * does.
    *
    * @param force whether to overwrite a disk that holds other data
    */
@@ -325,19 +332,19 @@ public final class Members {
   /**
    * Works like {@link #add(BlockDevice, boolean)}, with a custom retry policy.
    *
-   * @param patience consulted when a node that uses the array cannot find the disk
+   * @param retryPolicy consulted when a node that uses the array cannot find the disk
    */
-  public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
-    BlockDevice disk = watch.guard(device);
-    Optional<CandidateDisk> former = returns.formerMember(disk);
+  public void add(BlockDevice device, boolean force, SearchTime retryPolicy) throws IOException {
+    BlockDevice disk = watchdog.wrap(device);
+    Optional<CandidateDisk> former = reAddEligibility.formerMember(disk);
     if (former.isPresent() && !force) {
-      reAdd(disk, patience);
+      reAdd(disk, retryPolicy);
       return;
     }
     addNewDisk(
         disk,
         force,
-        patience,
+        retryPolicy,
         (set, member) -> set.plus(new MirrorLeg(member, -1, new MemberState.Spare())));
   }
 
@@ -349,12 +356,12 @@ public final class Members {
     reAdd(disk, ReAddPreconditionCheck.NONE);
   }
 
-  void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException {
-    commands.run(() -> {
+  void reAdd(String disk, ReAddPreconditionCheck precondition) throws IOException {
+    commandLock.run(() -> {
       access.checkWritable();
       MirrorLeg leg = findFaulty(disk);
-      CandidateDisk same = MemberIdentityCheck.read(leg.member(), members.current());
-      var _ = members.change(returns.step(same, leg.member(), guard));
+      CandidateDisk candidate = MemberIdentityCheck.read(leg.member(), members.current());
+      var _ = members.change(reAddEligibility.prepareReAdd(candidate, leg.member(), precondition));
     });
   }
 
@@ -370,21 +377,24 @@ public final class Members {
   /**
    * Works like {@link #reAdd(BlockDevice)}, with a custom retry policy.
    *
-   * @param patience consulted when a node that uses the array cannot find the disk
+   * @param retryPolicy consulted when a node that uses the array cannot find the disk
    */
-  public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
-    reAdd(device, patience, ReAddPreconditionCheck.NONE);
+  public void reAdd(BlockDevice device, SearchTime retryPolicy) throws IOException {
+    reAdd(device, retryPolicy, ReAddPreconditionCheck.NONE);
   }
 
-  void reAdd(BlockDevice device, SearchTime patience, ReAddPreconditionCheck guard)
+  void reAdd(BlockDevice device, SearchTime retryPolicy, ReAddPreconditionCheck precondition)
       throws IOException {
-    BlockDevice disk = watch.guard(device);
+    BlockDevice disk = watchdog.wrap(device);
     retryUntilFound(
-        patience,
+        retryPolicy,
         () -> {
           access.checkWritable();
-          checkUnknown(disk);
-          change(disk, returns.step(returns.checkFormerMember(disk), null, guard));
+          checkNotInArray(disk);
+          change(
+              disk,
+              reAddEligibility.prepareReAdd(
+                  reAddEligibility.checkFormerMember(disk), null, precondition));
         });
   }
 
@@ -399,18 +409,19 @@ public final class Members {
   /**
    * Works like {@link #replace(String, BlockDevice, boolean)}, with a custom retry policy.
    *
-   * @param patience consulted when a node that uses the array cannot find the disk
+   * @param retryPolicy consulted when a node that uses the array cannot find the disk
    */
-  public void replace(String oldDisk, BlockDevice device, boolean force, SearchTime patience)
+  public void replace(String oldDisk, BlockDevice device, boolean force, SearchTime retryPolicy)
       throws IOException {
     MirrorLeg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
     addNewDisk(
-        watch.guard(device),
+        watchdog.wrap(device),
         force,
-        patience,
+        retryPolicy,
         (set, member) ->
-            replacing(set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
+            withReplacement(
+                set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
   }
 
   /** A function that computes the member set that results from adding a new member. */
@@ -418,21 +429,22 @@ public final class Members {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }
 
-  private void addNewDisk(BlockDevice device, boolean force, SearchTime patience, Placement place)
+  private void addNewDisk(
+      BlockDevice device, boolean force, SearchTime retryPolicy, Placement placement)
       throws IOException {
     access.checkWritable();
-    checkUnknown(device);
-    preparation.check(device, force);
+    checkNotInArray(device);
+    diskInitializer.checkOverwritable(device, force);
     var prepared = new AtomicReference<DiskBeingAdded>();
     cluster.exclusively(() -> {
-      checkUnknown(device); // Another node may have added the disk in the meantime.
-      prepared.set(preparation.prepare(device, force));
+      checkNotInArray(device); // Another node may have added the disk in the meantime.
+      prepared.set(diskInitializer.prepare(device, force));
     });
-    DiskBeingAdded announced = prepared.get();
-    boolean in = false;
+    DiskBeingAdded newDisk = prepared.get();
+    boolean added = false;
     try {
       retryUntilFound(
-          patience,
+          retryPolicy,
           () -> {
             var fits = new AtomicBoolean();
             change(
@@ -441,16 +453,16 @@ public final class Members {
                   // Checking once is enough. The step first runs before I/O is paused, and no other
                   // node can change the members after that.
                   if (!fits.get()) {
-                    var _ = preparation.fit(announced, set);
+                    var _ = diskInitializer.revalidate(newDisk, set);
                     fits.set(true);
                   }
-                  return place.of(set, announced.member());
+                  return placement.of(set, newDisk.member());
                 });
           });
-      in = true;
+      added = true;
     } finally {
-      if (!in) {
-        cancelAdd(announced);
+      if (!added) {
+        cancelAdd(newDisk);
       }
     }
   }
@@ -462,45 +474,45 @@ public final class Members {
    */
   private void change(BlockDevice incoming, MemberSetManager.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
-    if (sector <= unit.bytes()) {
+    if (sector <= maxSectorSize.bytes()) {
       members.change(step);
       return;
     }
-    try (var _ = syncGate.hold();
-        var _ = ranges.acquire(new SectorRange(0, Long.MAX_VALUE))) {
-      unit.increaseTo(sector);
+    try (var _ = resyncCoordinator.suspend();
+        var _ = rangeLock.acquire(new SectorRange(0, Long.MAX_VALUE))) {
+      maxSectorSize.increaseTo(sector);
       members.change(step);
     }
   }
 
-  private void cancelAdd(DiskBeingAdded announced) {
+  private void cancelAdd(DiskBeingAdded newDisk) {
     try {
       cluster.exclusively(() -> {
-        if (members.current().find(announced.member()).isEmpty()) {
-          announced.withdrawAnnouncement();
+        if (members.current().find(newDisk.member()).isEmpty()) {
+          newDisk.withdrawAnnouncement();
         }
       });
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
           "adding {0} was cancelled, but its superblock could not be reset: {1}",
-          announced.member(),
+          newDisk.member(),
           e.getMessage());
     }
   }
 
   /** Applies a change, and retries for as long as any node cannot find the disk. */
-  private void retryUntilFound(SearchTime patience, IoTask change) throws IOException {
-    boolean made = false;
-    while (!made) {
+  private void retryUntilFound(SearchTime retryPolicy, IoTask change) throws IOException {
+    boolean applied = false;
+    while (!applied) {
       try {
-        commands.run(change);
-        made = true;
+        commandLock.run(change);
+        applied = true;
       } catch (RefusedByPeerException e) {
         if (!e.isDiskNotFound()) {
           throw e;
         }
-        patience.await(e);
+        retryPolicy.await(e);
       }
     }
   }
@@ -510,12 +522,12 @@ public final class Members {
    * array.
    */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
-    commands.run(() -> {
+    commandLock.run(() -> {
       access.checkWritable();
       MirrorLeg old = find(oldDisk);
       checkReplaceable(old, oldDisk);
-      MirrorLeg with = find(spare);
-      members.change(set -> replacing(set, old, with.member()));
+      MirrorLeg replacement = find(spare);
+      members.change(set -> withReplacement(set, old, replacement.member()));
     });
   }
 
@@ -529,41 +541,45 @@ public final class Members {
     }
   }
 
-  static MemberSet replacing(MemberSet set, MirrorLeg old, Member with) throws ArrayException {
-    MirrorLeg now =
+  static MemberSet withReplacement(MemberSet set, MirrorLeg old, Member replacement)
+      throws ArrayException {
+    MirrorLeg current =
         set.find(old.member())
             .orElseThrow(
                 () -> ArrayException.failed(old.member() + " is not in the array any more"));
-    checkNotBeingReplaced(set, now);
-    MirrorLeg spare = set.find(with).orElse(null);
+    checkNotBeingReplaced(set, current);
+    MirrorLeg spare = set.find(replacement).orElse(null);
     if (spare == null) {
-      throw ArrayException.failed(with + " is not in the array any more");
+      throw ArrayException.failed(replacement + " is not in the array any more");
     }
     if (!(spare.state() instanceof MemberState.Spare)) {
       throw ArrayException.failed(
           "%s is %s, and is not a spare; %s"
               .formatted(
-                  with,
+                  replacement,
                   spare.state().word(),
                   spare.isFaulty()
                       ? "remove it first, then specify it again"
                       : "name a spare or a new disk"));
     }
     return set.with(
-        with, _ -> new MirrorLeg(with, now.role(), new MemberState.Recovering(0, false, true)));
+        replacement,
+        _ ->
+            new MirrorLeg(replacement, current.role(), new MemberState.Recovering(0, false, true)));
   }
 
   static void checkNotBeingReplaced(MemberSet set, MirrorLeg old) throws ArrayException {
-    boolean taken =
-        set.receiving().stream().anyMatch(leg -> leg.role() == old.role() && leg.isRecovering());
-    if (!old.isInSync() || taken) {
-      throw ArrayException.failed(old.member() + " is already being replaced or is no longer in sync");
+    boolean hasReplacement =
+        set.writable().stream().anyMatch(leg -> leg.role() == old.role() && leg.isRecovering());
+    if (!old.isInSync() || hasReplacement) {
+      throw ArrayException.failed(
+          old.member() + " is already being replaced or is no longer in sync");
     }
   }
 
   /** Sets the number of members that the array should have. Spares fill the new roles. */
   public void growMembers(int count) throws IOException {
-    commands.run(() -> {
+    commandLock.run(() -> {
       access.checkWritable();
       checkCount(count);
       members.change(set -> withRaidDisks(set, count));
@@ -581,11 +597,11 @@ public final class Members {
     if (count >= set.raidDisks()) {
       return set.withRaidDisks(count);
     }
-    if (set.receiving().stream().map(MirrorLeg::role).distinct().count() < set.receiving().size()) {
+    if (set.writable().stream().map(MirrorLeg::role).distinct().count() < set.writable().size()) {
       throw ArrayException.failed("a member is being replaced; wait until that is done");
     }
     List<MirrorLeg> active =
-        set.receiving().stream().sorted(Comparator.comparingInt(MirrorLeg::role)).toList();
+        set.writable().stream().sorted(Comparator.comparingInt(MirrorLeg::role)).toList();
     if (active.size() > count) {
       throw ArrayException.failed(
           "%d members are in use; fail and remove %d first"
@@ -594,7 +610,7 @@ public final class Members {
     ImmutableList<MirrorLeg> moved =
         set.legs().stream()
             .map(leg ->
-                leg.receives()
+                leg.receivesWrites()
                     ? new MirrorLeg(leg.member(), active.indexOf(leg), leg.state())
                     : leg)
             .collect(ImmutableList.toImmutableList());
@@ -606,7 +622,7 @@ public final class Members {
    * measured again.
    */
   public long largestSize() throws IOException {
-    return resizing.largest();
+    return resizer.maxSizeSectors();
   }
 
   /**
@@ -618,30 +634,30 @@ public final class Members {
    *     members, so that it need not be copied
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    commands.run(() -> resizing.resize(sectors, force, assumeClean));
+    commandLock.run(() -> resizer.resize(sectors, force, assumeClean));
   }
 
-  ArrayResizer resizing() {
-    return resizing;
+  ArrayResizer resizer() {
+    return resizer;
   }
 
   /** Refuses a disk that already belongs to the array under any name. */
-  void checkUnknown(BlockDevice device) throws IOException {
-    checkUnknown(device, members.current());
+  void checkNotInArray(BlockDevice device) throws IOException {
+    checkNotInArray(device, members.current());
   }
 
-  void checkUnknown(BlockDevice device, MemberSet set) throws IOException {
-    Optional<UUID> own =
+  void checkNotInArray(BlockDevice device, MemberSet set) throws IOException {
+    Optional<UUID> deviceUuid =
         MemberMetadata.read(device).superblock() instanceof SuperblockReadResult.Valid(Superblock s)
             ? Optional.of(s.deviceUuid())
             : Optional.empty();
-    removed.check(device, own.orElse(null));
+    removedDisks.checkNoPendingWrites(device, deviceUuid.orElse(null));
     for (MirrorLeg leg : set.legs()) {
       Member member = leg.member();
       if (member.disk().equals(device.name())) {
         throw ArrayException.failed(device.name() + " is in the array already");
       }
-      if (own.equals(Optional.of(member.uuid()))) {
+      if (deviceUuid.equals(Optional.of(member.uuid()))) {
         throw ArrayException.failed(
             "%s is in the array already, as %s; remove that member first"
                 .formatted(device.name(), member.disk()));
@@ -655,12 +671,12 @@ public final class Members {
     if (!leg.isFaulty()) {
       throw ArrayException.failed(disk + " is " + leg.state().word() + ", not faulty");
     }
-    if (expected.waits().stream()
+    if (identityMonitor.waits().stream()
         .anyMatch(wait -> wait instanceof ArrayWait.OtherDisk other && other.disk().equals(disk))) {
       throw ArrayException.refused(
           ("%s is not the expected disk; if disks were swapped, reconnect the correct"
                   + " one. If this is its replacement, run mirrorctl add %s %s")
-              .formatted(disk, access.name(), ShellQuoter.of(disk)));
+              .formatted(disk, access.name(), ShellQuoter.quote(disk)));
     }
     leg.member().device().reinstate();
     // The bitmap covers the writes that were not flushed before the member failed.
@@ -671,7 +687,7 @@ public final class Members {
   MirrorLeg find(String disk) throws ArrayException {
     MemberSet set = members.current();
     List<String> all = set.legs().stream().map(leg -> leg.member().disk()).toList();
-    return set.first(member -> member.disk().equals(disk))
+    return set.findFirst(member -> member.disk().equals(disk))
         .orElseThrow(() ->
             ArrayException.failed(
                 "%s is not in array %s, which has %s".formatted(disk, access.name(), all)));
@@ -681,14 +697,14 @@ public final class Members {
   ReAddCommands reAddCommands() {
     return new ReAddCommands() {
       @Override
-      public void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException {
-        Members.this.reAdd(disk, guard);
+      public void reAdd(String disk, ReAddPreconditionCheck precondition) throws IOException {
+        Members.this.reAdd(disk, precondition);
       }
 
       @Override
-      public void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard)
+      public void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck precondition)
           throws IOException {
-        Members.this.reAdd(device, timeout, guard);
+        Members.this.reAdd(device, timeout, precondition);
       }
 
       @Override

@@ -95,37 +95,37 @@ import java.util.function.Supplier;
  */
 public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
-  final DiskWatchdog watch;
+  final DiskWatchdog watchdog;
   final MemberSetManager members;
-  final UnresponsiveDiskPolicy silent;
+  final UnresponsiveDiskPolicy unresponsivePolicy;
   final MemberIoQuiesceGate gate;
-  final ResyncThreadCoordinator syncGate;
-  final RangeLock ranges = new RangeLock();
+  final ResyncThreadCoordinator resyncCoordinator;
+  final RangeLock rangeLock = new RangeLock();
   final SuspendedWriteRanges suspended;
   final WriteIntentBitmap bitmap;
-  final DiskIdentityMonitor expected;
-  final ReadMemberSelector readers;
+  final DiskIdentityMonitor identityMonitor;
+  final ReadMemberSelector readSelector;
   final ArrayChecksumManager checksums;
   final RedoAreaReservation redo;
 
   private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
-  private final MaxMemberSectorSize unit;
+  private final MaxMemberSectorSize maxSectorSize;
   private final ClusterPort cluster;
   private final Env env;
   private final EventListeners events = new EventListeners();
   private final MemberWriteDispatcher writes;
-  private final ArrayIoPath data;
+  private final ArrayIoPath ioPath;
   private final SectorAlignmentAdapter aligned;
-  private final AsyncArrayIoPath started;
+  private final AsyncArrayIoPath asyncIoPath;
   private final AtomicWrites atomic;
-  private final AtomicWriteCrashRecovery replay;
+  private final AtomicWriteCrashRecovery atomicRecovery;
   private final SyncWork sync;
   private final Scrubbing scrubbing;
   private final ArrayNote note;
-  private final ArrayShutdownMetadataWriter stop;
-  private final ArrayLifecycle use;
+  private final ArrayShutdownMetadataWriter shutdownWriter;
+  private final ArrayLifecycle lifecycle;
   private final ArrayControl control;
   private final Members disks;
   private final AutomaticReAdd reAdd;
@@ -139,17 +139,17 @@ public final class MirrorArray implements Closeable {
       AssembledArrayState assembly,
       ArrayOptions requested,
       ClusterPort cluster,
-      DiskWatchdog watch,
+      DiskWatchdog watchdog,
       Env env) {
     boolean isShared = cluster.isShared();
     ArrayOptions options = isShared ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
-    UUID uuid = assembly.identity().uuid();
+    UUID uuid = assembly.sharedProperties().uuid();
     this.access = new ArrayAccessMode(name, options.readOnly());
     this.kind = assembly.kind();
     this.sectorSize = assembly.sectorSize();
-    this.unit = new MaxMemberSectorSize(assembly.unit());
+    this.maxSectorSize = new MaxMemberSectorSize(assembly.maxSectorBytes());
     this.cluster = cluster;
-    this.watch = watch;
+    this.watchdog = watchdog;
     this.env = env;
 
     // The set of members, and the locks that guard it.
@@ -157,36 +157,38 @@ public final class MirrorArray implements Closeable {
     this.members =
         new MemberSetManager(assembly.members(), gate, cluster, !options.readOnly(), env);
     this.suspended = new SuspendedWriteRanges(isShared, env.ticker());
-    this.syncGate = new ResyncThreadCoordinator(cluster);
-    this.silent = new UnresponsiveDiskPolicy(members, gate, watch, cluster, env);
+    this.resyncCoordinator = new ResyncThreadCoordinator(cluster);
+    this.unresponsivePolicy = new UnresponsiveDiskPolicy(members, gate, watchdog, cluster, env);
     this.writes =
         new MemberWriteDispatcher(
             new MirroredWriteOperation.Context(members, gate, suspended, env), events);
-    var commands = new AdminCommandLock();
-    var halt = new ArrayIoHalter(gate, suspended);
+    var commandLock = new AdminCommandLock();
+    var halter = new ArrayIoHalter(gate, suspended);
 
     // The metadata on the members.
     boolean inMemory = kind == BitmapKind.NONE || options.readOnly();
     var storage =
         new BitmapSlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
     this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
-    boolean isAlone = !isShared && !options.readOnly();
-    var proof = new MemberVerifier(members, bitmap, cluster.slot(), isShared, isAlone);
-    this.expected = new DiskIdentityMonitor(members, proof, isShared, events, env.ticker());
+    boolean isSoleWriter = !isShared && !options.readOnly();
+    var memberVerifier =
+        new MemberVerifier(members, bitmap, cluster.slot(), isShared, isSoleWriter);
+    this.identityMonitor =
+        new DiskIdentityMonitor(members, memberVerifier, isShared, events, env.ticker());
     var areas = new MetadataAreaLocator(kind, bitmap);
     var superblocks = new SuperblockWriter(kind, sectorSize, env);
-    superblocks.checksumsPending(assembly.expectsChecksums());
+    superblocks.setChecksumsPending(assembly.expectsChecksums());
     superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
-    superblocks.keepsRedo(assembly.plan().keepsRedo());
-    var proposed = new PendingMemberChange(watch, env);
+    superblocks.setKeepsRedo(assembly.plan().keepsRedo());
+    var pendingChange = new PendingMemberChange(watchdog, env);
     members
-        .commits()
-        .writeBy(
+        .committer()
+        .setApplier(
             new MemberSetChangeApplier(
                 access,
                 kind,
                 members,
-                syncGate,
+                resyncCoordinator,
                 writes,
                 bitmap,
                 storage,
@@ -194,16 +196,17 @@ public final class MirrorArray implements Closeable {
                 events,
                 cluster,
                 env,
-                proposed::applied));
-    writes.afterLoss(bitmap::markDirtyUntracked);
-    storage.checkDisksBy(expected::check);
+                pendingChange::onApplied));
+    writes.setLossListener(bitmap::markDirtyUntracked);
+    storage.setDiskCheck(identityMonitor::check);
 
     // The data path, with the checksums that verify it.
     ReadBalancingStrategy policy = ReadBalancingStrategy.of(options.readPolicy());
-    this.readers = new ReadMemberSelector(policy, members, ranges, bitmap);
+    this.readSelector = new ReadMemberSelector(policy, members, rangeLock, bitmap);
     var repair =
-        new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
-    var images = new MemberRangeBuffers.Reader(members, gate, repair, env.io());
+        new ReadRepair(
+            options, maxSectorSize, members, gate, rangeLock, writes, bitmap, events, cluster);
+    var copyReader = new MemberRangeBuffers.Reader(members, gate, repair, env.io());
     this.checksums =
         new ArrayChecksumManager(
             access,
@@ -211,62 +214,82 @@ public final class MirrorArray implements Closeable {
             kind,
             members,
             gate,
-            ranges,
-            syncGate,
-            commands,
+            rangeLock,
+            resyncCoordinator,
+            commandLock,
             writes,
             bitmap,
             superblocks,
             events,
             cluster,
             env,
-            new DamageRecordStorage(uuid, members, gate, writes, expected, areas::damageArea),
+            new DamageRecordStorage(
+                uuid, members, gate, writes, identityMonitor, areas::damageArea),
             new ChecksumSubsystemFactory(
-                access, uuid, members, gate, writes, bitmap, storage, expected, cluster, env,
-                images));
-    var verifier = new ChecksumIoInterceptor(ranges, cluster, checksums);
-    this.data = verifiedData(repair, verifier);
-    this.aligned = new SectorAlignmentAdapter(ranges, data);
-    this.started = new AsyncArrayIoPath(members, gate, ranges, writes, watch, env, data, readers);
+                access,
+                uuid,
+                members,
+                gate,
+                writes,
+                bitmap,
+                storage,
+                identityMonitor,
+                cluster,
+                env,
+                copyReader));
+    var verifier = new ChecksumIoInterceptor(rangeLock, cluster, checksums);
+    this.ioPath = createIoPath(repair, verifier);
+    this.aligned = new SectorAlignmentAdapter(rangeLock, ioPath);
+    this.asyncIoPath =
+        new AsyncArrayIoPath(members, gate, rangeLock, writes, watchdog, env, ioPath, readSelector);
 
     // Atomic writes.
     this.redo =
         new RedoAreaReservation(
-            access, uuid, kind, members, ranges, bitmap, superblocks, cluster, data);
-    this.replay = new AtomicWriteCrashRecovery(redo, options, cluster, data);
-    this.atomic = new AtomicWrites(redo, name, ranges, halt, cluster, env, data);
+            access, uuid, kind, members, rangeLock, bitmap, superblocks, cluster, ioPath);
+    this.atomicRecovery = new AtomicWriteCrashRecovery(redo, options, cluster, ioPath);
+    this.atomic = new AtomicWrites(redo, name, rangeLock, halter, cluster, env, ioPath);
 
     // Copying and comparing.
     this.sync =
         new SyncWork(
-            unit,
+            maxSectorSize,
             members,
-            syncGate,
+            resyncCoordinator,
             writes,
             bitmap,
             storage,
             cluster,
             new ResyncRangeCopier(
-                policy, unit, members, gate, ranges, writes, areas, cluster, env, repair,
+                policy,
+                maxSectorSize,
+                members,
+                gate,
+                rangeLock,
+                writes,
+                areas,
+                cluster,
+                env,
+                repair,
                 checksums),
             checksums);
     this.scrubbing =
         new Scrubbing(
             policy,
-            unit,
+            maxSectorSize,
             members,
-            ranges,
+            rangeLock,
             writes,
             bitmap,
-            images,
+            copyReader,
             new BadBlockRepair(members, gate, repair),
             checksums,
             verifier);
 
     // Start, stop, and the requests of other nodes.
-    var removed = new RemovedDiskIoTracker();
-    this.note = new ArrayNote(access, uuid, members, writes, areas, expected, cluster, env);
-    this.stop =
+    var removedDisks = new RemovedDiskIoTracker();
+    this.note = new ArrayNote(access, uuid, members, writes, areas, identityMonitor, cluster, env);
+    this.shutdownWriter =
         new ArrayShutdownMetadataWriter(
             access,
             kind,
@@ -276,10 +299,10 @@ public final class MirrorArray implements Closeable {
             bitmap,
             superblocks,
             cluster,
-            data,
+            ioPath,
             redo,
             checksums);
-    this.use =
+    this.lifecycle =
         new ArrayLifecycle(
             name,
             uuid,
@@ -287,98 +310,98 @@ public final class MirrorArray implements Closeable {
             options,
             members,
             gate,
-            halt,
+            halter,
             writes,
             bitmap,
             areas,
-            expected,
-            proposed,
+            identityMonitor,
+            pendingChange,
             events,
             cluster,
             env,
             assembly,
             checksums,
-            replay,
+            atomicRecovery,
             new ArrayStartupMetadataWriter(
                 kind, options, members, writes, bitmap, storage, superblocks, cluster, env),
-            stop,
+            shutdownWriter,
             note::seal,
-            silent,
-            data::requests);
+            unresponsivePolicy,
+            ioPath::requestCount);
     this.control =
         new PeerRequestHandler(
-            unit,
+            maxSectorSize,
             members,
             gate,
-            ranges,
+            rangeLock,
             suspended,
-            syncGate,
-            halt,
+            resyncCoordinator,
+            halter,
             writes,
             bitmap,
             storage,
             superblocks,
-            watch,
-            expected,
-            proposed,
+            watchdog,
+            identityMonitor,
+            pendingChange,
             cluster,
             env,
-            removed,
+            removedDisks,
             checksums,
-            new DeadNodeAtomicWriteReplayer(redo, ranges, suspended, data),
-            use);
+            new DeadNodeAtomicWriteReplayer(redo, rangeLock, suspended, ioPath),
+            lifecycle);
 
     // Disk management.
-    var preparation =
+    var diskInitializer =
         new NewMemberDiskInitializer(
             name,
             uuid,
             kind,
             sectorSize,
-            unit,
+            maxSectorSize,
             members,
-            syncGate,
+            resyncCoordinator,
             bitmap,
             storage,
             areas,
-            watch,
-            expected,
+            watchdog,
+            identityMonitor,
             cluster,
             env,
             checksums);
     this.disks =
         new Members(
             access,
-            unit,
+            maxSectorSize,
             members,
-            ranges,
-            syncGate,
-            commands,
-            watch,
-            expected,
+            rangeLock,
+            resyncCoordinator,
+            commandLock,
+            watchdog,
+            identityMonitor,
             cluster,
             env,
-            removed,
+            removedDisks,
             control,
-            preparation,
-            new ReAddEligibility(uuid, members, cluster, preparation),
+            diskInitializer,
+            new ReAddEligibility(uuid, members, cluster, diskInitializer),
             new ArrayResizer(
                 access,
                 kind,
-                unit,
+                maxSectorSize,
                 members,
-                ranges,
-                syncGate,
+                rangeLock,
+                resyncCoordinator,
                 bitmap,
                 storage,
                 superblocks,
                 cluster,
                 checksums,
                 redo));
-    var upkeep =
+    var recordUpdater =
         new DiskFailureRecordUpdater(
             members,
-            MissingMembers.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
+            MissingMembers.of(assembly.plan().placements(), assembly.plan().freshest()).numbers(),
             cluster.otherSlots().isEmpty(),
             options.run() && options.force());
     this.reAdd =
@@ -386,49 +409,64 @@ public final class MirrorArray implements Closeable {
             name,
             members,
             disks.reAddCommands(),
-            upkeep,
+            recordUpdater,
             cluster,
-            () -> watch.isClosing() || gate.isClosed(),
+            () -> watchdog.isClosing() || gate.isClosed(),
             env);
 
     // The callbacks from lower layers to higher ones.
     suspended.onChange(checksums.damage()::windowsChanged);
-    repair.verifyBy(() -> checksums.kept().map(ChecksumSubsystem::verifier));
-    storage.beforeFlush(checksums::writeMarks);
-    expected.whenLost(use::changedByOtherOwner, use::overruled);
-    events.listen(note::happened);
-    watch.setTimeoutHandler(silent::evaluate);
+    repair.setVerifier(() -> checksums.subsystem().map(ChecksumSubsystem::verifier));
+    storage.setPreFlushTask(checksums::writeMarks);
+    identityMonitor.setLossListeners(lifecycle::onChangedByOtherOwner, lifecycle::overruled);
+    events.add(note::onEvent);
+    watchdog.setTimeoutHandler(unresponsivePolicy::onTimeout);
   }
 
   /** Builds the array's I/O path, with the hooks that verify data against the checksums. */
-  private ArrayIoPath verifiedData(ReadRepair repair, ChecksumIoInterceptor verifier) {
+  private ArrayIoPath createIoPath(ReadRepair repair, ChecksumIoInterceptor verifier) {
     Supplier<Optional<ChecksumSubsystem>> unshared =
-        cluster.isShared() ? Optional::empty : checksums::kept;
+        cluster.isShared() ? Optional::empty : checksums::subsystem;
     var guard =
-        new UnsyncedBlockGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
-    var misreads = new TransientCorruptionDetector(unshared, verifier, checksums.wrongData());
-    var extents = new HoleVerifyingExtentReader(members, gate, checksums::kept, cluster.isShared());
-    var account =
-        new BitmapTrackedWrite.Account(
+        new UnsyncedBlockGuard(
+            unshared, checksums.reconciler(), members, readSelector, rangeLock, bitmap);
+    var corruptionDetector =
+        new TransientCorruptionDetector(unshared, verifier, checksums.corruptionReporter());
+    var extents =
+        new HoleVerifyingExtentReader(members, gate, checksums::subsystem, cluster.isShared());
+    var writeState =
+        new BitmapTrackedWrite.SharedState(
             new AtomicLong(),
-            syncGate::wake,
+            resyncCoordinator::wake,
             events,
             range -> {
-              misreads.written(range);
+              corruptionDetector.recordWrite(range);
               checksums.damage().rewritten(range);
             });
     return new ArrayIoPath(
-        members, gate, ranges, writes, bitmap, unit, account, readers, repair, verifier, guard,
-        misreads, extents);
+        members,
+        gate,
+        rangeLock,
+        writes,
+        bitmap,
+        maxSectorSize,
+        writeState,
+        readSelector,
+        repair,
+        verifier,
+        guard,
+        corruptionDetector,
+        extents);
   }
 
   private void watchDiskServers() {
-    BooleanSupplier reAdds = () -> reAdd().isActive() && kind != BitmapKind.NONE;
+    BooleanSupplier isReAddEnabled = () -> reAdd().isActive() && kind != BitmapKind.NONE;
 
-    var stops = new DiskServerShutdownHandler(members, gate, reAdds, reAdd()::status, env);
-    var unreachable = new UnreachableDiskHandler(members, cluster, reAdds, env.ticker());
-    watch.whenStopping(stops::vote);
-    watch.whenUnreachable(unreachable::check);
+    var shutdownHandler =
+        new DiskServerShutdownHandler(members, gate, isReAddEnabled, reAdd()::status, env);
+    var unreachable = new UnreachableDiskHandler(members, cluster, isReAddEnabled, env.ticker());
+    watchdog.setShutdownVoter(shutdownHandler::vote);
+    watchdog.setUnreachableListener(unreachable::check);
   }
 
   /**
@@ -444,11 +482,12 @@ public final class MirrorArray implements Closeable {
       ClusterPort cluster,
       Env env)
       throws IOException {
-    var watch = new DiskWatchdog(options.diskTimeout(), cluster.isShared(), env);
-    List<MemberDevice> disks = devices.stream().map(watch::guard).toList();
+    var watchdog = new DiskWatchdog(options.diskTimeout(), cluster.isShared(), env);
+    List<MemberDevice> disks = devices.stream().map(watchdog::wrap).toList();
     try {
-      AssembledArrayState assembly = AssembledArrayState.read(name, disks, options, cluster, watch);
-      var array = new MirrorArray(name, assembly, options, cluster, watch, env);
+      AssembledArrayState assembly =
+          AssembledArrayState.read(name, disks, options, cluster, watchdog);
+      var array = new MirrorArray(name, assembly, options, cluster, watchdog, env);
       array.start(assembly);
       return array;
     } catch (IOException | RuntimeException | Error e) {
@@ -458,12 +497,12 @@ public final class MirrorArray implements Closeable {
   }
 
   private void start(AssembledArrayState assembly) throws IOException {
-    assembly.leftOut().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
+    assembly.excludedDisks().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
     for (MirrorLeg leg : members.current().legs()) {
-      expected.add(leg.member());
+      identityMonitor.add(leg.member());
     }
     assembly.loadBits(bitmap);
-    use.begin(assembly);
+    lifecycle.start(assembly);
     watchDiskServers();
   }
 
@@ -479,8 +518,9 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the assembly notices that still apply, such as a notice that a disk is stale. */
   public ImmutableList<String> notices() {
-    ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
-    sectorSize.warning(name(), unit.bytes(), cluster.isShared()).ifPresent(notices::add);
+    ImmutableList.Builder<String> notices =
+        ImmutableList.<String>builder().addAll(lifecycle.notices());
+    sectorSize.warning(name(), maxSectorSize.bytes(), cluster.isShared()).ifPresent(notices::add);
     return notices.build();
   }
 
@@ -498,13 +538,13 @@ public final class MirrorArray implements Closeable {
     return new ArrayDevice(
         access,
         sectorSize,
-        unit,
+        maxSectorSize,
         cluster,
-        data,
+        ioPath,
         aligned,
-        started,
+        asyncIoPath,
         atomic,
-        replay.interruptedWrites(),
+        atomicRecovery.interruptedWrites(),
         alignment);
   }
 
@@ -585,7 +625,7 @@ public final class MirrorArray implements Closeable {
 
   /** Registers a listener for all future events. */
   public void listen(ArrayEvent.Listener listener) {
-    events.listen(listener);
+    events.add(listener);
   }
 
   /** Notifies the listeners. An exception from a listener does not affect the caller. */
@@ -595,7 +635,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the number of client requests since assembly. */
   public long clientRequests() {
-    return data.requests();
+    return ioPath.requestCount();
   }
 
   /**
@@ -604,10 +644,10 @@ public final class MirrorArray implements Closeable {
    */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
-    gate.held().ifPresent(waits::add);
+    gate.currentPause().ifPresent(waits::add);
     waits.addAll(suspended.waits());
-    waits.addAll(expected.waits());
-    members.unrecorded().ifPresent(waits::add);
+    waits.addAll(identityMonitor.waits());
+    members.pendingFailureWait().ifPresent(waits::add);
     bitmap
         .pagesInFlight()
         .map(pages -> new ArrayWait.BitmapWritesInFlight(pages.waiting(), pages.millis()))
@@ -625,7 +665,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
   public List<String> availableDisks() {
-    return members.current().receiving().stream()
+    return members.current().writable().stream()
         .map(MirrorLeg::member)
         .filter(member -> member.device().isAvailable())
         .map(Member::disk)
@@ -690,12 +730,12 @@ public final class MirrorArray implements Closeable {
    * @throws ArrayException if the array cannot have this bitmap, either at all or at the moment
    */
   public void changeBitmapAtStop(NextBitmap next) throws IOException {
-    stop.changeBitmap(next);
+    shutdownWriter.changeBitmap(next);
   }
 
   /** Checks whether the array can have this bitmap, and throws an exception if it cannot. */
   public void checkBitmap(NextBitmap next) throws IOException {
-    stop.checkBitmap(next);
+    shutdownWriter.checkBitmap(next);
   }
 
   /**
@@ -707,7 +747,7 @@ public final class MirrorArray implements Closeable {
    * @throws ArrayException if a member's sectors are larger than {@code bytes}
    */
   public void changeLogicalBlockSizeAtStop(int bytes) throws IOException {
-    stop.changeLogicalBlockSize(bytes);
+    shutdownWriter.changeLogicalBlockSize(bytes);
   }
 
   /**
@@ -715,7 +755,7 @@ public final class MirrorArray implements Closeable {
    * cannot.
    */
   public void checkLogicalBlockSize(int bytes) throws IOException {
-    stop.checkLogicalBlockSize(bytes);
+    shutdownWriter.checkLogicalBlockSize(bytes);
   }
 
   /** Returns the logical sector size that the array presents to its clients, in bytes. */
@@ -732,7 +772,7 @@ public final class MirrorArray implements Closeable {
    * @throws ArrayException if {@link #checkSectorSize} rejects the size
    */
   public void changeSectorSizeAtStop(int bytes) throws IOException {
-    stop.changeSectorSize(bytes);
+    shutdownWriter.changeSectorSize(bytes);
   }
 
   /**
@@ -742,7 +782,7 @@ public final class MirrorArray implements Closeable {
    *     refused if the array is clustered or records md's logical block size
    */
   public void checkSectorSize(int bytes) throws IOException {
-    stop.checkSectorSize(bytes);
+    shutdownWriter.checkSectorSize(bytes);
   }
 
   /**
@@ -756,7 +796,7 @@ public final class MirrorArray implements Closeable {
   @Override
   public void close() throws IOException {
     aboutToClose();
-    try (Closeable _ = use::end) {
+    try (Closeable _ = lifecycle::stop) {
       if (!cluster.isShared() && !gate.isClosed()) {
         finishChecksums();
       }
@@ -764,7 +804,7 @@ public final class MirrorArray implements Closeable {
       // A shared array needs no flush here, because it stores the causes of failures before each
       // member change.
       if (!cluster.isShared()) {
-        members.failures().flush();
+        members.failureLog().flush();
       }
     }
   }
@@ -775,17 +815,17 @@ public final class MirrorArray implements Closeable {
    * the cluster lock that serializes changes to the array (the token).
    */
   public void finishChecksums() {
-    new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();
+    new ShutdownChecksumUpdater(checksums.updater(), scrubbing, cluster, env.ticker()).run();
   }
 
   /** Returns whether the array was closed with all client writes on stable storage. */
   public boolean hasKeptAll() {
-    return use.stoppedDurably();
+    return lifecycle.stoppedDurably();
   }
 
   /** Returns whether the storage has lost client writes since the last successful flush. */
   public boolean hasLost() {
-    return writes.hasLost();
+    return writes.hasLostWrites();
   }
 
   /**
@@ -793,6 +833,6 @@ public final class MirrorArray implements Closeable {
    * {@link #close}. Call this method before stopping any work that may be hanging on a disk.
    */
   public void aboutToClose() {
-    watch.closing();
+    watchdog.markClosing();
   }
 }

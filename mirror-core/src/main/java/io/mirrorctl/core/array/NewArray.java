@@ -62,7 +62,10 @@ public record NewArray(
         "invalid size of %s bytes per disk: expected a multiple of 1024, or 0 for the"
             + " whole disk",
         sizeBytes);
-    checkArgument(nodes >= 1 && nodes <= 256, "cannot create an array for %s nodes: expected 1 to 256", nodes);
+    checkArgument(
+        nodes >= 1 && nodes <= 256,
+        "cannot create an array for %s nodes: expected 1 to 256",
+        nodes);
   }
 
   /** Creates a specification without checksums. */
@@ -150,8 +153,8 @@ public record NewArray(
     var request =
         new ArrayCreation.Request(
             cluster
-                .map(shared -> SuperblockArrayName.inSuperblock(shared, name))
-                .orElseGet(() -> SuperblockArrayName.onHost(HostName.local(), name)),
+                .map(shared -> SuperblockArrayName.withPrefix(shared, name))
+                .orElseGet(() -> SuperblockArrayName.withHostPrefix(HostName.local(), name)),
             open.subList(0, disks.size()),
             open.subList(disks.size(), open.size()),
             List.of(),

@@ -26,8 +26,8 @@ public enum ReadPolicy {
    */
   LOCAL,
   /**
-   * A policy like {@link #LOCAL}, except that blocks known to be identical on all members are read round-robin. Alternating between members can be faster when a
-   * single client reads one region.
+   * A policy like {@link #LOCAL}, except that blocks known to be identical on all members are read
+   * round-robin. Alternating between members can be faster when a single client reads one region.
    */
   BALANCED,
   /**

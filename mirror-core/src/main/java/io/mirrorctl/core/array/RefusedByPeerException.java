@@ -27,11 +27,11 @@ public final class RefusedByPeerException extends IOException {
     this(slot, "it cannot find the disk", true);
   }
 
-  private RefusedByPeerException(int slot, String reason, boolean unseen) {
+  private RefusedByPeerException(int slot, String reason, boolean diskNotFound) {
     super("the node of slot %d refused: %s".formatted(slot, reason));
     this.slot = slot;
     this.reason = reason;
-    this.diskNotFound = unseen;
+    this.diskNotFound = diskNotFound;
   }
 
   /** Returns the slot of the node that refused. */

@@ -34,18 +34,20 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The scrubber of an array, which compares a range across all in-sync members and verifies its checksums. On request, it repairs the differences. It also computes the missing checksums of blocks that are identical on all members. The range is locked
- * during the comparison, so the comparison never sees a partial write.
+ * The scrubber of an array, which compares a range across all in-sync members and verifies its
+ * checksums. On request, it repairs the differences. It also computes the missing checksums of
+ * blocks that are identical on all members. The range is locked during the comparison, so the
+ * comparison never sees a partial write.
  *
  * <p>Threading: thread-safe.
  */
 public final class Scrubbing {
-  private final MaxMemberSectorSize unit;
-  private final RangeLock ranges;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
   private final MemberSetManager members;
   private final MemberRangeBuffers.Reader reader;
-  private final ChecksumIoInterceptor requests;
+  private final ChecksumIoInterceptor interceptor;
   private final BadBlockRepair badBlocks;
   private final ReadBalancingStrategy policy;
   private final WriteIntentBitmap bitmap;
@@ -53,21 +55,21 @@ public final class Scrubbing {
 
   Scrubbing(
       ReadBalancingStrategy policy,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      RangeLock ranges,
+      RangeLock rangeLock,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       MemberRangeBuffers.Reader reader,
       BadBlockRepair badBlocks,
       ArrayChecksumManager checksums,
-      ChecksumIoInterceptor requests) {
-    this.unit = unit;
-    this.ranges = ranges;
+      ChecksumIoInterceptor interceptor) {
+    this.maxSectorSize = maxSectorSize;
+    this.rangeLock = rangeLock;
     this.writes = writes;
     this.members = members;
     this.reader = reader;
-    this.requests = requests;
+    this.interceptor = interceptor;
     this.badBlocks = badBlocks;
     this.policy = policy;
     this.bitmap = bitmap;
@@ -116,12 +118,13 @@ public final class Scrubbing {
       return new SectorRange(from, from);
     }
     long readUnit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
-    return whole(new SectorRange(from, Math.min((from / readUnit + 1) * readUnit, size)));
+    return roundUpToSector(new SectorRange(from, Math.min((from / readUnit + 1) * readUnit, size)));
   }
 
-  private SectorRange whole(SectorRange range) {
+  private SectorRange roundUpToSector(SectorRange range) {
     return new SectorRange(
-        range.start(), Math.ceilDiv(range.end(), unit.sectors()) * unit.sectors());
+        range.start(),
+        Math.ceilDiv(range.end(), maxSectorSize.sectors()) * maxSectorSize.sectors());
   }
 
   /**
@@ -161,7 +164,7 @@ public final class Scrubbing {
    * @return the ranges that differed before any correction, with their members
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
-    try (var _ = ranges.acquire(range)) {
+    try (var _ = rangeLock.acquire(range)) {
       if (correction.isRepair()) {
         badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
       }
@@ -176,10 +179,10 @@ public final class Scrubbing {
    * @return the mismatches, as for {@link #check}
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
-    try (var _ = ranges.acquire(range)) {
+    try (var _ = rangeLock.acquire(range)) {
       List<Mismatch> mismatches = List.of();
-      ChecksumSubsystem kept = checksums.kept().orElse(null);
-      if (kept != null) {
+      ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+      if (subsystem != null) {
         try {
           mismatches = checkParts(range, new Correction.Mend());
         } catch (DeviceException e) {
@@ -188,8 +191,8 @@ public final class Scrubbing {
           }
         }
         checksums
-            .work()
-            .recordComputed(kept, range, BlockChecksums.none(range), BlockChecksums.EMPTY);
+            .updater()
+            .recordComputed(subsystem, range, BlockChecksums.none(range), BlockChecksums.EMPTY);
       }
       return mismatches;
     }
@@ -199,9 +202,10 @@ public final class Scrubbing {
     List<Mismatch> mismatches = new ArrayList<>();
     // A member with larger sectors may have been added, and the array may end within one of its
     // sectors.
-    for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(whole(range)))) {
+    for (SectorRange part :
+        members.current().splitAtBadBlocks(BadBlockLog.of(roundUpToSector(range)))) {
       if (!hasSingleCopy(part)) {
-        mismatches.addAll(checkHeld(part, correction));
+        mismatches.addAll(checkLockedRange(part, correction));
       }
     }
     return mismatches;
@@ -213,49 +217,52 @@ public final class Scrubbing {
    */
   private boolean hasSingleCopy(SectorRange part) {
     List<MirrorLeg> all = members.current().inSync();
-    long holders =
+    long validCopies =
         all.stream()
             .filter(leg -> leg.member().canRead(part.startBytes(), part.lengthBytes()))
             .count();
-    return holders < 2 && all.size() > 1;
+    return validCopies < 2 && all.size() > 1;
   }
 
-  private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    BlockChecksums expected = kept == null ? BlockChecksums.EMPTY : kept.lookup().expected(range);
+  private List<Mismatch> checkLockedRange(SectorRange range, Correction correction)
+      throws IOException {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    BlockChecksums expected =
+        subsystem == null ? BlockChecksums.EMPTY : subsystem.lookup().expected(range);
     try (MemberRangeBuffers copies = reader.read(range, !expected.contradictsZeroes())) {
-      BlockChecksums common = kept == null ? BlockChecksums.EMPTY : copies.common();
+      BlockChecksums common = subsystem == null ? BlockChecksums.EMPTY : copies.commonChecksums();
       ChecksumVerifier.Evaluation evaluation =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
               ? new ChecksumVerifier.Evaluation(BlockChecksums.EMPTY, new TreeMap<>())
-              : kept.verifier().evaluate(copies);
+              : subsystem.verifier().evaluate(copies);
       List<Mismatch> found = compare(copies, evaluation.wrong());
-      List<Mismatch> left = found;
+      List<Mismatch> remaining = found;
       if (!evaluation.wrong().isEmpty()
           && (correction instanceof Correction.Mend
               || correction instanceof Correction.FromReader)) {
-        kept.verifier().repair(copies, evaluation);
-        left = compare(copies, copies.mismatches(evaluation.values()));
-      } else if (kept != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
-        kept.verifier()
-            .record(
+        subsystem.verifier().repair(copies, evaluation);
+        remaining = compare(copies, copies.mismatches(evaluation.values()));
+      } else if (subsystem != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
+        subsystem
+            .verifier()
+            .recordDamage(
                 copies,
                 evaluation.wrong().isEmpty()
-                    ? kept.verifier().evaluate(copies).values()
+                    ? subsystem.verifier().evaluate(copies).values()
                     : evaluation.values());
       }
-      if (correction.isRepair() && !left.isEmpty()) {
-        correct(range, left, copies.images(), correction);
+      if (correction.isRepair() && !remaining.isEmpty()) {
+        correct(range, remaining, copies.images(), correction);
         acceptDamage(range);
-      } else if (kept != null) {
+      } else if (subsystem != null) {
         if (correction.isRepair()) {
           acceptDamage(range);
         }
         if (checksums.damage().isListed(range)) {
           // A new checksum would make damaged data look correct.
-          checksums.damage().findings().damaged().ranges().forEach(common::drop);
+          checksums.damage().findings().damaged().ranges().forEach(common::clear);
         }
-        checksums.work().recordComputed(kept, range, common, expected);
+        checksums.updater().recordComputed(subsystem, range, common, expected);
       }
       return found;
     }
@@ -284,9 +291,9 @@ public final class Scrubbing {
                   .map(leg -> leg.member().disk())
                   .collect(ImmutableList.toImmutableList()));
       if (next.differs() || next.isUnresolved()) {
-        Optional<Mismatch> both =
+        Optional<Mismatch> merged =
             found.isEmpty() ? Optional.empty() : found.getLast().joinedWith(next);
-        both.ifPresentOrElse(one -> found.set(found.size() - 1, one), () -> found.add(next));
+        merged.ifPresentOrElse(one -> found.set(found.size() - 1, one), () -> found.add(next));
       }
     }
     return found;
@@ -297,7 +304,7 @@ public final class Scrubbing {
    * range is accepted as correct, whichever copy it came from.
    */
   private void acceptDamage(SectorRange range) {
-    checksums.wrongData().stamps().changed(range);
+    checksums.corruptionReporter().changeCounters().recordChange(range);
     if (checksums.damage().isListed(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       checksums.damage().compared(all, all, BadBlockLog.EMPTY, BadBlockLog.EMPTY);
@@ -330,10 +337,10 @@ public final class Scrubbing {
     SectorRange differing =
         new SectorRange(mismatches.getFirst().range().start(), mismatches.getLast().range().end());
     bitmap.startWrite(differing);
-    boolean everywhere = false;
+    boolean reachedAllMembers = false;
     try {
       ByteBuffer good = images.get(source);
-      Runnable note = requests.writing(range.startBytes(), good);
+      Runnable recordChecksums = interceptor.beforeWrite(range.startBytes(), good);
       ParallelMemberIo.LegOperation toOthers =
           leg -> {
             if (leg.member() != source.member()) {
@@ -341,12 +348,12 @@ public final class Scrubbing {
             }
           };
       writes
-          .write(range, MirroredWriteOperation.Durable.NOTHING, () -> {}, toOthers)
+          .newWrite(range, MirroredWriteOperation.Durability.NONE, () -> {}, toOthers)
           .runUntilAcknowledgeable();
-      note.run();
-      everywhere = true;
+      recordChecksums.run();
+      reachedAllMembers = true;
     } finally {
-      bitmap.endWrite(differing, everywhere);
+      bitmap.endWrite(differing, reachedAllMembers);
     }
   }
 
@@ -371,7 +378,7 @@ public final class Scrubbing {
                   members.current(),
                   range.startBytes() / ReadBalancingStrategy.UNIT_BYTES,
                   !bitmap.isAnyNeeded(range),
-                  leg -> images.containsKey(leg) && !members.isCondemned(leg.member()));
+                  leg -> images.containsKey(leg) && !members.isFailing(leg.member()));
         };
     return source.orElseThrow(() ->
         ArrayException.failed("sectors " + range + ": the member to repair from is not in sync"));

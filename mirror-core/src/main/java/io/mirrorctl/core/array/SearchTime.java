@@ -9,8 +9,8 @@ import java.time.Duration;
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default timeout, which gives a script or a waiting operator enough time to react to
-   * the announcement of a new disk.
+   * The default timeout, which gives a script or a waiting operator enough time to react to the
+   * announcement of a new disk.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 
@@ -20,20 +20,20 @@ public interface SearchTime {
   /**
    * Waits until it is time to ask the other nodes again whether they have found the new disk.
    *
-   * @param unseen the refusal of the node that has not found the disk
+   * @param refusal the refusal of the node that has not found the disk
    * @throws IOException if the timeout has expired or the requesting client has disconnected;
    *     nothing is changed in that case
    */
-  void await(RefusedByPeerException unseen) throws IOException;
+  void await(RefusedByPeerException refusal) throws IOException;
 
   /**
    * Returns a policy that keeps retrying until the default timeout ({@link #LIMIT}) has elapsed.
    */
   static SearchTime limited(Env env) {
-    long end = env.millis() + LIMIT.toMillis();
-    return unseen -> {
-      if (env.millis() >= end) {
-        throw unseen;
+    long deadline = env.millis() + LIMIT.toMillis();
+    return refusal -> {
+      if (env.millis() >= deadline) {
+        throw refusal;
       }
       rest(env);
     };

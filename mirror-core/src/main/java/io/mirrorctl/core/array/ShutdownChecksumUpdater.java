@@ -26,18 +26,18 @@ final class ShutdownChecksumUpdater {
    * The time limit for computing checksums at shutdown. No new resync window is started after the
    * time limit. Checksum pages that are not finished in time stay marked as out of date.
    */
-  private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
+  private static final long TIME_LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   private static final int RANGES_PER_WINDOW = 16;
 
-  private final BackgroundChecksumUpdater work;
+  private final BackgroundChecksumUpdater updater;
   private final Scrubbing scrubbing;
   private final ClusterPort cluster;
   private final Ticker ticker;
 
   ShutdownChecksumUpdater(
-      BackgroundChecksumUpdater work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
-    this.work = work;
+      BackgroundChecksumUpdater updater, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
+    this.updater = updater;
     this.scrubbing = scrubbing;
     this.cluster = cluster;
     this.ticker = ticker;
@@ -48,14 +48,14 @@ final class ShutdownChecksumUpdater {
    * pages simply stay marked as out of date.
    */
   void run() {
-    if (work.stale(0).isEmpty()) {
+    if (updater.nextStaleRange(0).isEmpty()) {
       return;
     }
     try (ClusterPort.Permit permit = cluster.beginRepair();
-        Closeable _ = work::endTurn;
+        Closeable _ = updater::endTurn;
         Closeable _ = () -> permit.announce(List.of())) {
-      work.beginTurn();
-      fill(permit);
+      updater.beginTurn();
+      computeChecksums(permit);
     } catch (IOException e) {
       LOG.log(
           System.Logger.Level.INFO, "some checksums will be computed later: {0}", e.getMessage());
@@ -64,29 +64,29 @@ final class ShutdownChecksumUpdater {
     }
   }
 
-  private void fill(ClusterPort.Permit permit) throws IOException {
-    long began = ticker.read();
-    List<SectorRange> batch = batch(0, permit.windowSectors());
-    while (!batch.isEmpty() && ticker.read() - began < LIMIT_NANOS) {
+  private void computeChecksums(ClusterPort.Permit permit) throws IOException {
+    long startNanos = ticker.read();
+    List<SectorRange> batch = nextBatch(0, permit.windowSectors());
+    while (!batch.isEmpty() && ticker.read() - startNanos < TIME_LIMIT_NANOS) {
       long end = batch.getLast().end();
       permit.announce(
           List.of(ClusterPort.Window.of(new SectorRange(batch.getFirst().start(), end))));
       for (SectorRange range : batch) {
         var _ = scrubbing.fill(range);
       }
-      work.checkpoint();
-      batch = batch(end, permit.windowSectors());
+      updater.checkpoint();
+      batch = nextBatch(end, permit.windowSectors());
     }
   }
 
-  private List<SectorRange> batch(long from, long maxSpan) {
+  private List<SectorRange> nextBatch(long from, long maxSpan) {
     List<SectorRange> batch = new ArrayList<>();
-    Optional<SectorRange> next = work.stale(from);
+    Optional<SectorRange> next = updater.nextStaleRange(from);
     while (next.isPresent()
         && batch.size() < RANGES_PER_WINDOW
         && (batch.isEmpty() || next.get().end() - batch.getFirst().start() <= maxSpan)) {
       batch.add(scrubbing.next(next.get().start()).intersection(next.get()));
-      next = work.stale(batch.getLast().end());
+      next = updater.nextStaleRange(batch.getLast().end());
     }
     return batch;
   }

@@ -37,30 +37,30 @@ public final class SyncWork {
   }
 
   private final MemberSetManager members;
-  private final MaxMemberSectorSize unit;
-  private final ResyncThreadCoordinator syncGate;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final ResyncThreadCoordinator resyncCoordinator;
   private final MemberWriteDispatcher writes;
-  private final ResyncRangeCopier copy;
+  private final ResyncRangeCopier copier;
   private final BitmapSlotStorage storage;
   private final ArrayChecksumManager checksums;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
 
   SyncWork(
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      ResyncThreadCoordinator syncGate,
+      ResyncThreadCoordinator resyncCoordinator,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       ClusterPort cluster,
-      ResyncRangeCopier copy,
+      ResyncRangeCopier copier,
       ArrayChecksumManager checksums) {
-    this.unit = unit;
-    this.syncGate = syncGate;
+    this.maxSectorSize = maxSectorSize;
+    this.resyncCoordinator = resyncCoordinator;
     this.writes = writes;
     this.members = members;
-    this.copy = copy;
+    this.copier = copier;
     this.storage = storage;
     this.checksums = checksums;
     this.bitmap = bitmap;
@@ -69,7 +69,7 @@ public final class SyncWork {
 
   /** Registers a callback that runs whenever there may be new work. */
   public void onWork(Runnable wake) {
-    syncGate.onWork(wake);
+    resyncCoordinator.onWork(wake);
   }
 
   /** Returns whether all members are identical and none is being rebuilt. */
@@ -80,7 +80,7 @@ public final class SyncWork {
 
   /** Returns whether a spare may be about to replace a lost member, which would start a rebuild. */
   public boolean awaitsSpare() {
-    return members.vacant().areBeingFilled();
+    return members.spareAssigner().isActivationPending();
   }
 
   /**
@@ -92,14 +92,14 @@ public final class SyncWork {
    *     been recorded
    */
   public Optional<FullResyncPass> begin() throws IOException {
-    members.awaitSettled();
+    members.awaitFailuresRecorded();
     long losses = members.losses();
     long deaths = cluster.deaths();
     MemberSet set = members.current();
     List<MirrorLeg> recovering = set.recovering();
     // The bitmaps of dead nodes have not been adopted yet.
     boolean tooEarly = deaths < 0 && !recovering.isEmpty();
-    if ((recovering.isEmpty() && isIdle()) || tooEarly || !syncGate.take()) {
+    if ((recovering.isEmpty() && isIdle()) || tooEarly || !resyncCoordinator.tryBeginPass()) {
       return Optional.empty();
     }
     boolean begun = false;
@@ -110,11 +110,20 @@ public final class SyncWork {
       begun = true;
       return Optional.of(
           new FullResyncPass(
-              unit, members, syncGate, writes, bitmap, cluster, copy, checksums, set, losses,
+              maxSectorSize,
+              members,
+              resyncCoordinator,
+              writes,
+              bitmap,
+              cluster,
+              copier,
+              checksums,
+              set,
+              losses,
               deaths));
     } finally {
       if (!begun) {
-        syncGate.release();
+        resyncCoordinator.endPass();
       }
     }
   }
@@ -134,7 +143,7 @@ public final class SyncWork {
           storage.load(slot, bitmap, true);
         }
       }
-      storage.keepEventsCleared(bitmap);
+      storage.raiseEventsCleared(bitmap);
       bitmap.markDirtyNeeded();
     }
     bitmap.rewriteAll();
@@ -145,6 +154,6 @@ public final class SyncWork {
    * pass is valid only for the set of members with which it started.
    */
   public boolean isHeld() {
-    return syncGate.isHeld();
+    return resyncCoordinator.isSuspended();
   }
 }

@@ -25,7 +25,7 @@ final class BitmapChunkCounterTable {
     return (int) (chunk % ChunkCounterPage.CHUNKS);
   }
 
-  int pages() {
+  int pageCount() {
     return pages.length();
   }
 
@@ -72,9 +72,9 @@ final class BitmapChunkCounterTable {
   }
 
   /** Adds one writer to the chunk's counter, unless the counter is zero or at its maximum. */
-  boolean begin(long chunk) {
+  boolean tryAddWriter(long chunk) {
     ChunkCounterPage page = pageOf(chunk);
-    return page != null && page.begin(indexOf(chunk));
+    return page != null && page.tryAddWriter(indexOf(chunk));
   }
 
   /** Returns the first chunk at or after the given chunk that needs to be copied. */
@@ -93,7 +93,7 @@ final class BitmapChunkCounterTable {
   }
 
   /** Returns the number of chunks that need to be copied or are being copied. */
-  long needed() {
+  long countNeeded() {
     long needed = 0;
     for (int number = 0; number < pages.length(); number++) {
       ChunkCounterPage page = pages.get(number);
@@ -105,12 +105,12 @@ final class BitmapChunkCounterTable {
   }
 
   /** Returns whether a write is in flight in the given chunk or any later chunk. */
-  boolean isWritingFrom(long chunk) {
-    for (int number = (int) (chunk / ChunkCounterPage.CHUNKS); number < pages(); number++) {
+  boolean hasWritersFrom(long chunk) {
+    for (int number = (int) (chunk / ChunkCounterPage.CHUNKS); number < pageCount(); number++) {
       ChunkCounterPage page = page(number);
       int first = number == chunk / ChunkCounterPage.CHUNKS ? indexOf(chunk) : 0;
       for (int i = first; page != null && i < ChunkCounterPage.CHUNKS; i++) {
-        if (ChunkCounterPage.isWriting(page.word(i))) {
+        if (ChunkCounterPage.hasWriters(page.word(i))) {
           return true;
         }
       }
@@ -131,7 +131,7 @@ final class BitmapChunkCounterTable {
     int rest = indexOf(chunks);
     ChunkCounterPage last = rest == 0 ? null : resized.get(resized.length() - 1);
     for (int i = rest; last != null && i < ChunkCounterPage.CHUNKS; i++) {
-      last.drop(i);
+      last.reset(i);
     }
     pages = resized;
   }

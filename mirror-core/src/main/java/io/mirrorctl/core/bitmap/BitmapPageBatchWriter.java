@@ -28,8 +28,9 @@ import java.util.function.BooleanSupplier;
  * method {@link #await} releases the lock while it waits. A separate thread writes the batches
  * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
- * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that a caller waits for. A failure is reported only to the callers that were
- * already waiting when the batch began.
+ * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that
+ * a caller waits for. A failure is reported only to the callers that were already waiting when the
+ * batch began.
  */
 final class BitmapPageBatchWriter {
   /**
@@ -47,7 +48,7 @@ final class BitmapPageBatchWriter {
     void encode(int page, ByteBuffer into);
 
     /** Called when the image that {@link #encode} produced is durable on all members. */
-    void pageWritten(int page, ByteBuffer image);
+    void onPageWritten(int page, ByteBuffer image);
   }
 
   private final ReentrantLock lock;
@@ -55,24 +56,24 @@ final class BitmapPageBatchWriter {
   private final BitmapStorage storage;
   private final Env env;
   private final Source source;
-  private final BitmapWaitQueue firstWrites;
+  private final BitmapWaitQueue asyncWaiters;
   private final PageBuffers buffers = new PageBuffers();
-  private final BitSet wanted = new BitSet();
+  private final BitSet scheduledPages = new BitSet();
 
   /** For each page of the slot, the number of the batch that last wrote it. */
   private long[] writtenInBatch;
 
   /** The number of batches begun so far, which is also the number of the newest batch. */
-  private long begun;
+  private long batchesStarted;
 
   /** The number of pages that have been written durably. */
-  private long written;
+  private long pagesWritten;
 
   /**
    * The start time of the newest batch. While a batch is waiting to begin, this field holds the
    * time at which a writer thread was requested.
    */
-  private long begunAt;
+  private long batchStartNanos;
 
   /** Whether a thread is writing batches or is about to. */
   private boolean running;
@@ -81,12 +82,12 @@ final class BitmapPageBatchWriter {
    * The number of threads in {@link #await}. If no caller is waiting, a new batch begins only after
    * a call to {@code requestWrite}.
    */
-  private int waiting;
+  private int waitingThreads;
 
   /**
    * Whether the next batch of bitmap pages should be written even if no caller is waiting for it.
    */
-  private boolean requested;
+  private boolean writeRequested;
 
   /**
    * The number of the newest failed batch, or 0 if no batch has failed. {@link #failure} holds the
@@ -104,41 +105,41 @@ final class BitmapPageBatchWriter {
     this.storage = storage;
     this.env = env;
     this.source = source;
-    this.firstWrites = new BitmapWaitQueue(env);
+    this.asyncWaiters = new BitmapWaitQueue(env);
   }
 
   /** Schedules a page for the next batch. */
   void schedule(int page) {
-    wanted.set(page, page < writtenInBatch.length);
+    scheduledPages.set(page, page < writtenInBatch.length);
   }
 
   /** Returns the number of pages written so far. */
-  long written() {
-    return written;
+  long pagesWritten() {
+    return pagesWritten;
   }
 
   /**
    * Returns the number of threads in {@link #await} plus the number of waiting asynchronous writes.
    */
-  int waiting() {
-    return waiting + firstWrites.size();
+  int waiterCount() {
+    return waitingThreads + asyncWaiters.size();
   }
 
   /** Returns the age of the in-flight batch in milliseconds, or empty if no batch is in flight. */
   OptionalLong inFlightMillis() {
     return running
-        ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - begunAt))
+        ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - batchStartNanos))
         : OptionalLong.empty();
   }
 
   /** Returns the pages that the next batch would write. */
-  BitSet wanted() {
-    return (BitSet) wanted.clone();
+  BitSet scheduledPages() {
+    return (BitSet) scheduledPages.clone();
   }
 
   /** Changes the number of pages in the slot. Pages beyond the new end are no longer written. */
   void resize(int pages) {
-    wanted.clear(pages, Math.max(pages, wanted.length()));
+    scheduledPages.clear(pages, Math.max(pages, scheduledPages.length()));
     writtenInBatch = Arrays.copyOf(writtenInBatch, pages);
     batchEnded.signalAll();
   }
@@ -150,7 +151,7 @@ final class BitmapPageBatchWriter {
    * reached the disks. The caller must also call {@link #requestWrite} to have the pages written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
-    firstWrites.add(durable, write);
+    asyncWaiters.add(durable, write);
   }
 
   /**
@@ -159,17 +160,17 @@ final class BitmapPageBatchWriter {
    * @return whether the caller must call {@link #startWriter} after releasing the lock
    */
   boolean requestWrite() {
-    requested = !wanted.isEmpty();
-    if (running || !requested) {
+    writeRequested = !scheduledPages.isEmpty();
+    if (running || !writeRequested) {
       return false;
     }
-    claim();
+    markRunning();
     return true;
   }
 
-  private void claim() {
+  private void markRunning() {
     running = true;
-    begunAt = env.ticker().read();
+    batchStartNanos = env.ticker().read();
   }
 
   /**
@@ -194,16 +195,16 @@ final class BitmapPageBatchWriter {
     lock.lock();
     try {
       running = false;
-      firstWrites.failed();
+      asyncWaiters.onPageWriteFailed();
       batchEnded.signalAll();
     } finally {
       lock.unlock();
     }
-    firstWrites.beginAsync();
+    asyncWaiters.startReadyAsync();
   }
 
   /** Waits until no batch is in flight. */
-  void awaitEnd() throws InterruptedIOException {
+  void awaitIdle() throws InterruptedIOException {
     try {
       while (running) {
         batchEnded.await();
@@ -218,7 +219,7 @@ final class BitmapPageBatchWriter {
    */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::schedule);
-    long since = begun;
+    long since = batchesStarted;
     await(() -> pages.stream().allMatch(page -> wasWrittenAfter(since, page)));
   }
 
@@ -234,21 +235,21 @@ final class BitmapPageBatchWriter {
    *     status stays set
    */
   void await(BooleanSupplier durable) throws IOException {
-    long since = begun;
-    waiting++;
+    long since = batchesStarted;
+    waitingThreads++;
     try {
       while (!durable.getAsBoolean()) {
         checkNotFailedSince(since);
         if (running) {
           batchEnded.await();
         } else {
-          start();
+          startWriterUnlocked();
         }
       }
     } catch (InterruptedException e) {
       throw interrupted();
     } finally {
-      waiting--;
+      waitingThreads--;
     }
   }
 
@@ -271,11 +272,12 @@ final class BitmapPageBatchWriter {
         + failure.getMessage();
   }
 
-  private void start() throws IOException {
+  private void startWriterUnlocked() throws IOException {
     Invariant.check(
-        !wanted.isEmpty(), "a thread waits for bits, but no page is scheduled to be written");
+        !scheduledPages.isEmpty(),
+        "a thread waits for bits, but no page is scheduled to be written");
     Invariant.check(lock.getHoldCount() == 1, "bitmap lock held %d times", lock.getHoldCount());
-    claim();
+    markRunning();
     lock.unlock();
     try {
       startWriter();
@@ -289,13 +291,14 @@ final class BitmapPageBatchWriter {
 
   /**
    * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last
-   * batch. This thread starts data writes only after the last batch, because starting one can block and would delay the remaining batches.
+   * batch. This thread starts data writes only after the last batch, because starting one can block
+   * and would delay the remaining batches.
    */
   private void run() {
     try {
       writeBatches();
     } finally {
-      firstWrites.begin();
+      asyncWaiters.startReady();
     }
   }
 
@@ -309,15 +312,15 @@ final class BitmapPageBatchWriter {
       List<BitmapPage> batch = new ArrayList<>();
       Throwable failed = null;
       try {
-        if (!begin(batch)) {
+        if (!beginBatch(batch)) {
           return;
         }
-        firstWrites.beginAsync();
+        asyncWaiters.startReadyAsync();
         storage.writePages(batch);
       } catch (IOException | RuntimeException | Error e) {
         failed = e;
       }
-      more = end(batch, failed);
+      more = endBatch(batch, failed);
       if (failed instanceof Error bug) {
         throw bug;
       }
@@ -327,26 +330,28 @@ final class BitmapPageBatchWriter {
   /**
    * Fills a batch with the pages that are due to be written. A batch begins only if a caller is
    * waiting for a write or has requested one. If this method throws an exception, the caller must
-   * still {@linkplain #end end} the batch and report it as failed. Without that call, the threads
-   * that are waiting for the batch would block forever.
+   * still {@linkplain #endBatch end} the batch and report it as failed. Without that call, the
+   * threads that are waiting for the batch would block forever.
    */
-  private boolean begin(List<BitmapPage> batch) {
+  private boolean beginBatch(List<BitmapPage> batch) {
     lock.lock();
     try {
-      running = (waiting() > 0 || requested) && !wanted.isEmpty();
-      requested = false;
+      running = (waiterCount() > 0 || writeRequested) && !scheduledPages.isEmpty();
+      writeRequested = false;
       if (!running) {
         batchEnded.signalAll();
         return false;
       }
-      begun++;
-      begunAt = env.ticker().read();
-      int page = wanted.nextSetBit(0);
-      for (; page >= 0 && batch.size() < MAX_PAGES_PER_BATCH; page = wanted.nextSetBit(page + 1)) {
+      batchesStarted++;
+      batchStartNanos = env.ticker().read();
+      int page = scheduledPages.nextSetBit(0);
+      for (;
+          page >= 0 && batch.size() < MAX_PAGES_PER_BATCH;
+          page = scheduledPages.nextSetBit(page + 1)) {
         ByteBuffer buffer = buffers.page(batch.size());
         source.encode(page, buffer);
         batch.add(new BitmapPage(page, buffer.asReadOnlyBuffer()));
-        wanted.clear(page);
+        scheduledPages.clear(page);
       }
       return true;
     } finally {
@@ -355,24 +360,24 @@ final class BitmapPageBatchWriter {
   }
 
   /** Records the outcome of a batch, and returns whether to continue with another batch. */
-  private boolean end(List<BitmapPage> batch, Throwable failed) {
+  private boolean endBatch(List<BitmapPage> batch, Throwable failed) {
     lock.lock();
     try {
       if (failed == null) {
-        written += batch.size();
+        pagesWritten += batch.size();
         for (int i = 0; i < batch.size(); i++) {
           int page = batch.get(i).index();
           if (page < writtenInBatch.length) {
-            source.pageWritten(page, buffers.page(i));
-            writtenInBatch[page] = begun;
+            source.onPageWritten(page, buffers.page(i));
+            writtenInBatch[page] = batchesStarted;
           }
         }
-        firstWrites.pagesWritten();
+        asyncWaiters.onPagesWritten();
       } else {
         batch.forEach(page -> schedule(page.index()));
-        failedBatch = begun;
+        failedBatch = batchesStarted;
         failure = failed;
-        firstWrites.failed();
+        asyncWaiters.onPageWriteFailed();
         running = false;
       }
       batchEnded.signalAll();
@@ -393,7 +398,7 @@ final class BitmapPageBatchWriter {
 
     ByteBuffer page(int number) {
       while (number >= pages.size()) {
-        ByteBuffer more = aligned(PAGES_PER_ALLOCATION * BitmapPage.BYTES);
+        ByteBuffer more = allocateAligned(PAGES_PER_ALLOCATION * BitmapPage.BYTES);
         for (int at = 0; at < more.capacity(); at += BitmapPage.BYTES) {
           pages.add(more.slice(at, BitmapPage.BYTES));
         }
@@ -402,7 +407,7 @@ final class BitmapPageBatchWriter {
     }
 
     /** Allocates a direct buffer whose address is a multiple of the page size. */
-    static ByteBuffer aligned(int bytes) {
+    static ByteBuffer allocateAligned(int bytes) {
       return ByteBuffer.allocateDirect(bytes + BitmapPage.BYTES)
           .alignedSlice(BitmapPage.BYTES)
           .slice(0, bytes);

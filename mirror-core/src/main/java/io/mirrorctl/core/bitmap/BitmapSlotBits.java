@@ -30,7 +30,7 @@ final class BitmapSlotBits {
   private long chunks;
   private long[] bits;
   private volatile long[] stable;
-  private long set;
+  private long setBitCount;
 
   BitmapSlotBits(long chunks) {
     this.chunks = chunks;
@@ -47,7 +47,7 @@ final class BitmapSlotBits {
     return Math.toIntExact((chunk / Long.SIZE + HEADER_WORDS) / PAGE_WORDS);
   }
 
-  int pages() {
+  int pageCount() {
     return pageOf(chunks - 1) + 1;
   }
 
@@ -57,7 +57,7 @@ final class BitmapSlotBits {
 
   /** Returns the number of bits that are set. */
   long count() {
-    return set;
+    return setBitCount;
   }
 
   private static int wordOf(long chunk) {
@@ -80,7 +80,7 @@ final class BitmapSlotBits {
   void clear(long chunk) {
     if (get(chunk)) {
       bits[wordOf(chunk)] &= ~(1L << chunk);
-      set--;
+      setBitCount--;
     }
   }
 
@@ -88,9 +88,9 @@ final class BitmapSlotBits {
    * Sets the given bits in one 64-bit word of the bitmap, ignoring any that lie past the last
    * chunk. Returns the given mask without the ignored bits.
    */
-  long merge(int word, long ones) {
-    long valid = ones & validBits(word);
-    set += Long.bitCount(valid & ~bits[word]);
+  long merge(int word, long mask) {
+    long valid = mask & validBits(word);
+    setBitCount += Long.bitCount(valid & ~bits[word]);
     bits[word] |= valid;
     return valid;
   }
@@ -171,12 +171,12 @@ final class BitmapSlotBits {
    */
   void encode(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
-    long[] known = stable;
+    long[] stableWords = stable;
     int word = firstWord(page);
     int at = offsetOf(word, page);
     for (; word < endWord(page); word++, at += Long.BYTES) {
       into.putLong(at, bits[word]);
-      makeStable(known, word, known[word] & bits[word]);
+      setStableWord(stableWords, word, stableWords[word] & bits[word]);
     }
     for (; at < BitmapPage.BYTES; at += Long.BYTES) {
       into.putLong(at, 0);
@@ -196,17 +196,17 @@ final class BitmapSlotBits {
   }
 
   /** Records that an image produced by {@link #encode} is durable on all members. */
-  void pageWritten(int page, ByteBuffer image) {
+  void onPageWritten(int page, ByteBuffer image) {
     image.order(LITTLE_ENDIAN);
-    long[] known = stable;
+    long[] stableWords = stable;
     for (int word = firstWord(page); word < endWord(page); word++) {
-      makeStable(known, word, image.getLong(offsetOf(word, page)) & validBits(word));
+      setStableWord(stableWords, word, image.getLong(offsetOf(word, page)) & validBits(word));
     }
   }
 
-  private static void makeStable(long[] known, int word, long value) {
-    if (known[word] != value) {
-      WORD.setRelease(known, word, value);
+  private static void setStableWord(long[] stableWords, int word, long value) {
+    if (stableWords[word] != value) {
+      WORD.setRelease(stableWords, word, value);
     }
   }
 
@@ -219,6 +219,6 @@ final class BitmapSlotBits {
     bits[last] &= validBits(last);
     newStable[last] &= validBits(last);
     stable = newStable;
-    set = BitSet.valueOf(bits).cardinality();
+    setBitCount = BitSet.valueOf(bits).cardinality();
   }
 }

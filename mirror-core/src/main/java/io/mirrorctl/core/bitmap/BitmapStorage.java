@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.OptionalLong;
 
 /**
- * The storage for the bitmap pages of this node's slot. It also decides when bits may be
- * cleared. The array implements this interface.
+ * The storage for the bitmap pages of this node's slot. It also decides when bits may be cleared.
+ * The array implements this interface.
  */
 public interface BitmapStorage {
 

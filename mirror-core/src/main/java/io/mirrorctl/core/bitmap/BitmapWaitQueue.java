@@ -15,16 +15,16 @@ import java.util.function.Consumer;
  * A queue of asynchronous writes that are waiting for their bits to become durable. Writes whose
  * bits become durable together are started together.
  *
- * <p>Threading: the caller must hold the bitmap's lock, except for {@link #begin} and {@link
- * #beginAsync}.
+ * <p>Threading: the caller must hold the bitmap's lock, except for {@link #startReady} and {@link
+ * #startReadyAsync}.
  */
 final class BitmapWaitQueue {
   private static final System.Logger LOG = System.getLogger(BitmapWaitQueue.class.getName());
 
-  private record Parked(BooleanSupplier durable, BitmapWaiter write) {}
+  private record WaitingWrite(BooleanSupplier durable, BitmapWaiter write) {}
 
   private final Env env;
-  private final List<Parked> parked = new ArrayList<>();
+  private final List<WaitingWrite> waiting = new ArrayList<>();
 
   /** The writes that have finished waiting and are ready to be added to a batch. */
   private final Queue<Consumer<Batch>> ready = new ConcurrentLinkedQueue<>();
@@ -34,38 +34,39 @@ final class BitmapWaitQueue {
   }
 
   void add(BooleanSupplier durable, BitmapWaiter write) {
-    parked.add(new Parked(durable, write));
+    waiting.add(new WaitingWrite(durable, write));
   }
 
   /** Returns the number of writes that are waiting for pages. */
   int size() {
-    return parked.size();
+    return waiting.size();
   }
 
   /** Called when pages have become durable. */
-  void pagesWritten() {
-    parked.removeIf(one -> {
+  void onPagesWritten() {
+    waiting.removeIf(one -> {
       boolean durable = one.durable.getAsBoolean();
       if (durable) {
-        ready.add(one.write::marked);
+        ready.add(one.write::onMarked);
       }
       return durable;
     });
   }
 
   /**
-   * Handles a failed write of bitmap pages. All queued data writes fall back to the blocking I/O path, including those that do not depend on the failed pages.
+   * Handles a failed write of bitmap pages. All queued data writes fall back to the blocking I/O
+   * path, including those that do not depend on the failed pages.
    */
-  void failed() {
-    parked.forEach(one -> ready.add(_ -> one.write.unmarked()));
-    parked.clear();
+  void onPageWriteFailed() {
+    waiting.forEach(one -> ready.add(_ -> one.write.onMarkFailed()));
+    waiting.clear();
   }
 
   /**
    * Starts the writes that have finished waiting for the bitmap. If a file system is frozen, this
    * method may block until the file system is thawed.
    */
-  void begin() {
+  void startReady() {
     Consumer<Batch> next = ready.poll();
     if (next == null) {
       return;
@@ -80,22 +81,22 @@ final class BitmapWaitQueue {
       }
       next = batch.hasRoom() ? ready.poll() : null;
     }
-    beginAsync();
+    startReadyAsync();
     batch.submitAndDeliver();
   }
 
   private static Batch batch() {
     try {
-      return AioEngine.ofThreadThatMayWait();
+      return AioEngine.blockingThreadBatch();
     } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
       return Batch.withoutFiles();
     }
   }
 
-  /** Runs {@link #begin} on another thread, for a caller that must not block. */
-  void beginAsync() {
+  /** Runs {@link #startReady} on another thread, for a caller that must not block. */
+  void startReadyAsync() {
     if (!ready.isEmpty()) {
-      env.ioWhenPossible(this::begin);
+      env.ioWhenPossible(this::startReady);
     }
   }
 }

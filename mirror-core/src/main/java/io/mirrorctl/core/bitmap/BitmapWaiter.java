@@ -13,11 +13,11 @@ public interface BitmapWaiter {
    *
    * @param batch a batch that will be submitted soon
    */
-  void marked(Batch batch);
+  void onMarked(Batch batch);
 
   /**
    * Called when the bitmap bits for the write could not be made durable. The bitmap counts the
    * write as in flight until {@code endWrite} is called.
    */
-  void unmarked();
+  void onMarkFailed();
 }

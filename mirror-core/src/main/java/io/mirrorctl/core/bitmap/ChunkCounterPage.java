@@ -34,9 +34,9 @@ final class ChunkCounterPage {
    * The bit mask that extracts the count from a counter. A count equal to this mask is at its
    * maximum and accepts no more writers.
    */
-  static final int COUNT = 0x3fff;
+  static final int COUNT_MASK = 0x3fff;
 
-  private static final int SYNC = NEEDED | RESYNC;
+  private static final int SYNC_FLAGS = NEEDED | RESYNC;
   private static final VarHandle WORD = MethodHandles.arrayElementVarHandle(short[].class);
 
   private final short[] words = new short[CHUNKS];
@@ -46,13 +46,13 @@ final class ChunkCounterPage {
    * clear. A chunk is idle if its bit is still set but it has no writer (a count of 1 or 2) and
    * neither flag is set.
    */
-  private volatile boolean pending;
+  private volatile boolean sweepPending;
 
   int word(int index) {
     return (short) WORD.getVolatile(words, index) & 0xffff;
   }
 
-  private boolean change(int index, int from, int to) {
+  private boolean compareAndSet(int index, int from, int to) {
     return WORD.compareAndSet(words, index, (short) from, (short) to);
   }
 
@@ -60,27 +60,27 @@ final class ChunkCounterPage {
    * Records the start of a write to a chunk whose counter is still zero. The caller must hold the
    * bitmap's lock.
    */
-  void beginFirst(int index) {
-    boolean wasZero = change(index, 0, 3);
+  void addFirstWriter(int index) {
+    boolean wasZero = compareAndSet(index, 0, 3);
     Invariant.check(wasZero, "counter %d of a page changed from zero without the lock", index);
   }
 
   /** Sets a zero counter to 1 for a predicted write. The caller must hold the bitmap's lock. */
-  void setAhead(int index) {
-    boolean wasZero = change(index, 0, 1);
+  void markPredicted(int index) {
+    boolean wasZero = compareAndSet(index, 0, 1);
     Invariant.check(wasZero, "counter %d of a page changed from zero without the lock", index);
-    wakeSweep();
+    markSweepPending();
   }
 
   /** Adds one writer to the chunk's counter, unless the count is zero or at its maximum. */
-  boolean begin(int index) {
+  boolean tryAddWriter(int index) {
     while (true) {
       int word = word(index);
-      int count = word & COUNT;
-      if (count == 0 || count == COUNT) {
+      int count = word & COUNT_MASK;
+      if (count == 0 || count == COUNT_MASK) {
         return false;
       }
-      if (change(index, word, word + (count == 1 ? 2 : 1))) {
+      if (compareAndSet(index, word, word + (count == 1 ? 2 : 1))) {
         return true;
       }
     }
@@ -90,17 +90,17 @@ final class ChunkCounterPage {
    * Decrements the number of writers of a chunk. Returns true if the chunk had the maximum number
    * of writers before this call.
    */
-  boolean end(int index, boolean needed) {
+  boolean removeWriter(int index, boolean needed) {
     while (true) {
       int word = word(index);
-      int count = word & COUNT;
+      int count = word & COUNT_MASK;
       Invariant.check(count > 2, "a write ended that never started; counter %#x", word);
       int next = (word - 1) | (needed ? NEEDED : 0);
-      if (change(index, word, next)) {
+      if (compareAndSet(index, word, next)) {
         if (next == 2) {
-          wakeSweep();
+          markSweepPending();
         }
-        return count == COUNT;
+        return count == COUNT_MASK;
       }
     }
   }
@@ -109,11 +109,11 @@ final class ChunkCounterPage {
    * Sets the NEEDED flag, which marks a chunk for copying, even if the chunk's counter is zero. The
    * caller must hold the bitmap's lock.
    */
-  void need(int index) {
+  void markNeeded(int index) {
     while (true) {
       int word = word(index);
-      int next = (word & COUNT) < 2 ? (word & ~COUNT) | 2 : word;
-      if (word == (next | NEEDED) || change(index, word, next | NEEDED)) {
+      int next = (word & COUNT_MASK) < 2 ? (word & ~COUNT_MASK) | 2 : word;
+      if (word == (next | NEEDED) || compareAndSet(index, word, next | NEEDED)) {
         return;
       }
     }
@@ -126,7 +126,7 @@ final class ChunkCounterPage {
       if ((word & NEEDED) == 0) {
         return (word & RESYNC) != 0;
       }
-      if (change(index, word, (word & ~NEEDED) | RESYNC)) {
+      if (compareAndSet(index, word, (word & ~NEEDED) | RESYNC)) {
         return true;
       }
     }
@@ -142,9 +142,9 @@ final class ChunkCounterPage {
         return;
       }
       int next = (word & ~RESYNC) | (copied ? 0 : NEEDED);
-      if (change(index, word, next)) {
+      if (compareAndSet(index, word, next)) {
         if (next == 2) {
-          wakeSweep();
+          markSweepPending();
         }
         return;
       }
@@ -156,7 +156,7 @@ final class ChunkCounterPage {
    * bit.
    */
   boolean age(int index) {
-    return change(index, 2, 1);
+    return compareAndSet(index, 2, 1);
   }
 
   /**
@@ -164,21 +164,21 @@ final class ChunkCounterPage {
    * be cleared. The caller must hold the bitmap's lock.
    */
   boolean clear(int index) {
-    return change(index, 1, 0);
+    return compareAndSet(index, 1, 0);
   }
 
   /** Resets a counter to zero regardless of its value. The caller must hold the bitmap's lock. */
-  void drop(int index) {
+  void reset(int index) {
     WORD.setVolatile(words, index, (short) 0);
   }
 
-  boolean isPending() {
-    return pending;
+  boolean isSweepPending() {
+    return sweepPending;
   }
 
-  void wakeSweep() {
-    if (!pending) {
-      pending = true;
+  void markSweepPending() {
+    if (!sweepPending) {
+      sweepPending = true;
     }
   }
 
@@ -187,7 +187,7 @@ final class ChunkCounterPage {
    * is not missed.
    */
   void beginSweep() {
-    pending = false;
+    sweepPending = false;
   }
 
   /**
@@ -195,15 +195,15 @@ final class ChunkCounterPage {
    * bits.
    */
   static boolean isRecent(int word) {
-    return (word & COUNT) > 1;
+    return (word & COUNT_MASK) > 1;
   }
 
   static boolean isNeeded(int word) {
-    return (word & SYNC) != 0;
+    return (word & SYNC_FLAGS) != 0;
   }
 
   /** Returns whether a write to the chunk is in flight. */
-  static boolean isWriting(int word) {
-    return (word & COUNT) > 2;
+  static boolean hasWriters(int word) {
+    return (word & COUNT_MASK) > 2;
   }
 }

@@ -29,48 +29,48 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
-  private final Condition room;
+  private final Condition counterNotFull;
   private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
-  private final SequentialWritePredictor ahead;
-  private final Runnable asking = this::requestPageWrite;
+  private final SequentialWritePredictor predictor;
+  private final Runnable pageWriteRequest = this::requestPageWrite;
 
   ChunkWriteTracker(
       ReentrantLock lock,
       BitmapChunkCounterTable counters,
       PersistedBitmapSlot slot,
-      SequentialWritePredictor ahead) {
+      SequentialWritePredictor predictor) {
     this.lock = lock;
-    this.room = lock.newCondition();
+    this.counterNotFull = lock.newCondition();
     this.counters = counters;
     this.slot = slot;
-    this.ahead = ahead;
+    this.predictor = predictor;
   }
 
   /** Counts a client's write in the given chunks, and returns when their bits are durable. */
   void start(long first, long last) throws IOException {
-    start(first, last, ahead.mayAdvanceSequence(last));
+    start(first, last, predictor.mayAdvanceSequence(last));
   }
 
   /**
    * Registers the start of a write, like {@link #start(long, long)}. The caller decides whether
    * this write is used to predict sequential writes.
    *
-   * @param leads whether the write may extend a run of sequential writes
+   * @param mayBeSequential whether the write may extend a run of sequential writes
    */
-  void start(long first, long last, boolean leads) throws IOException {
-    count(first, last);
+  void start(long first, long last, boolean mayBeSequential) throws IOException {
+    addWriter(first, last);
     if (!slot.isIdle() && slot.bits().areStable(first, last)) {
-      if (leads) {
-        ahead.advance(first, last);
+      if (mayBeSequential) {
+        predictor.advance(first, last);
       }
       return;
     }
     boolean durable = false;
     lock.lock();
     try {
-      if (leads) {
-        ahead.setBits(first, last);
+      if (mayBeSequential) {
+        predictor.setBits(first, last);
       }
       slot.markActive();
       slot.awaitDurable(first, last);
@@ -91,17 +91,17 @@ final class ChunkWriteTracker {
     if (slot.isIdle() || !slot.bits().areStable(first, last)) {
       return false;
     }
-    boolean leads = ahead.mayAdvanceSequence(last);
+    boolean mayBeSequential = predictor.mayAdvanceSequence(last);
     long chunk = first;
-    while (chunk <= last && counters.begin(chunk)) {
+    while (chunk <= last && counters.tryAddWriter(chunk)) {
       chunk++;
     }
     boolean counted = chunk > last;
     boolean started = !slot.isIdle() && counted && slot.bits().areStable(first, last);
     if (!started) {
       end(first, chunk - 1, false);
-    } else if (leads) {
-      ahead.advance(first, last);
+    } else if (mayBeSequential) {
+      predictor.advance(first, last);
     }
     return started;
   }
@@ -114,8 +114,8 @@ final class ChunkWriteTracker {
    * @return false if the write has to wait for something other than its bits; this method has then
    *     changed nothing
    */
-  boolean startFirst(long first, long last, Batch batch, BitmapWaiter write) {
-    boolean leads = ahead.mayAdvanceSequence(last);
+  boolean tryStartAsync(long first, long last, Batch batch, BitmapWaiter write) {
+    boolean mayBeSequential = predictor.mayAdvanceSequence(last);
     if (!lock.tryLock()) { // The lock may be held while pages are written to a hung disk.
       return false;
     }
@@ -124,43 +124,43 @@ final class ChunkWriteTracker {
         return false;
       }
       long chunk = first;
-      while (chunk <= last && tryCount(chunk)) {
+      while (chunk <= last && tryAddWriter(chunk)) {
         chunk++;
       }
       if (chunk <= last) {
         end(first, chunk - 1, false);
         return false;
       }
-      if (leads) {
-        ahead.setBits(first, last);
+      if (mayBeSequential) {
+        predictor.setBits(first, last);
       }
       slot.whenDurable(first, last, write);
     } finally {
       lock.unlock();
     }
-    batch.onSubmit(asking);
+    batch.onSubmit(pageWriteRequest);
     return true;
   }
 
   private void requestPageWrite() {
-    boolean go;
+    boolean mustStartWriter;
     lock.lock();
     try {
-      go = slot.requestWrite();
+      mustStartWriter = slot.requestWrite();
     } finally {
       lock.unlock();
     }
-    if (go) {
+    if (mustStartWriter) {
       slot.startWriter();
     }
   }
 
-  private void count(long first, long last) throws InterruptedIOException {
+  private void addWriter(long first, long last) throws InterruptedIOException {
     long chunk = first;
     try {
       for (; chunk <= last; chunk++) {
-        if (!counters.begin(chunk)) {
-          countUnderLock(chunk);
+        if (!counters.tryAddWriter(chunk)) {
+          addWriterUnderLock(chunk);
         }
       }
     } finally {
@@ -170,11 +170,11 @@ final class ChunkWriteTracker {
     }
   }
 
-  private void countUnderLock(long chunk) throws InterruptedIOException {
+  private void addWriterUnderLock(long chunk) throws InterruptedIOException {
     lock.lock();
     try {
-      while (!tryCount(chunk)) {
-        room.await();
+      while (!tryAddWriter(chunk)) {
+        counterNotFull.await();
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -188,27 +188,27 @@ final class ChunkWriteTracker {
    * Adds a writer to the chunk's counter, or returns false if the counter is at its maximum. The
    * caller must hold the lock.
    */
-  private boolean tryCount(long chunk) {
+  private boolean tryAddWriter(long chunk) {
     if (!counters.isZero(chunk)) {
-      return counters.begin(chunk);
+      return counters.tryAddWriter(chunk);
     }
     slot.set(chunk);
-    counters.ensurePageOf(chunk).beginFirst(BitmapChunkCounterTable.indexOf(chunk));
+    counters.ensurePageOf(chunk).addFirstWriter(BitmapChunkCounterTable.indexOf(chunk));
     return true;
   }
 
   /** Records the end of a write in the given chunks. */
   void end(long first, long last, boolean needed) {
-    boolean madeRoom = false;
+    boolean wasFull = false;
     for (long chunk = first; chunk <= last; chunk++) {
       ChunkCounterPage page = counters.pageOf(chunk);
       Invariant.check(page != null, "a write of chunk %d ended that never started", chunk);
-      madeRoom |= page.end(BitmapChunkCounterTable.indexOf(chunk), needed);
+      wasFull |= page.removeWriter(BitmapChunkCounterTable.indexOf(chunk), needed);
     }
-    if (madeRoom) {
+    if (wasFull) {
       lock.lock();
       try {
-        room.signalAll();
+        counterNotFull.signalAll();
       } finally {
         lock.unlock();
       }

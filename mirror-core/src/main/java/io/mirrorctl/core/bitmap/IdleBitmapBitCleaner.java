@@ -30,27 +30,28 @@ final class IdleBitmapBitCleaner {
   private final PersistedBitmapSlot slot;
   private final BitmapChunkCounterTable counters;
   private final BitmapStorage storage;
-  private final RollbackCounterWriteScheduler trail;
+  private final RollbackCounterWriteScheduler traceScheduler;
 
   IdleBitmapBitCleaner(
       ReentrantLock lock,
       PersistedBitmapSlot slot,
       BitmapChunkCounterTable counters,
       BitmapStorage storage,
-      RollbackCounterWriteScheduler trail) {
+      RollbackCounterWriteScheduler traceScheduler) {
     this.lock = lock;
     this.slot = slot;
     this.counters = counters;
     this.storage = storage;
-    this.trail = trail;
+    this.traceScheduler = traceScheduler;
   }
 
   /**
-   * Lowers the counter of every idle chunk by one, clears the bit of each counter that reaches zero, and writes the changed bitmap pages.
+   * Lowers the counter of every idle chunk by one, clears the bit of each counter that reaches
+   * zero, and writes the changed bitmap pages.
    */
-  void pass() throws IOException {
-    boolean isQuiet = !trail.writeTraces();
-    step(anyToClear() ? prepareToClear() : OptionalLong.empty());
+  void sweep() throws IOException {
+    boolean isQuiet = !traceScheduler.writeTraces();
+    ageCounters(hasClearableBits() ? prepareToClear() : OptionalLong.empty());
     lock.lock();
     try {
       slot.writeCleared();
@@ -58,7 +59,7 @@ final class IdleBitmapBitCleaner {
         // Mark the slot idle before checking for writers, so that any writer counted from now on
         // sees the idle state.
         slot.markIdle();
-        if (counters.isWritingFrom(0) || trail.isDue()) {
+        if (counters.hasWritersFrom(0) || traceScheduler.isDue()) {
           slot.markActive(); // Some written data may be newer than all traces.
         }
       }
@@ -71,21 +72,21 @@ final class IdleBitmapBitCleaner {
    * Resets the counters of all idle chunks to zero, if bits may currently be cleared. This method
    * then waits until all bitmap page writes have completed.
    */
-  void passToTheEnd() throws IOException {
-    step(OptionalLong.empty());
-    pass();
+  void sweepFully() throws IOException {
+    ageCounters(OptionalLong.empty());
+    sweep();
     lock.lock();
     try {
-      slot.awaitEnd();
+      slot.awaitPageWrites();
     } finally {
       lock.unlock();
     }
   }
 
-  private boolean anyToClear() {
-    for (int number = 0; number < counters.pages(); number++) {
+  private boolean hasClearableBits() {
+    for (int number = 0; number < counters.pageCount(); number++) {
       ChunkCounterPage page = counters.page(number);
-      for (int i = 0; page != null && page.isPending() && i < ChunkCounterPage.CHUNKS; i++) {
+      for (int i = 0; page != null && page.isSweepPending() && i < ChunkCounterPage.CHUNKS; i++) {
         if (page.word(i) == 1) {
           return true;
         }
@@ -111,15 +112,15 @@ final class IdleBitmapBitCleaner {
         return OptionalLong.empty();
       }
       if (slot.isTraced()) {
-        slot.advance(); // A member that has this trace also has the flushed data.
+        slot.advanceTrace(); // A member that has this trace also has the flushed data.
         if (!storage.clearableAtEvents().equals(events)) {
           // A member that was failed meanwhile lacks this trace, and would look like a snapshot.
           return OptionalLong.empty();
         }
-        slot.clearsBehindTrace();
+        slot.recordClearInTrace();
       }
-      if (slot.isTraced() || !slot.isClearedAtLeast(events.getAsLong())) {
-        slot.updateHeader(header -> clearedAtLeast(events.getAsLong(), header));
+      if (slot.isTraced() || !slot.mayClearAt(events.getAsLong())) {
+        slot.updateHeader(header -> withEventsCleared(events.getAsLong(), header));
       }
       return events;
     } finally {
@@ -127,7 +128,7 @@ final class IdleBitmapBitCleaner {
     }
   }
 
-  private static BitmapHeader clearedAtLeast(long events, BitmapHeader header) {
+  private static BitmapHeader withEventsCleared(long events, BitmapHeader header) {
     return header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build();
   }
 
@@ -140,13 +141,13 @@ final class IdleBitmapBitCleaner {
     }
   }
 
-  private void step(OptionalLong permission) {
-    for (int number = 0; number < counters.pages(); number++) {
+  private void ageCounters(OptionalLong clearableAt) {
+    for (int number = 0; number < counters.pageCount(); number++) {
       ChunkCounterPage page = counters.page(number);
-      if (page != null && page.isPending()) {
+      if (page != null && page.isSweepPending()) {
         lock.lock();
         try {
-          step(number, page, permission);
+          ageCounters(number, page, clearableAt);
         } finally {
           lock.unlock();
         }
@@ -158,14 +159,14 @@ final class IdleBitmapBitCleaner {
    * Counts down the counters of the idle chunks in one page, and clears the bits that have been
    * idle long enough. The caller must hold the lock.
    */
-  private void step(int number, ChunkCounterPage page, OptionalLong permission) {
+  private void ageCounters(int number, ChunkCounterPage page, OptionalLong clearableAt) {
     if (counters.page(number) != page) {
       return; // The array has shrunk.
     }
     boolean mayClear =
-        permission.isPresent()
-            && storage.clearableAtEvents().equals(permission)
-            && slot.isClearedAtLeast(permission.getAsLong());
+        clearableAt.isPresent()
+            && storage.clearableAtEvents().equals(clearableAt)
+            && slot.mayClearAt(clearableAt.getAsLong());
     page.beginSweep();
     boolean inUse = false;
     boolean idle = false;
@@ -182,7 +183,7 @@ final class IdleBitmapBitCleaner {
       idle |= word == 1 || word == 2;
     }
     if (idle) {
-      page.wakeSweep();
+      page.markSweepPending();
     }
     if (!inUse) {
       counters.removePage(number);

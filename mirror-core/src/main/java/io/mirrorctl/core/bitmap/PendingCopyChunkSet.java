@@ -28,14 +28,14 @@ final class PendingCopyChunkSet {
     return waiting.get((int) chunk) || copying.contains(chunk);
   }
 
-  synchronized void copyStarted(long chunk) {
+  synchronized void onCopyStarted(long chunk) {
     if (waiting.get((int) chunk)) {
       copying.add(chunk);
       waiting.clear((int) chunk);
     }
   }
 
-  synchronized void copyEnded(long chunk, boolean succeeded) {
+  synchronized void onCopyEnded(long chunk, boolean succeeded) {
     if (copying.remove(chunk) && !succeeded) {
       waiting.set((int) chunk);
     }

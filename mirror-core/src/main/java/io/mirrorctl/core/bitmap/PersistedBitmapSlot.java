@@ -23,19 +23,19 @@ import java.util.function.UnaryOperator;
  * <p>Threading: the caller must hold the bitmap's lock, unless a method says otherwise.
  */
 final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
-  private final BitmapPageBatchWriter commit;
+  private final BitmapPageBatchWriter pageWriter;
   private final BitmapSlotBits bits;
 
   /** The pages in which bits were cleared since the page was last written. */
-  private final BitSet cleared = new BitSet();
+  private final BitSet clearedPages = new BitSet();
 
   /**
    * The number of times that this bitmap slot has been copied to a new member. Whenever a bitmap
-   * page is encoded for writing, {@link #encodedAfter} saves this number for that page.
+   * page is encoded for writing, {@link #copyCountAtEncode} saves this number for that page.
    */
-  private int copies;
+  private int copyCount;
 
-  private final Map<Integer, Integer> encodedAfter = new HashMap<>();
+  private final Map<Integer, Integer> copyCountAtEncode = new HashMap<>();
 
   /**
    * The newest trace (the counter that detects a rollback). This value has been written to the
@@ -77,7 +77,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
       ReentrantLock lock, long chunks, BitmapHeader header, BitmapStorage storage, Env env) {
     this.header = header;
     this.bits = new BitmapSlotBits(chunks);
-    this.commit = new BitmapPageBatchWriter(lock, bits.pages(), storage, env, this);
+    this.pageWriter = new BitmapPageBatchWriter(lock, bits.pageCount(), storage, env, this);
   }
 
   /** Returns the newest header, whether or not it is durable. Any thread may call this method. */
@@ -150,12 +150,13 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Increments the rollback detection counter (the trace) twice, and writes it to all members each
-   * time. This method returns when both writes are durable. A crash can leave a healthy member at most one increment behind, so a member that is two increments behind must be out of date.
+   * time. This method returns when both writes are durable. A crash can leave a healthy member at
+   * most one increment behind, so a member that is two increments behind must be out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
-      advance();
-      advance();
+      advanceTrace();
+      advanceTrace();
     }
   }
 
@@ -163,8 +164,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * Writes a new trace (the counter that detects a rollback) to all members, and returns when the
    * write is durable.
    */
-  void advance() throws IOException {
-    commit.write(tracePage());
+  void advanceTrace() throws IOException {
+    pageWriter.write(tracePage());
   }
 
   /**
@@ -173,13 +174,13 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * cleared} field to the latest sequence number that is durable. A member whose own sequence
    * number is at least {@code cleared} has current data in all chunks whose bits were cleared.
    */
-  void clearsBehindTrace() {
+  void recordClearInTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
   }
 
   private BitSet tracePage() {
     BitSet last = new BitSet();
-    last.set(bits.pages() - 1);
+    last.set(bits.pageCount() - 1);
     return last;
   }
 
@@ -190,7 +191,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   void set(long chunk) {
     bits.set(chunk);
     if (!bits.areStable(chunk, chunk)) {
-      commit.schedule(BitmapSlotBits.pageOf(chunk));
+      pageWriter.schedule(BitmapSlotBits.pageOf(chunk));
     }
   }
 
@@ -198,10 +199,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * Merges a word of 64 bits into the slot. Returns the merged bits, excluding any that lie past
    * the last chunk.
    */
-  long merge(int word, long ones) {
-    long merged = bits.merge(word, ones);
+  long merge(int word, long mask) {
+    long merged = bits.merge(word, mask);
     if (!bits.isStableWord(word)) {
-      commit.schedule(BitmapSlotBits.pageOf((long) word * Long.SIZE));
+      pageWriter.schedule(BitmapSlotBits.pageOf((long) word * Long.SIZE));
     }
     return merged;
   }
@@ -212,14 +213,14 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    */
   void clear(long chunk) {
     bits.clear(chunk);
-    cleared.set(BitmapSlotBits.pageOf(chunk));
+    clearedPages.set(BitmapSlotBits.pageOf(chunk));
   }
 
   /**
    * Waits until the bits of an inclusive range of chunks are durable. The bits must already be set.
    */
   void awaitDurable(long first, long last) throws IOException {
-    commit.await(() -> bits.areStable(first, last));
+    pageWriter.await(() -> bits.areStable(first, last));
   }
 
   /**
@@ -227,12 +228,12 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * #awaitDurable}, this method does not block; see {@link BitmapPageBatchWriter#whenDurable}.
    */
   void whenDurable(long first, long last, BitmapWaiter write) {
-    commit.whenDurable(() -> bits.areStable(first, last), write);
+    pageWriter.whenDurable(() -> bits.areStable(first, last), write);
   }
 
   /** Requests a write of the bits that were set; see {@link BitmapPageBatchWriter#requestWrite}. */
   boolean requestWrite() {
-    return commit.requestWrite();
+    return pageWriter.requestWrite();
   }
 
   /**
@@ -241,15 +242,15 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    */
   void startWriter() {
     try {
-      commit.startWriter();
+      pageWriter.startWriter();
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       // The writes that need these bits have been notified, and nothing waits for the other bits.
     }
   }
 
   /** Waits until no page write is in flight. */
-  void awaitEnd() throws InterruptedIOException {
-    commit.awaitEnd();
+  void awaitPageWrites() throws InterruptedIOException {
+    pageWriter.awaitIdle();
   }
 
   /**
@@ -257,15 +258,15 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * unwritten.
    */
   void writeCleared() throws IOException {
-    BitSet pages = commit.wanted();
-    pages.or(cleared);
-    commit.write(pages);
+    BitSet pages = pageWriter.scheduledPages();
+    pages.or(clearedPages);
+    pageWriter.write(pages);
   }
 
   void writeAll() throws IOException {
     BitSet all = new BitSet();
-    all.set(0, bits.pages());
-    commit.write(all);
+    all.set(0, bits.pageCount());
+    pageWriter.write(all);
   }
 
   /**
@@ -276,7 +277,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     header = change.apply(header);
     BitSet pages = isTraced() ? tracePage() : new BitSet();
     pages.set(0);
-    commit.write(pages);
+    pageWriter.write(pages);
   }
 
   /**
@@ -288,22 +289,24 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. Clearing is allowed once both the updated bitmap header and the updated trace (the counter that detects a rollback) are durable on all members.
+   * Returns whether bits may be cleared at the given event count. Clearing is allowed once both the
+   * updated bitmap header and the updated trace (the counter that detects a rollback) are durable
+   * on all members.
    */
-  boolean isClearedAtLeast(long events) {
+  boolean mayClearAt(long events) {
     return durableHeader != null
         && durableHeader.eventsCleared() >= events
         && durableTrace.cleared() == trace.cleared();
   }
 
   /** Returns the number of pages written so far. */
-  long written() {
-    return commit.written();
+  long pagesWritten() {
+    return pageWriter.pagesWritten();
   }
 
   /** Returns the number of writers that are waiting for pages. */
-  int waiting() {
-    return commit.waiting();
+  int waiterCount() {
+    return pageWriter.waiterCount();
   }
 
   /**
@@ -311,7 +314,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * flight.
    */
   OptionalLong pageWriteMillis() {
-    return commit.inFlightMillis();
+    return pageWriter.inFlightMillis();
   }
 
   void resize(long chunks) {
@@ -321,8 +324,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
       continueTracesFrom(
           RollbackDetectionCounter.NONE, Math.max(minTraceNumber, trace.number() + 1));
     }
-    commit.resize(bits.pages());
-    cleared.clear(bits.pages(), Math.max(bits.pages(), cleared.length()));
+    pageWriter.resize(bits.pageCount());
+    clearedPages.clear(bits.pageCount(), Math.max(bits.pageCount(), clearedPages.length()));
   }
 
   /**
@@ -331,12 +334,12 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * only after it has been written again.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
-    copies++;
+    copyCount++;
     ByteBuffer image = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
     try {
-      for (int page = 0; page < bits.pages(); page++) {
+      for (int page = 0; page < bits.pageCount(); page++) {
         copyPage(page, image);
-        sink.page(page, image);
+        sink.accept(page, image);
       }
     } finally {
       AlignedBuffers.shared().release(image);
@@ -366,8 +369,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
       BitmapHeaderCodec.encodeInto(into, header);
     }
     bits.encode(page, into);
-    cleared.clear(page);
-    encodedAfter.put(page, copies);
+    clearedPages.clear(page);
+    copyCountAtEncode.put(page, copyCount);
     if (hasTrace(page)) {
       long number = Math.max(trace.number() + 1, minTraceNumber);
       trace = new RollbackDetectionCounter(number, durableTrace.number(), trace.cleared());
@@ -376,25 +379,25 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   private boolean hasTrace(int page) {
-    return page == bits.pages() - 1 && isTraced();
+    return page == bits.pageCount() - 1 && isTraced();
   }
 
   @Override
-  public void pageWritten(int page, ByteBuffer image) {
+  public void onPageWritten(int page, ByteBuffer image) {
     if (hasTrace(page)) {
       durableTrace = RollbackDetectionCounter.ofPage(image);
       ownTrace = durableTrace;
     }
-    if (!encodedAfter.get(page).equals(copies)) {
-      commit.schedule(page);
+    if (!copyCountAtEncode.get(page).equals(copyCount)) {
+      pageWriter.schedule(page);
       // No thread has to be started, because the thread that wrote this batch also writes the next
       // batch.
-      boolean _ = commit.requestWrite();
+      boolean _ = pageWriter.requestWrite();
       return;
     }
     if (page == 0) {
       durableHeader = encodedHeader;
     }
-    bits.pageWritten(page, image);
+    bits.onPageWritten(page, image);
   }
 }

@@ -7,16 +7,18 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A scheduler that decides when a bitmap slot's rollback detection counter (the trace) is written
- * to the members. The counter is written on every periodic sweep of the bitmap. It is also written when a client flushes, provided that this adds little to the time spent on flushes. In
- * both cases, the write is skipped if no data has been written since the counter's last update.
+ * to the members. The counter is written on every periodic sweep of the bitmap. It is also written
+ * when a client flushes, provided that this adds little to the time spent on flushes. In both
+ * cases, the write is skipped if no data has been written since the counter's last update.
  *
  * <p>Threading: thread-safe.
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * The factor that limits how often a flush writes a trace (the counter that detects a rollback). If writing a trace took time T, flushes do not write another for T multiplied by this factor.
+   * The factor that limits how often a flush writes a trace (the counter that detects a rollback).
+   * If writing a trace took time T, flushes do not write another for T multiplied by this factor.
    */
-  private static final int SHARE = 20;
+  private static final int INTERVAL_FACTOR = 20;
 
   private final ReentrantLock lock;
   private final PersistedBitmapSlot slot;
@@ -43,7 +45,7 @@ final class RollbackCounterWriteScheduler {
   }
 
   /** Records that a write has ended. */
-  void wrote() {
+  void onWriteCompleted() {
     if (!writtenSinceTrace) {
       writtenSinceTrace = true;
     }
@@ -61,7 +63,7 @@ final class RollbackCounterWriteScheduler {
    * Writes a trace (the counter that detects a rollback) after a client's flush, if a trace is due.
    * The flush completes when this method returns.
    */
-  void flushed() {
+  void onFlushCompleted() {
     if (writtenSinceTrace && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
       try {
         boolean _ = writeTraces();
@@ -85,19 +87,19 @@ final class RollbackCounterWriteScheduler {
       return false;
     }
     writtenSinceTrace = false;
-    boolean left = false;
-    long begun = ticker.read();
+    boolean written = false;
+    long startNanos = ticker.read();
     lock.lock();
     try {
       slot.writeTraces();
-      left = true;
+      written = true;
     } finally {
       lock.unlock();
-      if (!left) {
+      if (!written) {
         writtenSinceTrace = true;
       }
       long now = ticker.read();
-      dueAt = now + SHARE * (now - begun);
+      dueAt = now + INTERVAL_FACTOR * (now - startNanos);
     }
     return true;
   }

@@ -10,13 +10,14 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
  * (the periodic pass that clears idle bits). It assumes that a client that has written consecutive
  * chunks will also write the following ones. After a client has written N consecutive chunks, the
- * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions enlarge the resync after a crash, but by no more than the amount that clients had recently written.
+ * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions enlarge the resync
+ * after a crash, but by no more than the amount that clients had recently written.
  *
- * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter of 1 is never confused with a recent write,
- * because a write leaves the counter above 1 until the next sweep. The predictor therefore does not
- * mistake its own predictions for client writes. The first write to a predicted chunk shows how far
- * the sequential writer has advanced. If a prediction was wrong, the next sweep may clear the
- * unused bit.
+ * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter
+ * of 1 is never confused with a recent write, because a write leaves the counter above 1 until the
+ * next sweep. The predictor therefore does not mistake its own predictions for client writes. The
+ * first write to a predicted chunk shows how far the sequential writer has advanced. If a
+ * prediction was wrong, the next sweep may clear the unused bit.
  *
  * <p>Threading: thread-safe.
  */
@@ -63,32 +64,33 @@ final class SequentialWritePredictor {
    * method does not block.
    */
   void advance(long first, long last) {
-    if (isDue(last, run(first)) && lock.tryLock()) {
-      boolean go;
+    if (needsMoreBits(last, runLengthBefore(first)) && lock.tryLock()) {
+      boolean mustStartWriter;
       try {
         setBits(first, last);
-        go = slot.requestWrite();
+        mustStartWriter = slot.requestWrite();
       } finally {
         lock.unlock();
       }
-      if (go) {
+      if (mustStartWriter) {
         slot.startWriter();
       }
     }
   }
 
   /**
-   * Sets the bits of further chunks that a sequential writer is expected to reach. The writer already has to wait for a bitmap update, so the extra bits are written in the same batch. The caller must
-   * hold the lock.
+   * Sets the bits of further chunks that a sequential writer is expected to reach. The writer
+   * already has to wait for a bitmap update, so the extra bits are written in the same batch. The
+   * caller must hold the lock.
    */
   void setBits(long first, long last) {
-    int run = run(first);
-    if (isDue(last, run)) {
-      long end = Math.min(last + run, slot.bits().chunks() - 1);
+    int runLength = runLengthBefore(first);
+    if (needsMoreBits(last, runLength)) {
+      long end = Math.min(last + runLength, slot.bits().chunks() - 1);
       for (long chunk = last + 1; chunk <= end; chunk++) {
         if (counters.isZero(chunk)) {
           slot.set(chunk);
-          counters.ensurePageOf(chunk).setAhead(BitmapChunkCounterTable.indexOf(chunk));
+          counters.ensurePageOf(chunk).markPredicted(BitmapChunkCounterTable.indexOf(chunk));
         }
       }
     }
@@ -98,20 +100,20 @@ final class SequentialWritePredictor {
    * Counts the consecutive, recently written chunks that precede the given chunk. The count is
    * capped at {@code maxChunks}.
    */
-  private int run(long first) {
-    int run = 0;
-    while (run < maxChunks && run < first && isRecent(first - 1 - run)) {
-      run++;
+  private int runLengthBefore(long first) {
+    int runLength = 0;
+    while (runLength < maxChunks && runLength < first && isRecent(first - 1 - runLength)) {
+      runLength++;
     }
-    return run;
+    return runLength;
   }
 
   /**
    * Returns whether a sequential writer has advanced halfway through the chunks whose bits were set
    * ahead of it.
    */
-  private boolean isDue(long last, int run) {
-    for (long chunk = last + 1; chunk <= last + (run + 1) / 2; chunk++) {
+  private boolean needsMoreBits(long last, int runLength) {
+    for (long chunk = last + 1; chunk <= last + (runLength + 1) / 2; chunk++) {
       if (counters.isZero(chunk)) {
         return true;
       }

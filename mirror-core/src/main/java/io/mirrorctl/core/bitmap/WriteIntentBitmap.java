@@ -24,8 +24,8 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The write-intent bitmap of one slot. It records the chunks in which the array's members
- * may differ.
+ * The write-intent bitmap of one slot. It records the chunks in which the array's members may
+ * differ.
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
  * durably set on every member. After the write, the bits stay set until all data has been flushed
@@ -39,10 +39,10 @@ import java.util.function.UnaryOperator;
  * IllegalArgumentException}.
  *
  * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
- * Only {@link #startWrite}, {@link #markNeeded}, {@link #sweep}, {@link #flushClean}, {@link
+ * Only {@link #startWrite}, {@link #markNeeded}, {@link #cleaner}, {@link #flushClean}, {@link
  * #updateHeader}, {@link #rewriteAll} and {@link #resize} perform I/O. If a thread is interrupted
- * during a wait for bitmap I/O, it gets {@link InterruptedIOException} and its interrupt
- * status is set. Page writes in flight still run to completion after an interrupt.
+ * during a wait for bitmap I/O, it gets {@link InterruptedIOException} and its interrupt status is
+ * set. Page writes in flight still run to completion after an interrupt.
  *
  * <p>Failure: if a page write fails, the waiting threads get an {@link IOException}. The next
  * thread that needs the bitmap retries the page write.
@@ -58,24 +58,22 @@ public final class WriteIntentBitmap {
   private final ReentrantLock lock = new ReentrantLock();
 
   /** Serializes sweeps and resizes. Acquired before {@link #lock}. */
-  private final ReentrantLock sweeping = new ReentrantLock();
+  private final ReentrantLock sweepLock = new ReentrantLock();
 
   /**
    * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk
    * is added to this set before it is marked as needing a copy.
    */
-  private final PendingCopyChunkSet untracked = new PendingCopyChunkSet();
+  private final PendingCopyChunkSet untrackedChunks = new PendingCopyChunkSet();
 
-  /**
-   * The chunks that gained sectors when the array grew, because they straddle its former end.
-   */
-  private final PendingCopyChunkSet extended = new PendingCopyChunkSet();
+  /** The chunks that gained sectors when the array grew, because they straddle its former end. */
+  private final PendingCopyChunkSet extendedChunks = new PendingCopyChunkSet();
 
   private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
-  private final ChunkWriteTracker writes;
+  private final ChunkWriteTracker writeTracker;
   private final RollbackCounterWriteScheduler traceScheduler;
-  private final IdleBitmapBitCleaner sweep;
+  private final IdleBitmapBitCleaner cleaner;
   private volatile BitmapGeometry geometry;
 
   /**
@@ -91,14 +89,14 @@ public final class WriteIntentBitmap {
     this.geometry = geometry.requireSupported();
     counters = new BitmapChunkCounterTable(geometry.chunks());
     slot = new PersistedBitmapSlot(lock, geometry.chunks(), header, storage, env);
-    writes =
+    writeTracker =
         new ChunkWriteTracker(
             lock,
             counters,
             slot,
             new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
     traceScheduler = new RollbackCounterWriteScheduler(lock, slot, env.ticker());
-    sweep = new IdleBitmapBitCleaner(lock, slot, counters, storage, traceScheduler);
+    cleaner = new IdleBitmapBitCleaner(lock, slot, counters, storage, traceScheduler);
   }
 
   private static void checkSameGeometry(BitmapGeometry geometry, BitmapHeader header) {
@@ -128,8 +126,8 @@ public final class WriteIntentBitmap {
    * In other respects, this method works like {@link #load(ByteBuffer)}. Bits past the current end
    * of the bitmap are ignored.
    */
-  public void load(BitmapGeometry of, ByteBuffer bits) {
-    load(of, bits, false);
+  public void load(BitmapGeometry savedGeometry, ByteBuffer bits) {
+    load(savedGeometry, bits, false);
   }
 
   /**
@@ -138,12 +136,12 @@ public final class WriteIntentBitmap {
    * @param tracked whether the bits only identify chunks that must be copied to a new or returning
    *     member
    */
-  public void load(BitmapGeometry of, ByteBuffer bits, boolean tracked) {
+  public void load(BitmapGeometry savedGeometry, ByteBuffer bits, boolean tracked) {
     checkArgument(
-        bits.remaining() == of.bitmapBytes(),
+        bits.remaining() == savedGeometry.bitmapBytes(),
         "%s bytes of bits do not match %s",
         bits.remaining(),
-        of);
+        savedGeometry);
     ByteBuffer from = bits.slice().order(ByteOrder.LITTLE_ENDIAN);
     while (from.hasRemaining()) {
       int bytes = Math.min(from.remaining(), CHUNKS_PER_STEP / Byte.SIZE);
@@ -160,27 +158,27 @@ public final class WriteIntentBitmap {
   private void merge(int firstWord, ByteBuffer from, boolean tracked) {
     from.order(ByteOrder.LITTLE_ENDIAN);
     for (int word = firstWord; from.hasRemaining() && slot.bits().hasWord(word); word++) {
-      long ones = 0;
+      long mask = 0;
       if (from.remaining() >= Long.BYTES) {
-        ones = from.getLong();
+        mask = from.getLong();
       } else {
         for (int shift = 0; from.hasRemaining(); shift += Byte.SIZE) {
-          ones |= (from.get() & 0xffL) << shift;
+          mask |= (from.get() & 0xffL) << shift;
         }
       }
-      for (long left = slot.merge(word, ones); left != 0; left &= left - 1) {
+      for (long remaining = slot.merge(word, mask); remaining != 0; remaining &= remaining - 1) {
         if (!tracked) {
-          long chunk = (long) word * Long.SIZE + Long.numberOfTrailingZeros(left);
-          untracked.set(chunk, chunk);
+          long chunk = (long) word * Long.SIZE + Long.numberOfTrailingZeros(remaining);
+          untrackedChunks.set(chunk, chunk);
         }
-        need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left));
+        markChunkNeeded((long) word * Long.SIZE + Long.numberOfTrailingZeros(remaining));
       }
     }
   }
 
   /** Marks a chunk as needing to be copied between the members. The caller must hold the lock. */
-  private void need(long chunk) {
-    counters.ensurePageOf(chunk).need(BitmapChunkCounterTable.indexOf(chunk));
+  private void markChunkNeeded(long chunk) {
+    counters.ensurePageOf(chunk).markNeeded(BitmapChunkCounterTable.indexOf(chunk));
   }
 
   /**
@@ -196,8 +194,8 @@ public final class WriteIntentBitmap {
     if (range.isEmpty()) {
       return;
     }
-    BitmapGeometry now = geometry;
-    writes.start(now.firstChunk(range), now.lastChunk(range));
+    BitmapGeometry current = geometry;
+    writeTracker.start(current.firstChunk(range), current.lastChunk(range));
   }
 
   /**
@@ -211,8 +209,8 @@ public final class WriteIntentBitmap {
     if (range.isEmpty()) {
       return true;
     }
-    BitmapGeometry now = geometry;
-    return writes.tryStart(now.firstChunk(range), now.lastChunk(range));
+    BitmapGeometry current = geometry;
+    return writeTracker.tryStart(current.firstChunk(range), current.lastChunk(range));
   }
 
   /**
@@ -225,10 +223,11 @@ public final class WriteIntentBitmap {
    * @return false if the write need not wait at all, or would have to wait for something other than
    *     its bits. A call that returns false has no effect
    */
-  public boolean startFirstWrite(SectorRange range, Batch batch, BitmapWaiter write) {
-    BitmapGeometry now = geometry;
+  public boolean tryStartWriteAsync(SectorRange range, Batch batch, BitmapWaiter write) {
+    BitmapGeometry current = geometry;
     return !range.isEmpty()
-        && writes.startFirst(now.firstChunk(range), now.lastChunk(range), batch, write);
+        && writeTracker.tryStartAsync(
+            current.firstChunk(range), current.lastChunk(range), batch, write);
   }
 
   /**
@@ -241,14 +240,14 @@ public final class WriteIntentBitmap {
     if (range.isEmpty()) {
       return;
     }
-    BitmapGeometry now = geometry;
+    BitmapGeometry current = geometry;
     if (!onAllMembers) {
-      untracked.set(now.firstChunk(range), now.lastChunk(range));
+      untrackedChunks.set(current.firstChunk(range), current.lastChunk(range));
     }
     // Record the write before ending it, because the sweep checks for writes in flight before it
     // checks whether a trace is due.
-    traceScheduler.wrote();
-    writes.end(now.firstChunk(range), now.lastChunk(range), !onAllMembers);
+    traceScheduler.onWriteCompleted();
+    writeTracker.end(current.firstChunk(range), current.lastChunk(range), !onAllMembers);
   }
 
   /**
@@ -256,8 +255,8 @@ public final class WriteIntentBitmap {
    * {@code RollbackDetectionCounter} (a trace) to the members. A member that is later rolled back
    * to an older state can be recognized by its outdated counter.
    */
-  public void flushed() {
-    traceScheduler.flushed();
+  public void onFlushCompleted() {
+    traceScheduler.onFlushCompleted();
   }
 
   /**
@@ -273,15 +272,15 @@ public final class WriteIntentBitmap {
    * range past the last chunk.
    */
   public boolean isAnyNeeded(SectorRange range) {
-    BitmapGeometry now = geometry;
+    BitmapGeometry current = geometry;
     if (range.isEmpty()) {
       return false;
     }
-    if (range.end() > now.syncSizeSectors()) {
+    if (range.end() > current.syncSizeSectors()) {
       return true;
     }
-    long last = now.lastChunk(range);
-    for (long chunk = now.firstChunk(range); chunk <= last; chunk++) {
+    long last = current.lastChunk(range);
+    for (long chunk = current.firstChunk(range); chunk <= last; chunk++) {
       if (ChunkCounterPage.isNeeded(counters.word(chunk))) {
         return true;
       }
@@ -298,7 +297,7 @@ public final class WriteIntentBitmap {
     long chunkSectors = geometry.chunkSectors();
     long end = range.isEmpty() ? 0 : Math.min(range.end(), geometry.syncSizeSectors());
     for (long chunk = range.start() / chunkSectors; chunk * chunkSectors < end; chunk++) {
-      if (ChunkCounterPage.isNeeded(counters.word(chunk)) && untracked.get(chunk)) {
+      if (ChunkCounterPage.isNeeded(counters.word(chunk)) && untrackedChunks.get(chunk)) {
         return true;
       }
     }
@@ -311,7 +310,7 @@ public final class WriteIntentBitmap {
    * members that are being rebuilt.
    */
   public boolean mayDiffer(long chunk) {
-    return untracked.get(chunk) || extended.get(chunk);
+    return untrackedChunks.get(chunk) || extendedChunks.get(chunk);
   }
 
   /** Returns whether any chunk of the range has its bit set. */
@@ -335,8 +334,8 @@ public final class WriteIntentBitmap {
     ChunkCounterPage page = counters.pageOf(chunk);
     boolean needed = page != null && page.startSync(BitmapChunkCounterTable.indexOf(chunk));
     if (needed) {
-      untracked.copyStarted(chunk);
-      extended.copyStarted(chunk);
+      untrackedChunks.onCopyStarted(chunk);
+      extendedChunks.onCopyStarted(chunk);
     }
     return needed;
   }
@@ -352,8 +351,8 @@ public final class WriteIntentBitmap {
     ChunkCounterPage page = counters.pageOf(chunk);
     if (page != null) {
       page.endSync(BitmapChunkCounterTable.indexOf(chunk), copied);
-      untracked.copyEnded(chunk, copied);
-      extended.copyEnded(chunk, copied);
+      untrackedChunks.onCopyEnded(chunk, copied);
+      extendedChunks.onCopyEnded(chunk, copied);
     }
   }
 
@@ -364,7 +363,7 @@ public final class WriteIntentBitmap {
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
-      untracked.set(geometry.firstChunk(range), geometry.lastChunk(range));
+      untrackedChunks.set(geometry.firstChunk(range), geometry.lastChunk(range));
     }
     markMissed(range);
   }
@@ -377,12 +376,12 @@ public final class WriteIntentBitmap {
     if (range.isEmpty()) {
       return;
     }
-    BitmapGeometry now = geometry;
-    long last = now.lastChunk(range);
-    for (long first = now.firstChunk(range); first <= last; first += CHUNKS_PER_STEP) {
-      long stretchLast = Math.min(last, first + CHUNKS_PER_STEP - 1);
-      writes.start(first, stretchLast, false);
-      writes.end(first, stretchLast, true);
+    BitmapGeometry current = geometry;
+    long last = current.lastChunk(range);
+    for (long first = current.firstChunk(range); first <= last; first += CHUNKS_PER_STEP) {
+      long stepLast = Math.min(last, first + CHUNKS_PER_STEP - 1);
+      writeTracker.start(first, stepLast, false);
+      writeTracker.end(first, stepLast, true);
     }
   }
 
@@ -391,7 +390,7 @@ public final class WriteIntentBitmap {
    * returning member has started to receive all new writes.
    */
   public void markDirtyNeeded() {
-    needDirtyChunks(true);
+    markDirtyChunksNeeded(true);
   }
 
   /**
@@ -399,10 +398,10 @@ public final class WriteIntentBitmap {
    * must call this method before that member's next successful flush.
    */
   public void markDirtyUntracked() {
-    needDirtyChunks(false);
+    markDirtyChunksNeeded(false);
   }
 
-  private void needDirtyChunks(boolean tracked) {
+  private void markDirtyChunksNeeded(boolean tracked) {
     long chunk = 0;
     long chunks = geometry.chunks();
     while (chunk < chunks) {
@@ -412,9 +411,9 @@ public final class WriteIntentBitmap {
         BitmapSlotBits bits = slot.bits();
         for (chunk = bits.nextSet(chunk); chunk < end; chunk = bits.nextSet(chunk + 1)) {
           if (!tracked) {
-            untracked.set(chunk, chunk);
+            untrackedChunks.set(chunk, chunk);
           }
-          need(chunk);
+          markChunkNeeded(chunk);
         }
       } finally {
         lock.unlock();
@@ -430,7 +429,7 @@ public final class WriteIntentBitmap {
    * on-disk bitmap header must also match the event count in the superblock.
    */
   public void sweep() throws IOException {
-    sweepWith(IdleBitmapBitCleaner::pass);
+    sweepWith(IdleBitmapBitCleaner::sweep);
   }
 
   /**
@@ -438,26 +437,26 @@ public final class WriteIntentBitmap {
    * shutdown.
    */
   public void flushClean() throws IOException {
-    sweepWith(IdleBitmapBitCleaner::passToTheEnd);
+    sweepWith(IdleBitmapBitCleaner::sweepFully);
   }
 
   @FunctionalInterface
-  private interface Pass {
-    void over(IdleBitmapBitCleaner sweep) throws IOException;
+  private interface SweepAction {
+    void run(IdleBitmapBitCleaner cleaner) throws IOException;
   }
 
-  private void sweepWith(Pass pass) throws IOException {
-    lockSweeping();
+  private void sweepWith(SweepAction pass) throws IOException {
+    acquireSweepLock();
     try {
-      pass.over(sweep);
+      pass.run(cleaner);
     } finally {
-      sweeping.unlock();
+      sweepLock.unlock();
     }
   }
 
-  private void lockSweeping() throws InterruptedIOException {
+  private void acquireSweepLock() throws InterruptedIOException {
     try {
-      sweeping.lockInterruptibly();
+      sweepLock.lockInterruptibly();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException(
@@ -465,11 +464,11 @@ public final class WriteIntentBitmap {
     }
   }
 
-  private interface Change<E extends Exception> {
+  private interface LockedAction<E extends Exception> {
     void run() throws E;
   }
 
-  private <E extends Exception> void update(Change<E> change) throws E {
+  private <E extends Exception> void runLocked(LockedAction<E> change) throws E {
     lock.lock();
     try {
       change.run();
@@ -478,10 +477,10 @@ public final class WriteIntentBitmap {
     }
   }
 
-  private <T> T locked(Supplier<T> question) {
+  private <T> T getLocked(Supplier<T> query) {
     lock.lock();
     try {
-      return question.get();
+      return query.get();
     } finally {
       lock.unlock();
     }
@@ -495,7 +494,7 @@ public final class WriteIntentBitmap {
    * @param change called once, with the lock held
    */
   public void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
-    update(() -> slot.updateHeader(old -> checkedChange(old, change.apply(old))));
+    runLocked(() -> slot.updateHeader(old -> checkedChange(old, change.apply(old))));
   }
 
   private static BitmapHeader checkedChange(BitmapHeader old, BitmapHeader changed) {
@@ -511,7 +510,7 @@ public final class WriteIntentBitmap {
 
   /** Writes all pages, after a member was added or a slot was loaded. */
   public void rewriteAll() throws IOException {
-    update(slot::writeAll);
+    runLocked(slot::writeAll);
   }
 
   /**
@@ -523,7 +522,7 @@ public final class WriteIntentBitmap {
    *     sink, so no bit can change. The buffer passed to the sink is reused
    */
   public void copyTo(PageSink sink) throws IOException {
-    update(() -> slot.copyTo(sink));
+    runLocked(() -> slot.copyTo(sink));
   }
 
   /**
@@ -532,13 +531,13 @@ public final class WriteIntentBitmap {
    * page write. Writing this copy does not cause the bitmap to treat any bits as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
-    update(() -> slot.copyPage(0, into));
+    runLocked(() -> slot.copyPage(0, into));
   }
 
   /** A consumer of page images. */
   @FunctionalInterface
   public interface PageSink {
-    void page(int index, ByteBuffer image) throws IOException;
+    void accept(int index, ByteBuffer image) throws IOException;
   }
 
   /**
@@ -549,27 +548,27 @@ public final class WriteIntentBitmap {
    * failure, the caller may repeat the call or restore the old size with another call. No chunk may
    * be copied during the call.
    *
-   * @param equal whether the new range is identical on all members
+   * @param assumeClean whether the new range is identical on all members
    * @throws IllegalStateException if a write is in flight in a chunk that would be removed
    */
-  public void resize(BitmapGeometry resized, boolean equal) throws IOException {
+  public void resize(BitmapGeometry resized, boolean assumeClean) throws IOException {
     checkArgument(
         resized.chunkBytes() == geometry.chunkBytes(),
         "chunk of %s bytes cannot become %s",
         geometry.chunkBytes(),
         resized.chunkBytes());
-    lockSweeping();
+    acquireSweepLock();
     try {
       long unchanged = Math.min(header().syncSize(), resized.syncSizeSectors());
       changeSize(resized);
-      if (!equal) {
+      if (!assumeClean) {
         markAdded(new SectorRange(unchanged, resized.syncSizeSectors()));
       }
       rewriteAll();
-      update(
+      runLocked(
           () -> slot.updateHeader(h -> h.toBuilder().syncSize(resized.syncSizeSectors()).build()));
     } finally {
-      sweeping.unlock();
+      sweepLock.unlock();
     }
   }
 
@@ -593,8 +592,8 @@ public final class WriteIntentBitmap {
 
   private void markAdded(SectorRange added) throws IOException {
     if (!added.isEmpty()) {
-      extended.set(geometry.firstChunk(added), geometry.firstChunk(added));
-      untracked.set(
+      extendedChunks.set(geometry.firstChunk(added), geometry.firstChunk(added));
+      untrackedChunks.set(
           Math.ceilDiv(added.start(), geometry.chunkSectors()), geometry.lastChunk(added));
       markMissed(added);
     }
@@ -605,7 +604,7 @@ public final class WriteIntentBitmap {
     try {
       long chunks = resized.chunks();
       checkState(
-          !counters.isWritingFrom(chunks),
+          !counters.hasWritersFrom(chunks),
           "chunks from %s on are still being written; the bitmap keeps its size",
           chunks);
       counters.resize(chunks);
@@ -624,7 +623,7 @@ public final class WriteIntentBitmap {
    *     a higher number
    */
   public void follow(RollbackDetectionCounter found, long atLeast) {
-    update(() -> slot.continueTracesFrom(found, atLeast));
+    runLocked(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
@@ -661,7 +660,7 @@ public final class WriteIntentBitmap {
       OptionalLong millis = slot.pageWriteMillis();
       return millis.isEmpty()
           ? Optional.empty()
-          : Optional.of(new PagesInFlight(slot.waiting(), millis.getAsLong()));
+          : Optional.of(new PagesInFlight(slot.waiterCount(), millis.getAsLong()));
     } finally {
       lock.unlock();
     }
@@ -672,12 +671,12 @@ public final class WriteIntentBitmap {
    * write.
    */
   public long pagesWritten() {
-    return locked(slot::written);
+    return getLocked(slot::pagesWritten);
   }
 
   /** Returns the number of chunks whose bit is set. */
   public long dirtyChunks() {
-    return locked(() -> slot.bits().count());
+    return getLocked(() -> slot.bits().count());
   }
 
   /** Returns all ranges of chunks whose bits are set, in ascending order. */
@@ -711,6 +710,6 @@ public final class WriteIntentBitmap {
    * is in use.
    */
   public long neededChunks() {
-    return counters.needed();
+    return counters.countNeeded();
   }
 }

@@ -13,7 +13,8 @@ import java.util.function.BooleanSupplier;
  * A batch of disk requests that are submitted to the kernel with a single io_submit. Submitting a
  * request can block if its file system is frozen. Requests that might block are therefore submitted
  * after all others, in a separate call for each file system. If one file system blocks the caller,
- * another thread {@linkplain #moveRest submits} the requests for the remaining file systems.
+ * another thread {@linkplain #moveUnsubmittedTo submits} the requests for the remaining file
+ * systems.
  */
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
@@ -26,7 +27,7 @@ final class AioBatch implements Batch {
   private static final int MAX_REQUESTS = 128;
 
   /** The size of {@code struct iocb} in linux/aio_abi.h. */
-  private static final int BLOCK_BYTES = 64;
+  private static final int IOCB_BYTES = 64;
 
   static final int OP_READ = 0;
   static final int OP_WRITE = 1;
@@ -44,13 +45,13 @@ final class AioBatch implements Batch {
   /** The value in {@link #blockers} for a request that has been submitted or is about to be. */
   private static final long SUBMITTED = Long.MAX_VALUE;
 
-  private final AioEngine submissions;
+  private final AioEngine engine;
   private final boolean acceptsBlockingRequests;
   private final AioSystemCalls kernel = new AioSystemCalls();
-  private final MemorySegment blocks;
-  private final MemorySegment pointers;
-  private final BooleanSupplier[] permissions = new BooleanSupplier[MAX_REQUESTS];
-  private final Batch others = new DefaultIoBatch();
+  private final MemorySegment iocbs;
+  private final MemorySegment iocbPointers;
+  private final BooleanSupplier[] preconditions = new BooleanSupplier[MAX_REQUESTS];
+  private final Batch nonAioBatch = new DefaultIoBatch();
 
   /**
    * For each request, the ID of the file system or disk that may block the caller, or {@link
@@ -58,14 +59,14 @@ final class AioBatch implements Batch {
    */
   private final long[] blockers = new long[MAX_REQUESTS];
 
-  private final int[] chosen = new int[MAX_REQUESTS];
+  private final int[] selected = new int[MAX_REQUESTS];
   private int count;
 
   /**
    * Whether the requests go to more than one file system or disk on which they could block. If a
    * batch spans several file systems, one blocked file system can delay the requests to the others.
    */
-  private boolean severalBlockers;
+  private boolean hasMultipleBlockers;
 
   @GuardedBy("this")
   private boolean submitting;
@@ -81,42 +82,43 @@ final class AioBatch implements Batch {
    * The number of calls to the kernel, which {@link #isBlocked} uses to detect a lack of progress.
    */
   @GuardedBy("this")
-  private int calls;
+  private int submitCalls;
 
   @GuardedBy("this")
-  private int callsSeen;
+  private int callsAtLastCheck;
 
   /**
-   * After a wait for completions times out, the submitting thread skips polling for this many batches. Another thread delivers the completions of those batches.
+   * After a wait for completions times out, the submitting thread skips polling for this many
+   * batches. Another thread delivers the completions of those batches.
    */
-  private static final int PAUSE = 16;
+  private static final int POLL_BACKOFF_BATCHES = 16;
 
-  private int pause;
+  private int pollsToSkip;
 
   /**
    * The AIO context that the submitting thread is polling for completions, a few at a time. The
    * field is null while the submitting thread is not polling any context.
    */
-  private AioContext kept;
+  private AioContext pollingContext;
 
   /**
    * Creates an empty batch.
    *
-   * @param takesHolders whether the batch accepts writes to files, which may block the submitting
-   *     thread
+   * @param acceptsBlockingRequests whether the batch accepts writes to files, which may block the
+   *     submitting thread
    */
-  AioBatch(AioEngine submissions, boolean takesHolders) {
-    this.submissions = submissions;
-    this.acceptsBlockingRequests = takesHolders;
-    this.context = submissions.common();
+  AioBatch(AioEngine engine, boolean acceptsBlockingRequests) {
+    this.engine = engine;
+    this.acceptsBlockingRequests = acceptsBlockingRequests;
+    this.context = engine.sharedContext();
     Arena arena = Arena.ofAuto();
-    blocks = arena.allocate((long) BLOCK_BYTES * MAX_REQUESTS, 64);
-    pointers = arena.allocate(8L * MAX_REQUESTS, 8);
+    iocbs = arena.allocate((long) IOCB_BYTES * MAX_REQUESTS, 64);
+    iocbPointers = arena.allocate(8L * MAX_REQUESTS, 8);
   }
 
   @Override
   public boolean hasRoom() {
-    return count < MAX_REQUESTS && submissions.places().isAnyFree();
+    return count < MAX_REQUESTS && engine.requestTable().hasFreeSlot();
   }
 
   /** Returns whether the batch accepts requests that may block the submitting thread. */
@@ -129,17 +131,17 @@ final class AioBatch implements Batch {
    *
    * @return false if the batch is full
    */
-  boolean addFlush(int descriptor, BooleanSupplier mayBegin, AioEngine.Completion ended) {
-    return add(OP_FDSYNC, descriptor, 0, EMPTY_BUFFER, 0, NON_BLOCKING, mayBegin, ended);
+  boolean addFlush(int descriptor, BooleanSupplier precondition, AioEngine.Completion completion) {
+    return add(OP_FDSYNC, descriptor, 0, EMPTY_BUFFER, 0, NON_BLOCKING, precondition, completion);
   }
 
   /**
    * Adds a request for the remaining bytes of a buffer.
    *
-   * @param holder the file system or disk that may block the submitting thread indefinitely, or
+   * @param blocker the file system or disk that may block the submitting thread indefinitely, or
    *     {@link #NON_BLOCKING}
-   * @param mayBegin checked immediately before the request is submitted; if it returns false, the
-   *     request fails with EAGAIN
+   * @param precondition checked immediately before the request is submitted; if it returns false,
+   *     the request fails with EAGAIN
    * @return false if the batch is full
    */
   boolean add(
@@ -148,49 +150,49 @@ final class AioBatch implements Batch {
       long offset,
       ByteBuffer buffer,
       int flags,
-      long holder,
-      BooleanSupplier mayBegin,
-      AioEngine.Completion ended) {
-    int place =
+      long blocker,
+      BooleanSupplier precondition,
+      AioEngine.Completion completion) {
+    int slot =
         count == MAX_REQUESTS
             ? -1
-            : submissions.places().take(new AioRequestTable.Entry(ended, buffer));
-    if (place < 0) {
+            : engine.requestTable().allocate(new AioRequestTable.Entry(completion, buffer));
+    if (slot < 0) {
       return false;
     }
-    long block = (long) BLOCK_BYTES * count;
-    blocks.set(LONG, block, place);
-    blocks.set(INT, block + 8, 0);
-    blocks.set(INT, block + 12, flags);
-    blocks.set(LONG, block + 16, operation | (long) descriptor << 32);
+    long iocbOffset = (long) IOCB_BYTES * count;
+    iocbs.set(LONG, iocbOffset, slot);
+    iocbs.set(INT, iocbOffset + 8, 0);
+    iocbs.set(INT, iocbOffset + 12, flags);
+    iocbs.set(LONG, iocbOffset + 16, operation | (long) descriptor << 32);
     long address = buffer.hasRemaining() ? MemorySegment.ofBuffer(buffer).address() : 0;
-    blocks.set(LONG, block + 24, address);
-    blocks.set(LONG, block + 32, buffer.remaining());
-    blocks.set(LONG, block + 40, offset);
-    blocks.set(LONG, block + 48, 0);
-    blocks.set(LONG, block + 56, 0);
-    permissions[count] = mayBegin;
-    blockers[count] = holder;
-    severalBlockers |= blockers[count++] != blockers[0];
+    iocbs.set(LONG, iocbOffset + 24, address);
+    iocbs.set(LONG, iocbOffset + 32, buffer.remaining());
+    iocbs.set(LONG, iocbOffset + 40, offset);
+    iocbs.set(LONG, iocbOffset + 48, 0);
+    iocbs.set(LONG, iocbOffset + 56, 0);
+    preconditions[count] = precondition;
+    blockers[count] = blocker;
+    hasMultipleBlockers |= blockers[count++] != blockers[0];
     return true;
   }
 
   @Override
-  public void onSubmit(Runnable begin) {
-    others.onSubmit(begin);
+  public void onSubmit(Runnable action) {
+    nonAioBatch.onSubmit(action);
   }
 
   @Override
   public void submit() {
-    submit(submissions.common());
+    submit(engine.sharedContext());
   }
 
   @Override
   public void submitAndDeliver() {
     Optional<AioContext> own =
-        count == 0 || count > submissions.own().requests()
+        count == 0 || count > engine.waitingPool().maxRequests()
             ? Optional.empty()
-            : submissions.own().take();
+            : engine.waitingPool().tryAcquire();
     if (own.isEmpty()) {
       submit();
       return;
@@ -198,78 +200,78 @@ final class AioBatch implements Batch {
     try {
       submit(own.get());
     } finally {
-      submissions.deliverOwn(own.get(), submissions.own());
+      engine.deliverOwn(own.get(), engine.waitingPool());
     }
   }
 
   @Override
   public boolean submitAndDeliverSome(long nanos) {
-    if (kept == null && count > 0) {
-      kept = pause > 0 ? null : submissions.busy().take().orElse(null);
-      pause = Math.max(0, pause - 1);
+    if (pollingContext == null && count > 0) {
+      pollingContext = pollsToSkip > 0 ? null : engine.pollingPool().tryAcquire().orElse(null);
+      pollsToSkip = Math.max(0, pollsToSkip - 1);
     }
-    if (kept == null) {
+    if (pollingContext == null) {
       submit();
       return false;
     }
     boolean submitted = false;
     try {
-      boolean fits = kept.inFlight() + count <= kept.requests();
-      submit(fits ? kept : submissions.common());
+      boolean fits = pollingContext.inFlight() + count <= pollingContext.maxRequests();
+      submit(fits ? pollingContext : engine.sharedContext());
       submitted = true;
     } finally {
       if (!submitted) {
-        submissions.deliverOnOtherThread(kept, submissions.busy());
-        kept = null;
+        engine.deliverOnOtherThread(pollingContext, engine.pollingPool());
+        pollingContext = null;
       }
     }
     return deliverSome(nanos);
   }
 
   private boolean deliverSome(long nanos) {
-    AioEngine.Remaining rest = submissions.deliverSome(kept, nanos);
+    AioEngine.Remaining rest = engine.deliverSome(pollingContext, nanos);
     if (rest != AioEngine.Remaining.MORE) {
-      kept = null;
+      pollingContext = null;
     }
-    if (rest == AioEngine.Remaining.TOLD_ELSEWHERE) {
-      pause = PAUSE;
+    if (rest == AioEngine.Remaining.HANDED_OFF) {
+      pollsToSkip = POLL_BACKOFF_BATCHES;
     }
     return rest == AioEngine.Remaining.MORE;
   }
 
   private void submit(AioContext to) {
     // While this thread is blocked, it cannot deliver completions from its own context.
-    boolean helped = severalBlockers || kept != null;
-    if (helped) {
-      begin(kept == null ? to : kept);
+    boolean mayNeedAssist = hasMultipleBlockers || pollingContext != null;
+    if (mayNeedAssist) {
+      beginSubmit(pollingContext == null ? to : pollingContext);
     }
     try {
-      others.submit();
+      nonAioBatch.submit();
       submitAllToKernel(to);
     } finally {
-      if (helped) {
-        end();
+      if (mayNeedAssist) {
+        endSubmit();
       }
     }
   }
 
   private void submitAllToKernel(AioContext to) {
-    for (int next = choose(); next > 0; next = choose()) {
+    for (int next = selectNextGroup(); next > 0; next = selectNextGroup()) {
       submitToKernel(next, to);
     }
     count = 0;
-    severalBlockers = false;
+    hasMultipleBlockers = false;
   }
 
-  private synchronized void begin(AioContext to) {
+  private synchronized void beginSubmit(AioContext to) {
     submitting = true;
     context = to;
-    submissions.submitting().add(this);
+    engine.submittingBatches().add(this);
   }
 
-  private synchronized void end() {
+  private synchronized void endSubmit() {
     submitting = false;
-    submissions.submitting().remove(this);
+    engine.submittingBatches().remove(this);
   }
 
   /**
@@ -277,42 +279,42 @@ final class AioBatch implements Batch {
    * that cannot block are submitted first. The remaining requests are grouped by the file system or
    * disk that they access.
    */
-  private synchronized int choose() {
-    calls++;
-    long holder = SUBMITTED;
+  private synchronized int selectNextGroup() {
+    submitCalls++;
+    long blocker = SUBMITTED;
     for (int i = 0; i < count; i++) {
-      holder = Math.min(holder, blockers[i]);
+      blocker = Math.min(blocker, blockers[i]);
     }
     int found = 0;
-    for (int i = 0; i < count && holder != SUBMITTED; i++) {
-      if (blockers[i] == holder) {
+    for (int i = 0; i < count && blocker != SUBMITTED; i++) {
+      if (blockers[i] == blocker) {
         blockers[i] = SUBMITTED;
-        chosen[found++] = i;
+        selected[found++] = i;
       }
     }
     return found;
   }
 
   private void submitToKernel(int requests, AioContext to) {
-    int all = 0;
+    int total = 0;
     for (int i = 0; i < requests; i++) {
-      long block = (long) BLOCK_BYTES * chosen[i];
-      if (permissions[chosen[i]].getAsBoolean()) {
-        pointers.set(LONG, 8L * all++, blocks.address() + block);
+      long iocbOffset = (long) IOCB_BYTES * selected[i];
+      if (preconditions[selected[i]].getAsBoolean()) {
+        iocbPointers.set(LONG, 8L * total++, iocbs.address() + iocbOffset);
       } else {
-        submissions.end((int) blocks.get(LONG, block), Errno.EAGAIN.result());
+        engine.complete((int) iocbs.get(LONG, iocbOffset), Errno.EAGAIN.result());
       }
-      permissions[chosen[i]] = null;
+      preconditions[selected[i]] = null;
     }
-    for (int given = 0; given < all; ) {
-      long result = to.submit(kernel, all - given, pointers.address() + 8L * given);
+    for (int submitted = 0; submitted < total; ) {
+      long result = to.submit(kernel, total - submitted, iocbPointers.address() + 8L * submitted);
       if (result > 0) {
-        given += (int) result;
+        submitted += (int) result;
       } else if (!Errno.EINTR.is(result)) {
         // The error applies only to the first request, which was not started.
-        long block = pointers.get(LONG, 8L * given++) - blocks.address();
-        Errno known = Errno.EOPNOTSUPP.is(result) ? Errno.EOPNOTSUPP : Errno.EAGAIN;
-        submissions.end((int) blocks.get(LONG, block), known.result());
+        long iocbOffset = iocbPointers.get(LONG, 8L * submitted++) - iocbs.address();
+        Errno errno = Errno.EOPNOTSUPP.is(result) ? Errno.EOPNOTSUPP : Errno.EAGAIN;
+        engine.complete((int) iocbs.get(LONG, iocbOffset), errno.result());
       }
     }
   }
@@ -321,9 +323,9 @@ final class AioBatch implements Batch {
    * Returns whether the batch's thread has been stuck in one system call since the previous check.
    */
   synchronized boolean isBlocked() {
-    boolean held = submitting && calls == callsSeen;
-    callsSeen = calls;
-    return held;
+    boolean blocked = submitting && submitCalls == callsAtLastCheck;
+    callsAtLastCheck = submitCalls;
+    return blocked;
   }
 
   /** Delivers the available completions on behalf of the batch's thread, which may be blocked. */
@@ -336,18 +338,18 @@ final class AioBatch implements Batch {
   }
 
   /** Moves the requests that have not been submitted yet into another, empty batch. */
-  synchronized void moveRest(AioBatch other) {
+  synchronized void moveUnsubmittedTo(AioBatch other) {
     for (int i = 0; i < count && submitting; i++) {
       if (blockers[i] != SUBMITTED) {
-        long to = (long) BLOCK_BYTES * other.count;
-        MemorySegment.copy(blocks, (long) BLOCK_BYTES * i, other.blocks, to, BLOCK_BYTES);
-        other.permissions[other.count] = permissions[i];
+        long to = (long) IOCB_BYTES * other.count;
+        MemorySegment.copy(iocbs, (long) IOCB_BYTES * i, other.iocbs, to, IOCB_BYTES);
+        other.preconditions[other.count] = preconditions[i];
         other.blockers[other.count++] = blockers[i];
         blockers[i] = SUBMITTED;
-        permissions[i] = null;
+        preconditions[i] = null;
       }
     }
-    other.severalBlockers = true;
+    other.hasMultipleBlockers = true;
   }
 
   /**
@@ -365,7 +367,7 @@ final class AioBatch implements Batch {
 
     private final String name;
     private final FileStatus file;
-    private volatile boolean unavoidable;
+    private volatile boolean noWaitUnsupported;
 
     BlockingPolicy(String name, FileStatus file) {
       this.name = name;
@@ -378,9 +380,9 @@ final class AioBatch implements Batch {
      */
     long blockerOf(Transfer transfer) {
       if (file.isBlockDevice()) {
-        return unavoidable ? file.device() : AioBatch.NON_BLOCKING;
+        return noWaitUnsupported ? file.device() : AioBatch.NON_BLOCKING;
       }
-      return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NON_BLOCKING;
+      return noWaitUnsupported || transfer.isWrite() ? file.fileSystem() : AioBatch.NON_BLOCKING;
     }
 
     /**
@@ -390,7 +392,7 @@ final class AioBatch implements Batch {
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.
       if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {
-        unavoidable = true;
+        noWaitUnsupported = true;
         LOG.log(Level.DEBUG, "{0} does not support non-blocking requests", name);
       }
     }

@@ -23,7 +23,7 @@ final class AioContext {
   private static final int EVENT_BYTES = 32;
 
   private final long id;
-  private final int requests;
+  private final int maxRequests;
   private final AioSystemCalls kernel = new AioSystemCalls();
   private final MemorySegment events;
   private final MemorySegment timeout;
@@ -37,7 +37,7 @@ final class AioContext {
   /** Allocated once, because fetched completions must be delivered even if memory is exhausted. */
   private final Runnable deliveryTask = this::deliverFetched;
 
-  private int fetched;
+  private int fetchedCount;
   private Listener currentListener;
 
   /** A listener for completions. */
@@ -47,23 +47,23 @@ final class AioContext {
      *
      * @param result the number of bytes transferred, or the negated errno
      */
-    void ended(int place, int result);
+    void onCompleted(int slot, int result);
   }
 
   /**
    * Creates a context in the kernel.
    *
-   * @param requests the maximum number of requests in flight
+   * @param maxRequests the maximum number of requests in flight
    * @throws DeviceException if this host does not allow Linux AIO, or other programs have used up
    *     its AIO capacity
    */
-  AioContext(int requests) throws DeviceException {
+  AioContext(int maxRequests) throws DeviceException {
     Arena arena = Arena.ofAuto();
-    this.requests = requests;
-    this.events = arena.allocate((long) EVENT_BYTES * requests, 64);
+    this.maxRequests = maxRequests;
+    this.events = arena.allocate((long) EVENT_BYTES * maxRequests, 64);
     this.timeout = arena.allocate(16, 8);
     MemorySegment place = arena.allocate(8, 8);
-    long result = kernel.call(AioSystemCalls.IO_SETUP, requests, place.address(), 0);
+    long result = kernel.call(AioSystemCalls.IO_SETUP, maxRequests, place.address(), 0);
     checkResult(result, "io_setup");
     this.id = place.get(LONG, 0);
     try { // A container may allow one system call and deny another.
@@ -95,47 +95,53 @@ final class AioContext {
   }
 
   /** Returns the maximum number of requests in flight. */
-  int requests() {
-    return requests;
+  int maxRequests() {
+    return maxRequests;
   }
 
   /**
    * Submits requests.
    *
-   * @param with the calling thread's system call helper
+   * @param syscalls the calling thread's system call helper
    * @param pointers the address of an array of pointers to the control blocks
    * @return the number of accepted requests, or the negated errno, which applies only to the first
    *     request
    */
-  long submit(AioSystemCalls with, int count, long pointers) {
-    long taken = with.call(AioSystemCalls.IO_SUBMIT, id, count, pointers);
-    if (taken > 0) {
-      inFlight.addAndGet((int) taken);
+  long submit(AioSystemCalls syscalls, int count, long pointers) {
+    long accepted = syscalls.call(AioSystemCalls.IO_SUBMIT, id, count, pointers);
+    if (accepted > 0) {
+      inFlight.addAndGet((int) accepted);
     }
-    return taken;
+    return accepted;
   }
 
   /**
    * Waits for completions and delivers them together.
    *
    * @param atLeast the number of completions to wait for
-   * @param nanos the timeout; 0 means no timeout
+   * @param timeoutNanos the timeout; 0 means no timeout
    * @return the number of completions delivered, or the negated errno
    */
-  int deliver(int atLeast, long nanos, Listener listener) {
+  int deliver(int atLeast, long timeoutNanos, Listener listener) {
     completionLock.lock();
     try {
-      timeout.set(LONG, 8, nanos);
-      long limit = nanos > 0 ? timeout.address() : 0;
+      timeout.set(LONG, 8, timeoutNanos);
+      long timeoutAddress = timeoutNanos > 0 ? timeout.address() : 0;
       int count =
           (int)
               kernel.call(
-                  AioSystemCalls.IO_GETEVENTS, id, atLeast, requests, events.address(), limit, 0);
+                  AioSystemCalls.IO_GETEVENTS,
+                  id,
+                  atLeast,
+                  maxRequests,
+                  events.address(),
+                  timeoutAddress,
+                  0);
       if (count > 0) {
         inFlight.addAndGet(-count);
-        fetched = count;
+        fetchedCount = count;
         currentListener = listener;
-        IoCompletionGroup.of(deliveryTask);
+        IoCompletionGroup.deliver(deliveryTask);
       }
       return count;
     } finally {
@@ -144,9 +150,9 @@ final class AioContext {
   }
 
   private void deliverFetched() {
-    for (int i = 0; i < fetched; i++) {
+    for (int i = 0; i < fetchedCount; i++) {
       long at = (long) EVENT_BYTES * i;
-      currentListener.ended((int) events.get(LONG, at), (int) events.get(LONG, at + 16));
+      currentListener.onCompleted((int) events.get(LONG, at), (int) events.get(LONG, at + 16));
     }
   }
 
@@ -154,18 +160,18 @@ final class AioContext {
    * Delivers the completions of all requests in flight. No thread may submit more requests in the
    * meantime.
    *
-   * @param nanos the timeout; with 0 there is no timeout, and each completion is delivered
+   * @param timeoutNanos the timeout; with 0 there is no timeout, and each completion is delivered
    *     immediately because the next may never arrive
    * @return false if no request completed within the timeout
    */
-  boolean deliverAll(long nanos, Listener listener) {
+  boolean deliverAll(long timeoutNanos, Listener listener) {
     // The lock keeps other threads from fetching the completions for which this thread waits.
     completionLock.lock();
     try {
       while (inFlight.get() > 0) {
-        int told = deliver(nanos > 0 ? inFlight.get() : 1, nanos, listener);
-        Invariant.check(told >= 0 || Errno.EINTR.is(told), "io_getevents: %d", told);
-        if (told == 0) {
+        int delivered = deliver(timeoutNanos > 0 ? inFlight.get() : 1, timeoutNanos, listener);
+        Invariant.check(delivered >= 0 || Errno.EINTR.is(delivered), "io_getevents: %d", delivered);
+        if (delivered == 0) {
           return false;
         }
       }
@@ -208,14 +214,14 @@ final class AioContext {
    * <p>Threading: thread-safe.
    */
   static final class ContextPool {
-    private final int requests;
+    private final int maxRequests;
     private final int maxContexts;
 
     @GuardedBy("this")
     private final Deque<AioContext> idle = new ArrayDeque<>();
 
     @GuardedBy("this")
-    private int made;
+    private int createdCount;
 
     @GuardedBy("this")
     private boolean closed;
@@ -223,39 +229,39 @@ final class AioContext {
     /**
      * Creates an empty pool.
      *
-     * @param requests the maximum number of requests in flight per context
-     * @param most the maximum number of contexts; further threads share the common context
+     * @param maxRequests the maximum number of requests in flight per context
+     * @param maxContexts the maximum number of contexts; further threads share the common context
      */
-    ContextPool(int requests, int most) {
-      this.requests = requests;
-      this.maxContexts = most;
+    ContextPool(int maxRequests, int maxContexts) {
+      this.maxRequests = maxRequests;
+      this.maxContexts = maxContexts;
     }
 
     /** Returns the maximum number of requests in flight per context. */
-    int requests() {
-      return requests;
+    int maxRequests() {
+      return maxRequests;
     }
 
     /**
      * Takes an idle context, if one is available. The caller must return the context with {@link
-     * #give}.
+     * #release}.
      */
-    synchronized Optional<AioContext> take() {
+    synchronized Optional<AioContext> tryAcquire() {
       AioContext used = idle.pollLast();
-      if (used != null || made == maxContexts || closed) {
+      if (used != null || createdCount == maxContexts || closed) {
         return Optional.ofNullable(used);
       }
-      made++;
+      createdCount++;
       try {
-        return Optional.of(new AioContext(requests));
+        return Optional.of(new AioContext(maxRequests));
       } catch (DeviceException | OutOfMemoryError refused) {
-        made = maxContexts; // The host has no more capacity, so do not try again each time.
+        createdCount = maxContexts; // The host has no more capacity, so do not try again each time.
         return Optional.empty();
       }
     }
 
     /** Returns a context to the pool. The context must have no requests in flight. */
-    synchronized void give(AioContext context) {
+    synchronized void release(AioContext context) {
       if (closed) {
         context.destroy();
       } else {

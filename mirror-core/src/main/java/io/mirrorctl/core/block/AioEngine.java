@@ -14,7 +14,8 @@ import java.util.concurrent.RejectedExecutionException;
  * normally delivers the completions. A submitting thread may instead wait for its own completions
  * and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
  *
- * <p>A killed process does not disappear until the kernel has completed the submitted requests. It therefore keeps its file locks until all of its writes have completed.
+ * <p>A killed process does not disappear until the kernel has completed the submitted requests. It
+ * therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -41,10 +42,10 @@ public final class AioEngine implements Closeable {
    */
   private static final long OWN_WAIT_NANOS = 20_000_000;
 
-  private final AioContext.Listener ends = this::end;
-  private final AioContext common;
-  private final ContextPool own = new ContextPool(16, 64);
-  private final ContextPool busy = new ContextPool(512, 8);
+  private final AioContext.Listener completionListener = this::complete;
+  private final AioContext sharedContext;
+  private final ContextPool waitingPool = new ContextPool(16, 64);
+  private final ContextPool pollingPool = new ContextPool(512, 8);
   private final Env env;
   private volatile boolean closing;
 
@@ -52,33 +53,36 @@ public final class AioEngine implements Closeable {
    * The process-wide engine, or empty until it is first needed. Because the engine starts lazily,
    * simulations never use the host's AIO capacity.
    */
-  private static volatile Optional<AioEngine> begun = Optional.empty();
+  private static volatile Optional<AioEngine> processEngine = Optional.empty();
 
-  private final AioRequestTable places;
+  private final AioRequestTable requestTable;
 
-  /** The batches that are being submitted now and need a helper thread if their submission blocks. */
-  private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
+  /**
+   * The batches that are being submitted now and need a helper thread if their submission blocks.
+   */
+  private final Set<AioBatch> submittingBatches = ConcurrentHashMap.newKeySet();
 
   /** A callback for the completion of one request. */
   interface Completion {
     /** Called with the number of bytes transferred, or the negated errno. */
-    void ended(int result);
+    void onCompleted(int result);
   }
 
   /**
-   * The result of {@link #deliverSome}, which indicates whether any completions are still undelivered.
+   * The result of {@link #deliverSome}, which indicates whether any completions are still
+   * undelivered.
    */
   enum Remaining {
-    NOTHING,
+    NONE,
     /** More completions remain for the next call. */
     MORE,
     /** Another thread waits for the remaining completions. */
-    TOLD_ELSEWHERE
+    HANDED_OFF
   }
 
-  private AioEngine(AioContext common, Env env) {
-    this.common = common;
-    this.places = new AioRequestTable(common.requests());
+  private AioEngine(AioContext sharedContext, Env env) {
+    this.sharedContext = sharedContext;
+    this.requestTable = new AioRequestTable(sharedContext.maxRequests());
     this.env = env;
   }
 
@@ -89,19 +93,19 @@ public final class AioEngine implements Closeable {
    *     programs have used up its AIO capacity
    */
   public static AioEngine start(Env env) throws DeviceException {
-    var submissions = new AioEngine(largest(), env);
+    var engine = new AioEngine(createLargestContext(), env);
     try {
-      env.io().execute(submissions::runCompletionLoop);
+      env.io().execute(engine::runCompletionLoop);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      submissions.close();
+      engine.close();
       throw new DeviceException(
           IoFailure.OTHER, "no thread is available to receive I/O completions", noThread);
     }
-    return submissions;
+    return engine;
   }
 
   /** Creates the largest context for which the host has capacity left. */
-  private static AioContext largest() throws DeviceException {
+  private static AioContext createLargestContext() throws DeviceException {
     for (int requests = MAX_REQUESTS; requests > MIN_REQUESTS; requests /= 2) {
       try {
         return new AioContext(requests);
@@ -127,21 +131,21 @@ public final class AioEngine implements Closeable {
    * {@link #assistBlockedThreads} periodically, so that a blocked submission does not delay the
    * requests to other disks.
    */
-  public Batch batchThatMayWait() {
+  public Batch blockingBatch() {
     return new AioBatch(this, true);
   }
 
   /** Returns the process-wide engine, or empty if this host does not allow Linux AIO. */
   public static Optional<AioEngine> ofProcess() {
-    return Shared.ALL;
+    return Shared.ENGINE;
   }
 
   /**
    * Returns the reason why there is no {@linkplain #ofProcess process-wide engine}, or empty if
    * there is one.
    */
-  public static Optional<String> refusal() {
-    return Shared.REFUSAL;
+  public static Optional<String> unavailableReason() {
+    return Shared.UNAVAILABLE_REASON;
   }
 
   /**
@@ -150,14 +154,14 @@ public final class AioEngine implements Closeable {
    * helper thread submits the blocked thread's remaining requests and delivers the completions.
    */
   public void assistBlockedThreads() {
-    for (AioBatch held : submitting) {
-      if (held.isBlocked()) {
+    for (AioBatch batch : submittingBatches) {
+      if (batch.isBlocked()) {
         try {
           env.io()
               .execute(() -> {
-                held.deliverAvailable(ends);
+                batch.deliverAvailable(completionListener);
                 var rest = new AioBatch(this, true);
-                held.moveRest(rest);
+                batch.moveUnsubmittedTo(rest);
                 rest.submit();
               });
         } catch (RejectedExecutionException | OutOfMemoryError noThread) {
@@ -173,22 +177,22 @@ public final class AioEngine implements Closeable {
    * started.
    */
   public static void assistBlockedThreadsOfProcess() {
-    begun.ifPresent(AioEngine::assistBlockedThreads);
+    processEngine.ifPresent(AioEngine::assistBlockedThreads);
   }
 
-  Set<AioBatch> submitting() {
-    return submitting;
+  Set<AioBatch> submittingBatches() {
+    return submittingBatches;
   }
 
   /** The holder of the process-wide engine, which lasts as long as the process. */
   private static final class Shared {
-    private static final Optional<AioEngine> ALL;
-    private static final Optional<String> REFUSAL;
+    private static final Optional<AioEngine> ENGINE;
+    private static final Optional<String> UNAVAILABLE_REASON;
 
     static {
       Optional<String> refusal = Optional.empty();
       try {
-        begun = Optional.of(start(Env.system()));
+        processEngine = Optional.of(start(Env.system()));
         LOG.log(Level.INFO, "disk I/O uses Linux AIO");
       } catch (DeviceException e) { // Rethrowing would permanently prevent all I/O in this process.
         refusal = Optional.of(e.getMessage());
@@ -197,15 +201,15 @@ public final class AioEngine implements Closeable {
             "disk I/O uses threads because Linux AIO is unavailable: {0}",
             e.getMessage());
       }
-      ALL = begun;
-      REFUSAL = refusal;
+      ENGINE = processEngine;
+      UNAVAILABLE_REASON = refusal;
     }
 
     private static final ThreadLocal<Optional<Batch>> BATCH =
-        ThreadLocal.withInitial(() -> ALL.map(AioEngine::batch));
+        ThreadLocal.withInitial(() -> ENGINE.map(AioEngine::batch));
     private static final ThreadLocal<Batch> BLOCKING_BATCH =
         ThreadLocal.withInitial(
-            () -> ALL.map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles));
+            () -> ENGINE.map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles));
   }
 
   /**
@@ -215,7 +219,7 @@ public final class AioEngine implements Closeable {
    *
    * @return the batch, or empty if this host does not allow Linux AIO
    */
-  public static Optional<Batch> ofThread() {
+  public static Optional<Batch> threadBatch() {
     return Thread.currentThread().isVirtual()
         ? Optional.of(Batch.withoutFiles())
         : Shared.BATCH.get();
@@ -223,63 +227,63 @@ public final class AioEngine implements Closeable {
 
   /**
    * Returns the I/O batch that belongs to the calling thread. Using the batch may block the thread,
-   * as with a batch from {@link #batchThatMayWait}. The caller must leave the batch empty after
-   * use. The batch cannot take file I/O if the caller is a virtual thread or if Linux AIO is
+   * as with a batch from {@link #blockingBatch}. The caller must leave the batch empty after use.
+   * The batch cannot take file I/O if the caller is a virtual thread or if Linux AIO is
    * unavailable.
    */
-  public static Batch ofThreadThatMayWait() {
+  public static Batch blockingThreadBatch() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
   }
 
-  /**
-   * Returns the shared AIO context, whose completions are delivered by the engine's thread.
-   */
-  AioContext common() {
-    return common;
+  /** Returns the shared AIO context, whose completions are delivered by the engine's thread. */
+  AioContext sharedContext() {
+    return sharedContext;
   }
 
   /**
-   * Returns the pool of AIO contexts for threads that submit a few requests and then wait for all of them.
+   * Returns the pool of AIO contexts for threads that submit a few requests and then wait for all
+   * of them.
    */
-  ContextPool own() {
-    return own;
+  ContextPool waitingPool() {
+    return waitingPool;
   }
 
   /**
-   * Returns the pool of AIO contexts for threads that keep many requests in flight and poll for their completions.
+   * Returns the pool of AIO contexts for threads that keep many requests in flight and poll for
+   * their completions.
    */
-  ContextPool busy() {
-    return busy;
+  ContextPool pollingPool() {
+    return pollingPool;
   }
 
-  AioRequestTable places() {
-    return places;
+  AioRequestTable requestTable() {
+    return requestTable;
   }
 
   /**
    * Runs the completion callback of a request that has finished or was never started. This method
    * never throws, because the caller has more completions to deliver.
    */
-  void end(int place, int result) {
+  void complete(int slot, int result) {
     try {
-      places.get(place).ended().ended(result);
+      requestTable.remove(slot).completion().onCompleted(result);
     } catch (RuntimeException | Error e) {
-      IoCompletionGroup.report("the completion callback of a request failed", e);
+      IoCompletionGroup.logFailure("the completion callback of a request failed", e);
     }
-    if (places.free(place) == 0 && closing) {
-      synchronized (places) {
-        places.notifyAll();
+    if (requestTable.free(slot) == 0 && closing) {
+      synchronized (requestTable) {
+        requestTable.notifyAll();
       }
     }
   }
 
   private void runCompletionLoop() {
-    var together = new CompletionCoalescer();
+    var coalescer = new CompletionCoalescer();
     int count;
     do {
-      int wanted = together.wanted(common.inFlight());
-      count = common.deliver(wanted, wanted > 1 ? COALESCE_NANOS : 0, ends);
-      together.recordResult(wanted, count);
+      int wanted = coalescer.completionsToAwait(sharedContext.inFlight());
+      count = sharedContext.deliver(wanted, wanted > 1 ? COALESCE_NANOS : 0, completionListener);
+      coalescer.recordResult(wanted, count);
     } while (count >= 0 || Errno.EINTR.is(count));
   }
 
@@ -287,50 +291,50 @@ public final class AioEngine implements Closeable {
    * Delivers the completions from the calling thread's own AIO context. Slow requests are left to
    * another thread, so that a slow disk cannot block the calling thread.
    */
-  void deliverOwn(AioContext context, ContextPool from) {
-    if (context.deliverAll(OWN_WAIT_NANOS, ends)) {
-      from.give(context);
+  void deliverOwn(AioContext context, ContextPool pool) {
+    if (context.deliverAll(OWN_WAIT_NANOS, completionListener)) {
+      pool.release(context);
     } else {
-      deliverOnOtherThread(context, from);
+      deliverOnOtherThread(context, pool);
     }
   }
 
   /**
-   * Delivers some I/O completions from an AIO context that belongs to the {@link #busy} pool. The
-   * calling thread must be the thread that submitted the requests. If no completion arrives in
-   * time, another thread takes over the wait.
+   * Delivers some I/O completions from an AIO context that belongs to the {@link #pollingPool}
+   * pool. The calling thread must be the thread that submitted the requests. If no completion
+   * arrives in time, another thread takes over the wait.
    *
-   * @param nanos how long to wait for a completion
+   * @param timeoutNanos how long to wait for a completion
    * @return the state of the remaining completions. The caller keeps the context only if the result
    *     is {@code MORE}
    */
-  Remaining deliverSome(AioContext context, long nanos) {
-    int all = context.inFlight();
+  Remaining deliverSome(AioContext context, long timeoutNanos) {
+    int inFlight = context.inFlight();
     // Only a thread that has nothing else to do may wait for several completions.
-    int wanted = nanos > COALESCE_NANOS ? CompletionCoalescer.of(all) : 1;
-    int told = wanted > 1 ? context.deliver(wanted, COALESCE_NANOS, ends) : 0;
-    if (told == 0 && all > 0) {
-      told = context.deliver(1, nanos, ends);
+    int wanted = timeoutNanos > COALESCE_NANOS ? CompletionCoalescer.idealCount(inFlight) : 1;
+    int delivered = wanted > 1 ? context.deliver(wanted, COALESCE_NANOS, completionListener) : 0;
+    if (delivered == 0 && inFlight > 0) {
+      delivered = context.deliver(1, timeoutNanos, completionListener);
     }
     if (context.inFlight() == 0) {
-      busy.give(context);
-      return Remaining.NOTHING;
+      pollingPool.release(context);
+      return Remaining.NONE;
     }
-    if (told != 0) {
+    if (delivered != 0) {
       return Remaining.MORE;
     }
-    deliverOnOtherThread(context, busy);
-    return Remaining.TOLD_ELSEWHERE;
+    deliverOnOtherThread(context, pollingPool);
+    return Remaining.HANDED_OFF;
   }
 
   /**
    * Hands the AIO context to another thread, which delivers the completions of all its requests in
    * flight.
    */
-  void deliverOnOtherThread(AioContext context, ContextPool from) {
+  void deliverOnOtherThread(AioContext context, ContextPool pool) {
     env.ioWhenPossible(() -> {
-      boolean _ = context.deliverAll(0, ends);
-      from.give(context);
+      boolean _ = context.deliverAll(0, completionListener);
+      pool.release(context);
     });
   }
 
@@ -338,11 +342,11 @@ public final class AioEngine implements Closeable {
   @Override
   public void close() {
     closing = true;
-    synchronized (places) {
+    synchronized (requestTable) {
       boolean interrupted = false;
-      while (places.taken() > 0) {
+      while (requestTable.usedCount() > 0) {
         try {
-          places.wait();
+          requestTable.wait();
         } catch (InterruptedException e) {
           interrupted = true;
         }
@@ -351,9 +355,9 @@ public final class AioEngine implements Closeable {
         Thread.currentThread().interrupt();
       }
     }
-    own.close();
-    busy.close();
-    common.destroy(); // This stops the completion thread.
+    waitingPool.close();
+    pollingPool.close();
+    sharedContext.destroy(); // This stops the completion thread.
   }
 
   /**
@@ -368,14 +372,12 @@ public final class AioEngine implements Closeable {
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits for which completion coalescing stays off. Coalescing is
-     * turned off for a while whenever a wait for several completions times out.
+     * The maximum number of consecutive waits for which completion coalescing stays off. Coalescing
+     * is turned off for a while whenever a wait for several completions times out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
-    /**
-     * The number of waits for which coalescing will be turned off after the next timeout.
-     */
+    /** The number of waits for which coalescing will be turned off after the next timeout. */
     private int backoff = 1;
 
     private int waitsToSkip;
@@ -383,8 +385,8 @@ public final class AioEngine implements Closeable {
     /**
      * Returns the number of completions to wait for now, given the number of requests in flight.
      */
-    int wanted(int requests) {
-      int wanted = of(requests);
+    int completionsToAwait(int requests) {
+      int wanted = idealCount(requests);
       if (wanted > 1 && waitsToSkip > 0) {
         waitsToSkip--;
         return 1;
@@ -411,7 +413,7 @@ public final class AioEngine implements Closeable {
      * Returns how many I/O completions to collect in one wait, given the number of requests in
      * flight. The calculation assumes that all requests take about the same time.
      */
-    static int of(int requests) {
+    static int idealCount(int requests) {
       return requests == 2 ? 2 : Math.clamp(requests / 4, 1, 8);
     }
   }

@@ -19,40 +19,40 @@ final class AioRequestTable {
   private static final int NONE = -1;
 
   /** A request's completion callback and buffer. */
-  record Entry(AioEngine.Completion ended, ByteBuffer buffer) {}
+  record Entry(AioEngine.Completion completion, ByteBuffer buffer) {}
 
-  private final AtomicReferenceArray<Entry> places;
-  private final AtomicInteger taken = new AtomicInteger();
+  private final AtomicReferenceArray<Entry> entries;
+  private final AtomicInteger usedCount = new AtomicInteger();
 
   /** The free list: for each free slot, the next free slot. */
-  private final AtomicIntegerArray next;
+  private final AtomicIntegerArray nextFree;
 
   /**
    * The head of the free list. The low 32 bits hold the first free slot, and the high 32 bits hold
    * a version counter. The counter prevents the ABA problem, in which a compare-and-set misses that
    * another thread has taken and returned the same slot.
    */
-  private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
+  private final AtomicLong freeHead = new AtomicLong(NONE & 0xffffffffL);
 
   AioRequestTable(int count) {
-    places = new AtomicReferenceArray<>(count);
-    next = new AtomicIntegerArray(count);
+    entries = new AtomicReferenceArray<>(count);
+    nextFree = new AtomicIntegerArray(count);
     for (int i = count - 1; i >= 0; i--) {
       push(i);
     }
   }
 
   /** Stores a request in a free slot, and returns the slot's number, or -1 if no slot is free. */
-  int take(Entry place) {
+  int allocate(Entry entry) {
     while (true) {
-      long head = first.get();
+      long head = freeHead.get();
       int number = (int) head;
       if (number == NONE) {
         return NONE;
       }
-      if (first.compareAndSet(head, changed(head, next.get(number)))) {
-        taken.incrementAndGet();
-        places.set(number, place);
+      if (freeHead.compareAndSet(head, nextHead(head, nextFree.get(number)))) {
+        usedCount.incrementAndGet();
+        entries.set(number, entry);
         return number;
       }
     }
@@ -62,37 +62,37 @@ final class AioRequestTable {
    * Removes and returns the request in a slot. The slot becomes available again when {@link #free}
    * is called.
    */
-  Entry get(int number) {
-    Entry place = places.getAndSet(number, null);
-    Invariant.check(place != null, "the request in slot %d completed twice", number);
-    return place;
+  Entry remove(int number) {
+    Entry entry = entries.getAndSet(number, null);
+    Invariant.check(entry != null, "the request in slot %d completed twice", number);
+    return entry;
   }
 
   /** Releases a slot, and returns the number of slots that are still in use. */
   int free(int number) {
     push(number);
-    return taken.decrementAndGet();
+    return usedCount.decrementAndGet();
   }
 
-  boolean isAnyFree() {
-    return (int) first.get() != NONE;
+  boolean hasFreeSlot() {
+    return (int) freeHead.get() != NONE;
   }
 
-  int taken() {
-    return taken.get();
+  int usedCount() {
+    return usedCount.get();
   }
 
   private void push(int number) {
     while (true) {
-      long head = first.get();
-      next.set(number, (int) head);
-      if (first.compareAndSet(head, changed(head, number))) {
+      long head = freeHead.get();
+      nextFree.set(number, (int) head);
+      if (freeHead.compareAndSet(head, nextHead(head, number))) {
         return;
       }
     }
   }
 
-  private static long changed(long head, int number) {
+  private static long nextHead(long head, int number) {
     return ((head >>> 32) + 1) << 32 | (number & 0xffffffffL);
   }
 }

@@ -40,9 +40,9 @@ final class AioSystemCalls {
   long call(int number, long a, long b, long c, long d, long e, long f) {
     try {
       long result = (long) SYSCALL.invokeExact(captured, (long) number, a, b, c, d, e, f);
-      return outcome(result);
+      return resultOrErrno(result);
     } catch (Throwable t) {
-      throw Libc.broken("syscall", t);
+      throw Libc.callFailure("syscall", t);
     }
   }
 
@@ -51,7 +51,7 @@ final class AioSystemCalls {
     return call(number, a, b, c, 0, 0, 0);
   }
 
-  private long outcome(long result) {
+  private long resultOrErrno(long result) {
     return result == -1 ? -(int) ERRNO.get(captured, 0L) : result;
   }
 }

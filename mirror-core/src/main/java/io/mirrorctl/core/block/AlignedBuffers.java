@@ -16,8 +16,9 @@ import java.util.concurrent.atomic.AtomicLong;
  * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle
  * buffers. Callers bound the number of buffers in use by limiting their requests in flight. If a
  * released buffer would exceed the limit for idle memory, the pool returns the buffer's memory to
- * the system immediately. The discarded buffer keeps its virtual address range until it is garbage collected. If faulty code still uses a discarded buffer, it reads zeroes and never
- * another user's data.
+ * the system immediately. The discarded buffer keeps its virtual address range until it is garbage
+ * collected. If faulty code still uses a discarded buffer, it reads zeroes and never another user's
+ * data.
  *
  * <p>Threading: thread-safe.
  */
@@ -26,9 +27,9 @@ public final class AlignedBuffers {
   public static final int ALIGNMENT = 4096;
 
   /** The maximum size of a buffer. */
-  public static final int LARGEST = 32 << 20;
+  public static final int MAX_BUFFER_BYTES = 32 << 20;
 
-  private static final int SMALLEST_SHIFT = 12;
+  private static final int MIN_SIZE_SHIFT = 12;
 
   /** The number of recently released buffers that the pool checks to detect a double release. */
   private static final int DOUBLE_RELEASE_CHECK_DEPTH = 256;
@@ -42,12 +43,12 @@ public final class AlignedBuffers {
   /**
    * Creates an empty pool.
    *
-   * @param mostIdleBytes the maximum amount of memory kept for reuse
+   * @param maxIdleBytes the maximum amount of memory kept for reuse
    */
-  public AlignedBuffers(long mostIdleBytes) {
-    this.maxIdleBytes = mostIdleBytes;
+  public AlignedBuffers(long maxIdleBytes) {
+    this.maxIdleBytes = maxIdleBytes;
     for (int i = 0; i < classes.length; i++) {
-      classes[i] = new SizeClass(1 << (SMALLEST_SHIFT + i));
+      classes[i] = new SizeClass(1 << (MIN_SIZE_SHIFT + i));
     }
   }
 
@@ -66,10 +67,11 @@ public final class AlignedBuffers {
    * Returns a big-endian buffer with {@code bytes} remaining from position 0. The buffer is not
    * cleared and may contain the data of its previous user.
    *
-   * @param bytes from 1 to {@link #LARGEST}
+   * @param bytes from 1 to {@link #MAX_BUFFER_BYTES}
    */
   public ByteBuffer acquire(int bytes) {
-    checkArgument(bytes > 0 && bytes <= LARGEST, "invalid size for a buffer of %s bytes", bytes);
+    checkArgument(
+        bytes > 0 && bytes <= MAX_BUFFER_BYTES, "invalid size for a buffer of %s bytes", bytes);
     SizeClass sizeClass = classOf(bytes);
     ByteBuffer buffer = sizeClass.pop();
     if (buffer == null) {
@@ -95,7 +97,7 @@ public final class AlignedBuffers {
         buffer.isDirect()
             && Integer.bitCount(bytes) == 1
             && bytes >= ALIGNMENT
-            && bytes <= LARGEST
+            && bytes <= MAX_BUFFER_BYTES
             && buffer.alignmentOffset(0, ALIGNMENT) == 0,
         "not a buffer of this pool: %s",
         buffer);
@@ -113,7 +115,7 @@ public final class AlignedBuffers {
   /** Frees the idle buffers that have not been needed since the previous call. */
   private void trim() {
     for (SizeClass sizeClass : classes) {
-      for (int left = sizeClass.spare(); left > 0; left--) {
+      for (int left = sizeClass.takeUnusedCount(); left > 0; left--) {
         ByteBuffer idle = sizeClass.pop();
         if (idle != null) {
           idleBytes.addAndGet(-sizeClass.bytes);
@@ -138,7 +140,7 @@ public final class AlignedBuffers {
 
   private SizeClass classOf(int bytes) {
     int shift = Integer.SIZE - Integer.numberOfLeadingZeros(bytes - 1);
-    return classes[Math.max(0, shift - SMALLEST_SHIFT)];
+    return classes[Math.max(0, shift - MIN_SIZE_SHIFT)];
   }
 
   /**
@@ -156,19 +158,19 @@ public final class AlignedBuffers {
 
     /**
      * The lowest value that the idle buffer count has reached since the last call to {@link
-     * #spare}.
+     * #takeUnusedCount}.
      */
     @GuardedBy("this")
-    private int fewest;
+    private int lowWaterMark;
 
     private SizeClass(int bytes) {
       this.bytes = bytes;
     }
 
     /** Returns the number of buffers that have stayed idle since this method was last called. */
-    private synchronized int spare() {
-      int spare = fewest;
-      fewest = count;
+    private synchronized int takeUnusedCount() {
+      int spare = lowWaterMark;
+      lowWaterMark = count;
       return spare;
     }
 
@@ -177,18 +179,18 @@ public final class AlignedBuffers {
         return null;
       }
       ByteBuffer top = idle[--count];
-      fewest = Math.min(fewest, count);
+      lowWaterMark = Math.min(lowWaterMark, count);
       idle[count] = null;
       return top;
     }
 
     @SuppressWarnings("ReferenceEquality") // The check compares identity, not content.
     private synchronized void push(ByteBuffer buffer) {
-      boolean twice = false;
+      boolean releasedTwice = false;
       for (int i = Math.max(0, count - DOUBLE_RELEASE_CHECK_DEPTH); i < count; i++) {
-        twice |= idle[i] == buffer;
+        releasedTwice |= idle[i] == buffer;
       }
-      Invariant.check(!twice, "a buffer of %d bytes was released twice", bytes);
+      Invariant.check(!releasedTwice, "a buffer of %d bytes was released twice", bytes);
       if (count == idle.length) {
         idle = Arrays.copyOf(idle, 2 * count);
       }

@@ -26,9 +26,9 @@ public interface Batch {
    * they keep their own queue of started transfers. The action runs only once, even if it is
    * registered several times.
    *
-   * @param begin the action, which must neither block nor throw
+   * @param action the action, which must neither block nor throw
    */
-  void onSubmit(Runnable begin);
+  void onSubmit(Runnable action);
 
   /** Starts all transfers that were added. The batch is then empty and may be filled again. */
   void submit();
@@ -48,11 +48,11 @@ public interface Batch {
    * of this method. If no transfer completes in time, another thread takes over running the
    * callbacks.
    *
-   * @param nanos how long to wait for a completion
+   * @param timeoutNanos how long to wait for a completion
    * @return whether the caller must call this method again, because no other thread delivers the
    *     remaining completions
    */
-  default boolean submitAndDeliverSome(long nanos) {
+  default boolean submitAndDeliverSome(long timeoutNanos) {
     submit();
     return false;
   }

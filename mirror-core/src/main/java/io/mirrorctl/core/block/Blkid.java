@@ -27,10 +27,10 @@ final class Blkid {
   private static final int MAX_SIGNATURES = 64;
 
   /**
-   * The suffix for the names of partition table types. It distinguishes a partition table
-   * type from a file system type with the same name.
+   * The suffix for the names of partition table types. It distinguishes a partition table type from
+   * a file system type with the same name.
    */
-  static final String PARTITIONS = " partition table";
+  static final String PARTITION_TABLE_SUFFIX = " partition table";
 
   private static final int SUPERBLOCK_TYPE = 1 << 5;
   private static final int SUPERBLOCK_MAGIC = 1 << 9;
@@ -73,12 +73,13 @@ final class Blkid {
             FunctionDescriptor.of(INT, POINTER, POINTER, POINTER, POINTER));
   }
 
-  private static MethodHandle link(SymbolLookup library, String name, FunctionDescriptor shape) {
+  private static MethodHandle link(
+      SymbolLookup library, String name, FunctionDescriptor descriptor) {
     MemorySegment symbol =
         library
             .find(name)
             .orElseThrow(() -> new IllegalArgumentException(LIBRARY + " has no " + name));
-    return Linker.nativeLinker().downcallHandle(symbol, shape);
+    return Linker.nativeLinker().downcallHandle(symbol, descriptor);
   }
 
   private static Optional<Blkid> load() {
@@ -100,7 +101,7 @@ final class Blkid {
    * and partition tables, as {@code wipefs} lists them. If probing fails partway, returns the
    * signatures found so far.
    */
-  List<String> types(int fd) {
+  List<String> probeTypes(int fd) {
     var types = new ArrayList<String>();
     MemorySegment probe = MemorySegment.NULL;
     try {
@@ -115,11 +116,11 @@ final class Blkid {
       }
       while (types.size() < MAX_SIGNATURES && (int) doProbe.invokeExact(probe) == 0) {
         String type = value(probe, "TYPE");
-        types.add(type.isEmpty() ? value(probe, "PTTYPE") + PARTITIONS : type);
+        types.add(type.isEmpty() ? value(probe, "PTTYPE") + PARTITION_TABLE_SUFFIX : type);
       }
       return types;
     } catch (Throwable t) {
-      throw Libc.broken("libblkid", t);
+      throw Libc.callFailure("libblkid", t);
     } finally {
       free(probe);
     }
@@ -148,7 +149,7 @@ final class Blkid {
       try {
         freeProbe.invokeExact(probe);
       } catch (Throwable t) {
-        throw Libc.broken("blkid_free_probe", t);
+        throw Libc.callFailure("blkid_free_probe", t);
       }
     }
   }

@@ -116,11 +116,11 @@ public interface BlockDevice extends Closeable {
      * Changes the range's data in place in the given buffer. This method is called once, and other
      * users of the range wait until it returns.
      *
-     * @param held the whole range, from position 0 to the limit; the position and limit after the
+     * @param data the whole range, from position 0 to the limit; the position and limit after the
      *     call are ignored
      * @return false if nothing should be written
      */
-    boolean apply(ByteBuffer held) throws IOException;
+    boolean apply(ByteBuffer data) throws IOException;
   }
 
   /** Returns when every write that returned before this call is on stable storage. */

@@ -23,10 +23,10 @@ import java.util.function.BooleanSupplier;
 final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
 
-  private final DiskDiscardCapabilities queue;
+  private final DiskDiscardCapabilities capabilities;
 
-  BlockDeviceThinProvisioning(DiskDiscardCapabilities queue) {
-    this.queue = queue;
+  BlockDeviceThinProvisioning(DiskDiscardCapabilities capabilities) {
+    this.capabilities = capabilities;
   }
 
   /**
@@ -34,12 +34,12 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
    * only through TRIM, the operations use TRIM.
    */
   static ThinProvisioningOperations of(FileStatus device, DeviceAccess access, DiskCalls calls) {
-    DiskDiscardCapabilities queue = DiskDiscardCapabilities.of(device);
+    DiskDiscardCapabilities capabilities = DiskDiscardCapabilities.of(device);
     return of(
-        queue,
+        capabilities,
         access,
-        queue.scsi()
-            ? () -> ScsiCapacity.promisesZeroes(calls)
+        capabilities.scsi()
+            ? () -> ScsiCapacity.unmappedReadsAsZero(calls)
             : () -> ThinVolumeDetector.isZeroingThinVolume(device));
   }
 
@@ -51,11 +51,11 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
    * access to the disk.
    */
   static ThinProvisioningOperations of(
-      DiskDiscardCapabilities queue, DeviceAccess access, BooleanSupplier readsZeroes) {
-    var disk = new BlockDeviceThinProvisioning(queue);
+      DiskDiscardCapabilities capabilities, DeviceAccess access, BooleanSupplier readsZeroes) {
+    var disk = new BlockDeviceThinProvisioning(capabilities);
     return access instanceof DeviceAccess.Exclusive
-            && queue.discards()
-            && !queue.givesBack()
+            && capabilities.supportsDiscard()
+            && !capabilities.zeroingUnmaps()
             && readsZeroes.getAsBoolean()
         ? new DiscardBasedThinProvisioning(disk, readsZeroes, DiscardBasedThinProvisioning::trim)
         : disk;
@@ -64,10 +64,10 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   @Override
   public Set<DeviceFeature> features() {
     Set<DeviceFeature> features = EnumSet.noneOf(DeviceFeature.class);
-    if (queue.zeroes()) {
+    if (capabilities.supportsWriteZeroes()) {
       features.add(DeviceFeature.FAST_ZEROES);
     }
-    if (queue.givesBack()) {
+    if (capabilities.zeroingUnmaps()) {
       features.add(DeviceFeature.DISCARD);
       features.add(DeviceFeature.DISCARD_ZEROES);
     }
@@ -76,7 +76,7 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
 
   @Override
   public int discard(int fd, long offset, long length) {
-    return queue.givesBack() ? Libc.fallocate(fd, PUNCH, offset, length) : 0;
+    return capabilities.zeroingUnmaps() ? Libc.fallocate(fd, PUNCH, offset, length) : 0;
   }
 
   @Override
@@ -88,14 +88,14 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
       result = Libc.fallocate(fd, PUNCH, offset, length);
     }
     boolean mayBeSlow = !options.contains(WriteOption.FAST_ONLY);
-    if (Errno.EOPNOTSUPP.is(result) && (queue.zeroes() || mayBeSlow)) {
+    if (Errno.EOPNOTSUPP.is(result) && (capabilities.supportsWriteZeroes() || mayBeSlow)) {
       result = zeroRange(fd, offset, length);
     }
     return result;
   }
 
   private static int zeroRange(int fd, long offset, long length) throws DeviceException {
-    long step = LeaseCheckedWrite.current().isPresent() ? LeaseCheckedWrite.STEP : length;
+    long step = LeaseCheckedWrite.current().isPresent() ? LeaseCheckedWrite.MAX_STEP_BYTES : length;
     int result = 0;
     for (long done = 0; done < length && result == 0; done += step) {
       LeaseCheckedWrite.check();

@@ -15,22 +15,22 @@ import java.util.function.LongSupplier;
  */
 final class BlockingFileIo {
   /** The size of the pieces in which unaligned buffers are copied and zeroes are written. */
-  private static final int PIECE = 1 << 20;
+  private static final int PIECE_BYTES = 1 << 20;
 
   private static final MemorySegment ZEROES =
-      MemorySegment.ofBuffer(new AlignedBuffers(0).acquire(PIECE)).asReadOnly();
+      MemorySegment.ofBuffer(new AlignedBuffers(0).acquire(PIECE_BYTES)).asReadOnly();
 
   private final String name;
   private final OpenDeviceFile file;
   private final LongSupplier sizeBytes;
 
   /** Whether RWF_DSYNC works for this file, as far as is known. */
-  private volatile boolean durableWrites;
+  private volatile boolean supportsDsync;
 
-  private final Object syncing = new Object();
+  private final Object syncLock = new Object();
 
-  @GuardedBy("syncing")
-  private DeviceException failedSync;
+  @GuardedBy("syncLock")
+  private DeviceException syncFailure;
 
   /**
    * Creates an instance for an open file.
@@ -41,12 +41,12 @@ final class BlockingFileIo {
     this.name = name;
     this.file = file;
     this.sizeBytes = sizeBytes;
-    this.durableWrites = file.durableWrites();
+    this.supportsDsync = file.durableWrites();
   }
 
   /** Returns whether a write can be made durable without a separate flush, as far as is known. */
-  boolean hasDurableWrites() {
-    return durableWrites;
+  boolean supportsDsync() {
+    return supportsDsync;
   }
 
   void read(int fd, ByteBuffer into, long offset) throws DeviceException {
@@ -67,8 +67,8 @@ final class BlockingFileIo {
 
   /** Writes explicit zeroes, for storage that has no other way to zero a range. */
   void writeZeroes(int fd, long offset, long length) throws DeviceException {
-    for (long done = 0; done < length; done += PIECE) {
-      long piece = Math.min(PIECE, length - done);
+    for (long done = 0; done < length; done += PIECE_BYTES) {
+      long piece = Math.min(PIECE_BYTES, length - done);
       writeFully(fd, ZEROES.asSlice(0, piece), offset + done, false);
     }
   }
@@ -83,19 +83,19 @@ final class BlockingFileIo {
       checkSync(Libc.fdatasync(fd));
       return;
     }
-    synchronized (syncing) {
-      if (failedSync != null) {
+    synchronized (syncLock) {
+      if (syncFailure != null) {
         throw new DeviceException(
-            failedSync.failure(),
+            syncFailure.failure(),
             ("an earlier flush of %s failed, and it is not known which writes were lost:"
                     + " reopen the disk")
                 .formatted(name),
-            failedSync);
+            syncFailure);
       }
       try {
         checkSync(Libc.fdatasync(fd));
       } catch (DeviceException e) {
-        failedSync = e;
+        syncFailure = e;
         throw e;
       }
     }
@@ -107,25 +107,25 @@ final class BlockingFileIo {
     while (done < length) {
       MemorySegment rest = done == 0 ? into : into.asSlice(done);
       long count = Libc.pread(fd, rest, offset + done);
-      check(count, "pread", length - done, offset + done);
-      long whole = wholeUnits(count, length - done);
-      if (whole == 0) {
+      checkResult(count, "pread", length - done, offset + done);
+      long transferred = alignShortTransfer(count, length - done);
+      if (transferred == 0) {
         throw new DeviceException(
             IoFailure.GONE,
             "%s ends at %d but had %d bytes when it was opened; it may have been truncated"
                 .formatted(name, offset + done + count, sizeBytes.getAsLong()));
       }
-      done += whole;
+      done += transferred;
     }
   }
 
   private void readByCopy(int fd, ByteBuffer into, long offset) throws DeviceException {
     int length = into.remaining();
     int start = into.position();
-    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE));
+    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE_BYTES));
     try {
-      for (int done = 0; done < length; done += PIECE) {
-        int piece = Math.min(PIECE, length - done);
+      for (int done = 0; done < length; done += PIECE_BYTES) {
+        int piece = Math.min(PIECE_BYTES, length - done);
         copy.limit(piece);
         readFully(fd, MemorySegment.ofBuffer(copy), offset + done);
         into.put(start + done, copy, 0, piece);
@@ -138,31 +138,31 @@ final class BlockingFileIo {
   private void writeFully(int fd, MemorySegment from, long offset, boolean durable)
       throws DeviceException {
     long length = from.byteSize();
-    boolean byFlag = durable && durableWrites;
+    boolean useDsync = durable && supportsDsync;
     long done = 0;
     while (done < length) {
       MemorySegment rest = done == 0 ? from : from.asSlice(done);
       LeaseCheckedWrite.check();
       long count =
-          byFlag
+          useDsync
               ? Libc.pwriteDurably(fd, rest, offset + done)
               : Libc.pwrite(fd, rest, offset + done);
-      if (byFlag && (Errno.EOPNOTSUPP.is(count) || Errno.ENOSYS.is(count))) {
-        durableWrites = false; // The kernel is old, or a sandbox does not support the call.
-        byFlag = false;
+      if (useDsync && (Errno.EOPNOTSUPP.is(count) || Errno.ENOSYS.is(count))) {
+        supportsDsync = false; // The kernel is old, or a sandbox does not support the call.
+        useDsync = false;
         continue;
       }
-      check(count, "pwrite", length - done, offset + done);
-      long whole = wholeUnits(count, length - done);
-      if (whole == 0) {
+      checkResult(count, "pwrite", length - done, offset + done);
+      long transferred = alignShortTransfer(count, length - done);
+      if (transferred == 0) {
         throw new DeviceException(
             IoFailure.OTHER,
             "cannot write %d bytes at offset %d of %s: only %d were written"
                 .formatted(length - done, offset + done, name, count));
       }
-      done += whole;
+      done += transferred;
     }
-    if (durable && !byFlag) {
+    if (durable && !useDsync) {
       sync(fd);
     }
   }
@@ -171,11 +171,11 @@ final class BlockingFileIo {
       throws DeviceException {
     int length = from.remaining();
     int start = from.position();
-    boolean onePiece = length <= PIECE;
-    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE));
+    boolean onePiece = length <= PIECE_BYTES;
+    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE_BYTES));
     try {
-      for (int done = 0; done < length; done += PIECE) {
-        int piece = Math.min(PIECE, length - done);
+      for (int done = 0; done < length; done += PIECE_BYTES) {
+        int piece = Math.min(PIECE_BYTES, length - done);
         copy.limit(piece).put(0, from, start + done, piece);
         writeFully(fd, MemorySegment.ofBuffer(copy), offset + done, durable && onePiece);
       }
@@ -191,8 +191,8 @@ final class BlockingFileIo {
    * Rounds a short transfer down to a whole unit, because direct I/O cannot resume at an unaligned
    * offset.
    */
-  private long wholeUnits(long count, long wanted) {
-    return count == wanted ? count : count - count % file.minimum();
+  private long alignShortTransfer(long count, long wanted) {
+    return count == wanted ? count : count - count % file.minBlockBytes();
   }
 
   private void checkSync(int result) throws DeviceException {
@@ -201,7 +201,7 @@ final class BlockingFileIo {
     }
   }
 
-  void check(long result, String call, long length, long offset) throws DeviceException {
+  void checkResult(long result, String call, long length, long offset) throws DeviceException {
     if (result < 0) {
       throw Errno.exception(result, describe(call, length, offset));
     }

@@ -8,9 +8,11 @@ import java.util.function.BooleanSupplier;
  * write can be delayed, for example by other requests for the same range. During the delay, the
  * client may give up on the connection, resend the write on another one, and then write newer data.
  *
- * <p>A write that a thread executes with {@link #run} first locks its range. The array runs this check as the last step before the write starts, when nothing else can delay it. Once a write has
+ * <p>A write that a thread executes with {@link #run} first locks its range. The array runs this
+ * check as the last step before the write starts, when nothing else can delay it. Once a write has
  * passed the check, newer writes wait for it to complete. A long range of zeroes is written in
- * pieces, with a check before each piece. For asynchronous transfers, {@link Transfer#mayBegin} performs the check.
+ * pieces, with a check before each piece. For asynchronous transfers, {@link Transfer#mayBegin}
+ * performs the check.
  */
 public final class ClientLivenessCheck {
   private static final ScopedValue<ClientLivenessCheck> CURRENT = ScopedValue.newInstance();
@@ -47,7 +49,8 @@ public final class ClientLivenessCheck {
   /**
    * Runs a request on the calling thread.
    *
-   * @throws ExpiredException if the request tried to modify data after the client had abandoned the connection
+   * @throws ExpiredException if the request tried to modify data after the client had abandoned the
+   *     connection
    */
   public <T> T run(Request<T> request) throws IOException {
     return ScopedValue.where(CURRENT, this).call(request::run);

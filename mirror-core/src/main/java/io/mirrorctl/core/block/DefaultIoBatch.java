@@ -13,9 +13,9 @@ final class DefaultIoBatch implements Batch {
   }
 
   @Override
-  public void onSubmit(Runnable begin) {
-    if (!hooks.contains(begin)) { // The list is short, because there are few devices.
-      hooks.add(begin);
+  public void onSubmit(Runnable action) {
+    if (!hooks.contains(action)) { // The list is short, because there are few devices.
+      hooks.add(action);
     }
   }
 

@@ -59,8 +59,8 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   }
 
   @Override
-  public boolean isInDoubt() {
-    return device instanceof VolatileCacheDevice disk && disk.isInDoubt();
+  public boolean hasWritesInDoubt() {
+    return device instanceof VolatileCacheDevice disk && disk.hasWritesInDoubt();
   }
 
   @Override
@@ -69,21 +69,21 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   }
 
   @Override
-  public Optional<DiskServerSessionRecovery> sessions() {
-    return device instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
+  public Optional<DiskServerSessionRecovery> sessionRecovery() {
+    return device instanceof VolatileCacheDevice disk ? disk.sessionRecovery() : Optional.empty();
   }
 
   @Override
-  public void setAdmission(Admission admission) {
+  public void setConnectionCheck(ConnectionCheck check) {
     if (device instanceof VolatileCacheDevice disk) {
-      disk.setAdmission(admission);
+      disk.setConnectionCheck(check);
     }
   }
 
   @Override
-  public void onShutdown(DiskServerShutdownListener listener) {
+  public void setShutdownListener(DiskServerShutdownListener listener) {
     if (device instanceof VolatileCacheDevice disk) {
-      disk.onShutdown(listener);
+      disk.setShutdownListener(listener);
     }
   }
 

@@ -6,7 +6,8 @@ import static com.google.common.base.Preconditions.checkArgument;
  * The mode in which a file or block device is opened, which determines who else may use it at the
  * same time.
  *
- * <p>Opening a device for writing places a lock on it, called a claim. The claim is visible to every process on the host that uses this class, even if it opens the file by another path. On
+ * <p>Opening a device for writing places a lock on it, called a claim. The claim is visible to
+ * every process on the host that uses this class, even if it opens the file by another path. On
  * network file systems with locking, a claim is also visible on other hosts. A claim ends when the
  * device is closed or its process dies. Closing another descriptor of the same file does not end
  * the claim. A block device is claimed through its device file. One device can have several device

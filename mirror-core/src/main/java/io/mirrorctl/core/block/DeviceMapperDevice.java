@@ -22,23 +22,23 @@ record DeviceMapperDevice(int major, int minor) {
   private static final long TABLE_STATUS = 0xc138fd0cL;
 
   /** DM_STATUS_TABLE_FLAG, which requests the table itself rather than its runtime status. */
-  private static final int TABLE = 1 << 4;
+  private static final int TABLE_FLAG = 1 << 4;
 
   /** DM_BUFFER_FULL_FLAG, which indicates that the response did not fit in the buffer. */
   private static final int BUFFER_FULL = 1 << 8;
 
   private static final int HEADER_BYTES = 312;
-  private static final int ANSWER_BYTES = 64 << 10;
+  private static final int RESPONSE_BYTES = 64 << 10;
 
-  private static final int AT_SIZE = 12;
-  private static final int AT_START = 16;
-  private static final int AT_COUNT = 20;
-  private static final int AT_FLAGS = 28;
-  private static final int AT_DEVICE = 40;
+  private static final int SIZE_OFFSET = 12;
+  private static final int START_OFFSET = 16;
+  private static final int COUNT_OFFSET = 20;
+  private static final int FLAGS_OFFSET = 28;
+  private static final int DEVICE_OFFSET = 40;
 
   private static final int TARGET_BYTES = 40;
-  private static final int AT_NEXT = 20;
-  private static final int AT_TYPE = 24;
+  private static final int NEXT_OFFSET = 20;
+  private static final int TYPE_OFFSET = 24;
   private static final int TYPE_BYTES = 16;
 
   /**
@@ -77,12 +77,14 @@ record DeviceMapperDevice(int major, int minor) {
       return ImmutableList.of();
     }
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment memory = arena.allocate(ANSWER_BYTES, 8);
-      ByteBuffer question = memory.asByteBuffer().order(ByteOrder.nativeOrder());
-      question.putInt(0, 4); // The major version of the interface.
-      question.putInt(AT_SIZE, ANSWER_BYTES).putInt(AT_START, HEADER_BYTES);
-      question.putInt(AT_FLAGS, TABLE).putLong(AT_DEVICE, number());
-      return Libc.ioctl(control, TABLE_STATUS, memory) < 0 ? ImmutableList.of() : targets(question);
+      MemorySegment memory = arena.allocate(RESPONSE_BYTES, 8);
+      ByteBuffer buffer = memory.asByteBuffer().order(ByteOrder.nativeOrder());
+      buffer.putInt(0, 4); // The major version of the interface.
+      buffer.putInt(SIZE_OFFSET, RESPONSE_BYTES).putInt(START_OFFSET, HEADER_BYTES);
+      buffer.putInt(FLAGS_OFFSET, TABLE_FLAG).putLong(DEVICE_OFFSET, number());
+      return Libc.ioctl(control, TABLE_STATUS, memory) < 0
+          ? ImmutableList.of()
+          : parseTargets(buffer);
     } finally {
       Libc.close(control);
     }
@@ -96,30 +98,31 @@ record DeviceMapperDevice(int major, int minor) {
   /**
    * Parses the targets in a DM_TABLE_STATUS response.
    *
-   * @param answer the whole response, in native byte order
+   * @param response the whole response, in native byte order
    * @return the targets, or an empty list if the response is truncated or invalid
    */
-  static ImmutableList<Target> targets(ByteBuffer answer) {
-    if (answer.capacity() < HEADER_BYTES || (answer.getInt(AT_FLAGS) & BUFFER_FULL) != 0) {
+  static ImmutableList<Target> parseTargets(ByteBuffer response) {
+    if (response.capacity() < HEADER_BYTES || (response.getInt(FLAGS_OFFSET) & BUFFER_FULL) != 0) {
       return ImmutableList.of();
     }
-    long first = Integer.toUnsignedLong(answer.getInt(AT_START));
-    long end = Math.min(answer.capacity(), Integer.toUnsignedLong(answer.getInt(AT_SIZE)));
-    int count = answer.getInt(AT_COUNT);
+    long first = Integer.toUnsignedLong(response.getInt(START_OFFSET));
+    long end = Math.min(response.capacity(), Integer.toUnsignedLong(response.getInt(SIZE_OFFSET)));
+    int count = response.getInt(COUNT_OFFSET);
     var targets = ImmutableList.<Target>builder();
     long at = first;
     for (int i = 0; i < count; i++) {
       if (at < HEADER_BYTES || at > end - TARGET_BYTES) {
         return ImmutableList.of();
       }
-      int place = (int) at;
-      long next = first + Integer.toUnsignedLong(answer.getInt(place + AT_NEXT));
+      int targetOffset = (int) at;
+      long next = first + Integer.toUnsignedLong(response.getInt(targetOffset + NEXT_OFFSET));
       long limit = Math.min(next, end);
       if (limit < at + TARGET_BYTES) {
         return ImmutableList.of();
       }
-      String type = text(answer, place + AT_TYPE, place + AT_TYPE + TYPE_BYTES);
-      String arguments = text(answer, place + TARGET_BYTES, (int) limit);
+      String type =
+          readString(response, targetOffset + TYPE_OFFSET, targetOffset + TYPE_OFFSET + TYPE_BYTES);
+      String arguments = readString(response, targetOffset + TARGET_BYTES, (int) limit);
       targets.add(
           new Target(
               type,
@@ -130,13 +133,13 @@ record DeviceMapperDevice(int major, int minor) {
   }
 
   /** Returns the text up to the first zero byte. */
-  private static String text(ByteBuffer answer, int start, int end) {
+  private static String readString(ByteBuffer response, int start, int end) {
     int length = 0;
-    while (start + length < end && answer.get(start + length) != 0) {
+    while (start + length < end && response.get(start + length) != 0) {
       length++;
     }
     byte[] bytes = new byte[length];
-    answer.get(start, bytes);
+    response.get(start, bytes);
     return new String(bytes, StandardCharsets.ISO_8859_1);
   }
 }

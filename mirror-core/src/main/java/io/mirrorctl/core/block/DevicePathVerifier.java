@@ -14,30 +14,30 @@ import java.util.Optional;
  */
 final class DevicePathVerifier {
   /** The suffix that the kernel appends to the name of an open file that has been unlinked. */
-  private static final String DELETED = " (deleted)";
+  private static final String DELETED_SUFFIX = " (deleted)";
 
   private static final int TMPFS_MAGIC = 0x01021994;
   private static final int RAMFS_MAGIC = 0x858458f6;
   private static final int RAM_DISK_MAJOR = 1;
 
   private final Path path;
-  private final FileStatus opened;
+  private final FileStatus statusAtOpen;
   private final int descriptor;
   private final boolean readOnly;
 
   /**
-   * Whether the access(2) system call reported the file as accessible when it was opened. The
-   * value is false if the process needed a Linux capability to open the file, because access(2)
-   * ignores capabilities.
+   * Whether the access(2) system call reported the file as accessible when it was opened. The value
+   * is false if the process needed a Linux capability to open the file, because access(2) ignores
+   * capabilities.
    */
-  private final boolean wasPermitted;
+  private final boolean wasAccessible;
 
   DevicePathVerifier(Path path, OpenDeviceFile file, boolean readOnly) {
     this.path = path.toAbsolutePath();
-    this.opened = file.status();
+    this.statusAtOpen = file.status();
     this.descriptor = file.descriptor();
     this.readOnly = readOnly;
-    this.wasPermitted = isPermitted();
+    this.wasAccessible = isAccessible();
   }
 
   /**
@@ -45,16 +45,18 @@ final class DevicePathVerifier {
    */
   Optional<String> check() throws IOException {
     Optional<FileStatus> found = FileStatus.find(path);
-    if (found.filter(this::isOpened).isEmpty()) {
+    if (found.filter(this::matchesOpenFile).isEmpty()) {
       return Optional.of(
-          opened.isBlockDevice() ? describeLostDevice() : describeLostFile(found.isPresent()));
+          statusAtOpen.isBlockDevice()
+              ? describeLostDevice()
+              : describeLostFile(found.isPresent()));
     }
-    if (wasPermitted && !isPermitted()) {
+    if (wasAccessible && !isAccessible()) {
       return Optional.of(
           "%s can no longer be opened by this process. Restore its owner, mode and attributes."
               .formatted(path));
     }
-    if (opened.isBlockDevice()) {
+    if (statusAtOpen.isBlockDevice()) {
       return checkBackingFile();
     }
     // A bind mount, such as a container's volume, still leads to a file whose original path has
@@ -66,8 +68,8 @@ final class DevicePathVerifier {
 
   /** Returns whether the open file is on tmpfs or ramfs, or is a RAM disk or a zram device. */
   boolean isInMemory() {
-    if (opened.isBlockDevice()) {
-      return opened.deviceMajor() == RAM_DISK_MAJOR
+    if (statusAtOpen.isBlockDevice()) {
+      return statusAtOpen.deviceMajor() == RAM_DISK_MAJOR
           || Files.exists(Path.of("/sys/dev/block", deviceNumber(), "comp_algorithm"));
     }
     int magic = (int) Libc.fileSystemMagic(descriptor);
@@ -75,12 +77,12 @@ final class DevicePathVerifier {
   }
 
   Optional<SparseFileSpaceUsage> space() throws IOException {
-    return opened.isRegularFile() && !readOnly
-        ? SparseFileSpaceUsage.of(path, opened)
+    return statusAtOpen.isRegularFile() && !readOnly
+        ? SparseFileSpaceUsage.of(path, statusAtOpen)
         : Optional.empty();
   }
 
-  private boolean isPermitted() {
+  private boolean isAccessible() {
     return Files.isReadable(path) && (readOnly || Files.isWritable(path));
   }
 
@@ -88,10 +90,10 @@ final class DevicePathVerifier {
    * Returns whether the path still leads to the open file. Block devices are compared by device
    * number, because udev may recreate a device node.
    */
-  private boolean isOpened(FileStatus found) {
-    return opened.isBlockDevice()
-        ? found.isBlockDevice() && found.device() == opened.device()
-        : found.isSameFile(opened);
+  private boolean matchesOpenFile(FileStatus found) {
+    return statusAtOpen.isBlockDevice()
+        ? found.isBlockDevice() && found.device() == statusAtOpen.device()
+        : found.isSameFile(statusAtOpen);
   }
 
   private Path currentName() throws IOException {
@@ -104,15 +106,15 @@ final class DevicePathVerifier {
    */
   private static boolean isUnlinked(Path name) {
     String last = String.valueOf(name.getFileName());
-    return last.endsWith(DELETED) || last.matches("[.](nfs|fuse_hidden)[0-9a-f]+");
+    return last.endsWith(DELETED_SUFFIX) || last.matches("[.](nfs|fuse_hidden)[0-9a-f]+");
   }
 
-  private String describeLostFile(boolean occupied) throws IOException {
+  private String describeLostFile(boolean pathExists) throws IOException {
     Path current = currentName();
     if (isUnlinked(current)) {
-      return describeDeleted(occupied ? "replaced by another file" : "deleted");
+      return describeDeleted(pathExists ? "replaced by another file" : "deleted");
     }
-    if (FileStatus.find(current).filter(this::isOpened).isEmpty()) {
+    if (FileStatus.find(current).filter(this::matchesOpenFile).isEmpty()) {
       return "%s no longer leads to the open file: a mount hides it, its file system was unmounted, or a directory is inaccessible. Undo that change."
           .formatted(path);
     }
@@ -143,18 +145,18 @@ final class DevicePathVerifier {
     if (!Files.exists(attribute)) {
       return Optional.empty();
     }
-    return Optional.of(SizeLimitedFileIo.onlyLine(SizeLimitedFileIo.readText(attribute)))
-        .filter(file -> file.endsWith(DELETED))
+    return Optional.of(SizeLimitedFileIo.stripLine(SizeLimitedFileIo.readText(attribute)))
+        .filter(file -> file.endsWith(DELETED_SUFFIX))
         .map(file ->
             "%s is backed by %s, and its data will be lost when the loop device is detached."
                 .formatted(path, file));
   }
 
   private String deviceNumber() {
-    return opened.deviceMajor() + ":" + opened.deviceMinor();
+    return statusAtOpen.deviceMajor() + ":" + statusAtOpen.deviceMinor();
   }
 
   private static String quote(Path word) {
-    return ShellQuoter.of(word.toString());
+    return ShellQuoter.quote(word.toString());
   }
 }

@@ -12,7 +12,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A helper that finds out what is using a file or disk, for the error message when it cannot be locked.
+ * A helper that finds out what is using a file or disk, for the error message when it cannot be
+ * locked.
  *
  * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
  * this container may see. If no user is listed there, the file or disk may still be in use.
@@ -27,19 +28,19 @@ final class DeviceUserFinder {
    * Returns the error message for a file that cannot be opened for writing because another user
    * holds a lock on it.
    */
-  static String of(FileStatus file, String name) {
+  static String fileInUseMessage(FileStatus file, String name) {
     List<String> holders = FileLockHolderFinder.find(PROC, file.inode());
     if (holders.isEmpty()) {
       return name
           + " is in use by another program or node that cannot be identified from"
           + " here; first stop the array or virtual machine that is using it";
     }
-    boolean own = holders.contains(FileLockHolderFinder.OWN);
+    boolean heldBySelf = holders.contains(FileLockHolderFinder.THIS_PROCESS);
     return "%s is in use by %s; stop that first%s"
         .formatted(
             name,
             String.join(", ", holders),
-            own
+            heldBySelf
                 ? ", or if the disk was just removed, wait for its outstanding"
                     + " requests to complete"
                 : " (for an array of another node, run mirrorctl stop NAME there)");
@@ -47,25 +48,25 @@ final class DeviceUserFinder {
 
   /** Returns whether the block device is mounted, or is part of another block device. */
   static boolean isMountedOrHeld(FileStatus device) {
-    return !mounts(number(device)).isEmpty() || !holders(device).isEmpty();
+    return !mounts(deviceNumber(device)).isEmpty() || !holders(device).isEmpty();
   }
 
-  private static String number(FileStatus device) {
+  private static String deviceNumber(FileStatus device) {
     return device.deviceMajor() + ":" + device.deviceMinor();
   }
 
   private static List<String> holders(FileStatus device) {
-    return names(Path.of("/sys/dev/block", number(device), "holders"));
+    return listNames(Path.of("/sys/dev/block", deviceNumber(device), "holders"));
   }
 
   /** Returns the error message for a block device that could not be opened exclusively. */
-  static String ofBlockDevice(FileStatus device, String name) {
+  static String deviceInUseMessage(FileStatus device, String name) {
     List<String> uses = new ArrayList<>();
-    for (String mount : mounts(number(device))) {
+    for (String mount : mounts(deviceNumber(device))) {
       uses.add("mounted at " + mount);
     }
-    List<String> above = holders(device);
-    above.forEach(holder -> uses.add("part of " + holder));
+    List<String> stackedDevices = holders(device);
+    stackedDevices.forEach(holder -> uses.add("part of " + holder));
     uses.addAll(
         FileLockHolderFinder.find(PROC, device.inode()).stream()
             .map(h -> "in use by " + h)
@@ -74,16 +75,16 @@ final class DeviceUserFinder {
         .formatted(
             name,
             uses.isEmpty() ? "it is mounted or in use" : String.join(", ", uses),
-            releaseAdvice(above));
+            releaseAdvice(stackedDevices));
   }
 
   /**
    * Returns advice on how to release a block device.
    *
-   * @param above the block devices that are built on top of it
+   * @param stackedDevices the block devices that are built on top of it
    */
-  static String releaseAdvice(List<String> above) {
-    return above.stream()
+  static String releaseAdvice(List<String> stackedDevices) {
+    return stackedDevices.stream()
         .filter(holder -> holder.startsWith("md"))
         .findFirst()
         .map(array ->
@@ -95,7 +96,7 @@ final class DeviceUserFinder {
   }
 
   /** Returns the writable loop device that is attached to the file through this path, if any. */
-  static Optional<String> loopDeviceOver(Path file) {
+  static Optional<String> findLoopDevice(Path file) {
     String real;
     try {
       real = file.toRealPath().toString();
@@ -103,10 +104,10 @@ final class DeviceUserFinder {
       return Optional.empty();
     }
     Path disks = Path.of("/sys/block");
-    for (String disk : names(disks)) {
+    for (String disk : listNames(disks)) {
       if (disk.startsWith("loop")
-          && text(disks.resolve(disk).resolve("loop/backing_file")).strip().equals(real)
-          && text(disks.resolve(disk).resolve("ro")).strip().equals("0")) {
+          && readOrEmpty(disks.resolve(disk).resolve("loop/backing_file")).strip().equals(real)
+          && readOrEmpty(disks.resolve(disk).resolve("ro")).strip().equals("0")) {
         return Optional.of("/dev/" + disk);
       }
     }
@@ -115,7 +116,7 @@ final class DeviceUserFinder {
 
   private static List<String> mounts(String number) {
     List<String> found = new ArrayList<>();
-    for (String line : text(PROC.resolve("self/mountinfo")).lines().toList()) {
+    for (String line : readOrEmpty(PROC.resolve("self/mountinfo")).lines().toList()) {
       List<String> fields = FIELDS.splitToList(line);
       if (fields.size() > 4 && fields.get(2).equals(number)) {
         found.add(
@@ -125,7 +126,7 @@ final class DeviceUserFinder {
     return found;
   }
 
-  static List<String> names(Path directory) {
+  static List<String> listNames(Path directory) {
     List<String> names = new ArrayList<>();
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory)) {
       entries.forEach(entry -> names.add(entry.getFileName().toString()));
@@ -135,7 +136,7 @@ final class DeviceUserFinder {
     return names;
   }
 
-  static String text(Path file) {
+  static String readOrEmpty(Path file) {
     try {
       return Files.readString(file, StandardCharsets.ISO_8859_1);
     } catch (IOException e) {

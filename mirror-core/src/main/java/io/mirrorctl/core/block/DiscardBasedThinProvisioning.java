@@ -30,9 +30,9 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
    * The granularity at which zeroes are written, equal to the smallest block size that a thin pool
    * can have.
    */
-  private static final int PIECE = 64 << 10;
+  private static final int PIECE_BYTES = 64 << 10;
 
-  private static final MemorySegment ZEROES = Arena.global().allocate(PIECE).asReadOnly();
+  private static final MemorySegment ZEROES = Arena.global().allocate(PIECE_BYTES).asReadOnly();
 
   private final BlockDeviceThinProvisioning disk;
   private final BooleanSupplier readsZeroes;
@@ -70,7 +70,7 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
       return Errno.EOPNOTSUPP.result();
     }
     int result = trim.run(fd, offset, length);
-    return result < 0 ? result : zeroTheRest(fd, offset, offset + length);
+    return result < 0 ? result : zeroRemainingData(fd, offset, offset + length);
   }
 
   /** Trims a range with the kernel's generic ioctl for block devices. */
@@ -96,13 +96,13 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
     return disk.extents(fd, offset, length);
   }
 
-  private static int zeroTheRest(int fd, long start, long end) {
+  private static int zeroRemainingData(int fd, long start, long end) {
     ByteBuffer buffer = AlignedBuffers.shared().acquire(READ_BYTES);
     try {
       MemorySegment memory = MemorySegment.ofBuffer(buffer);
       int result = 0;
-      for (long at = start; at < end && result == 0; at = endOf(at, end, READ_BYTES)) {
-        result = zeroTheRest(fd, at, memory.asSlice(0, endOf(at, end, READ_BYTES) - at));
+      for (long at = start; at < end && result == 0; at = pieceEnd(at, end, READ_BYTES)) {
+        result = zeroRemainingData(fd, at, memory.asSlice(0, pieceEnd(at, end, READ_BYTES) - at));
       }
       return result;
     } finally {
@@ -110,12 +110,12 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
     }
   }
 
-  private static int zeroTheRest(int fd, long start, MemorySegment memory) {
+  private static int zeroRemainingData(int fd, long start, MemorySegment memory) {
     long end = start + memory.byteSize();
     long read = start + Libc.pread(fd, memory, start);
     int result = 0;
-    for (long at = start; at < end && result == 0; at = endOf(at, end, PIECE)) {
-      long next = endOf(at, end, PIECE);
+    for (long at = start; at < end && result == 0; at = pieceEnd(at, end, PIECE_BYTES)) {
+      long next = pieceEnd(at, end, PIECE_BYTES);
       if (next > read || !isZero(memory.asSlice(at - start, next - at))) {
         result = Libc.fallocate(fd, FALLOC_ZERO_RANGE | FALLOC_KEEP_SIZE, at, next - at);
       }
@@ -127,7 +127,7 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
     return ZEROES.asSlice(0, memory.byteSize()).mismatch(memory) < 0;
   }
 
-  private static long endOf(long at, long end, int size) {
+  private static long pieceEnd(long at, long end, int size) {
     return Math.min(end, (at / size + 1) * size);
   }
 }

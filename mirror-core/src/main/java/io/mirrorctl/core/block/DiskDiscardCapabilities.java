@@ -13,20 +13,21 @@ import java.util.stream.Stream;
  *
  * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
  * only if every member can zero a range without physically writing zeroes ({@link
- * DeviceFeature#DISCARD_ZEROES}). The {@link #givesBack} flag shows whether a device can zero a
+ * DeviceFeature#DISCARD_ZEROES}). The {@link #zeroingUnmaps} flag shows whether a device can zero a
  * range by deallocating it. SATA SSDs and thin volumes may skip parts of a trimmed range. If a SATA
  * SSD or thin volume promises that deallocated ranges read as zeroes, {@link
  * BlockDeviceThinProvisioning} delegates to {@link DiscardBasedThinProvisioning}. The command
  * {@code mirrorctl help trim} shows users the conditions for trim support.
  *
- * @param zeroes whether the device has a command to write zeroes
- * @param givesBack whether the zeroing command deallocates storage instead of writing all the
+ * @param supportsWriteZeroes whether the device has a command to write zeroes
+ * @param zeroingUnmaps whether the zeroing command deallocates storage instead of writing all the
  *     zeroes
- * @param discards whether the device has a command to deallocate storage, regardless of what the
- *     range reads as afterwards
+ * @param supportsDiscard whether the device has a command to deallocate storage, regardless of what
+ *     the range reads as afterwards
  * @param scsi whether the device is a SCSI or SATA disk, or a partition of such a disk
  */
-record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discards, boolean scsi) {
+record DiskDiscardCapabilities(
+    boolean supportsWriteZeroes, boolean zeroingUnmaps, boolean supportsDiscard, boolean scsi) {
   private static final String SCSI = "device/scsi_disk";
 
   static DiskDiscardCapabilities of(FileStatus device) {
@@ -44,12 +45,12 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
       Path real = entry.toRealPath();
       // A partition uses the queue of its disk.
       Path disk = Files.isDirectory(real.resolve("queue")) ? real : real.getParent();
-      boolean zeroes = limit(disk, "write_zeroes_max_bytes") > 0;
-      boolean discards = limit(disk, "discard_max_bytes") > 0;
+      boolean supportsWriteZeroes = queueLimit(disk, "write_zeroes_max_bytes") > 0;
+      boolean supportsDiscard = queueLimit(disk, "discard_max_bytes") > 0;
       return new DiskDiscardCapabilities(
-          zeroes,
-          zeroes && discards && unmapsByZeroes(disk),
-          discards,
+          supportsWriteZeroes,
+          supportsWriteZeroes && supportsDiscard && detectZeroingUnmaps(disk),
+          supportsDiscard,
           !entries(disk.resolve(SCSI)).isEmpty());
     } catch (IOException e) {
       return new DiskDiscardCapabilities(false, false, false, false);
@@ -62,11 +63,11 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
    * reports which command it uses for zeroing. For NVMe disks, this information is available only
    * in Linux 6.17 and later.
    */
-  private static boolean unmapsByZeroes(Path disk) throws IOException {
-    ImmutableList<Path> below = entries(disk.resolve("slaves"));
-    if (!below.isEmpty()) {
-      for (Path one : below) {
-        if (!of(one).givesBack()) {
+  private static boolean detectZeroingUnmaps(Path disk) throws IOException {
+    ImmutableList<Path> underlying = entries(disk.resolve("slaves"));
+    if (!underlying.isEmpty()) {
+      for (Path one : underlying) {
+        if (!of(one).zeroingUnmaps()) {
           return false;
         }
       }
@@ -77,7 +78,7 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
       return Files.readString(scsi.getFirst().resolve("zeroing_mode")).strip().endsWith("_unmap");
     }
     return !disk.getFileName().toString().startsWith("nvme")
-        || limit(disk, "write_zeroes_unmap_max_hw_bytes") > 0;
+        || queueLimit(disk, "write_zeroes_unmap_max_hw_bytes") > 0;
   }
 
   private static ImmutableList<Path> entries(Path directory) throws IOException {
@@ -89,7 +90,7 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
     }
   }
 
-  private static long limit(Path disk, String name) {
+  private static long queueLimit(Path disk, String name) {
     try {
       return Long.parseUnsignedLong(Files.readString(disk.resolve("queue").resolve(name)).strip());
     } catch (IOException | NumberFormatException e) {

@@ -14,7 +14,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 public final class DiskPathCheckCache {
   /** The interval at which owners call {@link #poll}. */
-  public static final Duration INTERVAL = Duration.ofSeconds(2);
+  public static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   private static final System.Logger LOG = System.getLogger(DiskPathCheckCache.class.getName());
 

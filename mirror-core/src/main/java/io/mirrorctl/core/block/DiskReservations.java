@@ -42,7 +42,8 @@ final class DiskReservations {
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /**
-   * The maximum number of attempts per command. Retries are needed because the disk reports a reservation change by failing the next command from each host (a unit attention).
+   * The maximum number of attempts per command. Retries are needed because the disk reports a
+   * reservation change by failing the next command from each host (a unit attention).
    */
   private static final int MAX_ATTEMPTS = 5;
 
@@ -60,10 +61,10 @@ final class DiskReservations {
    * Returns whether the disk reports that it does not support the reservation type that {@link
    * #reserve} uses.
    */
-  boolean lacksType() throws DeviceException {
+  boolean lacksReservationType() throws DeviceException {
     return nvme.isPresent()
-        ? nvme.get().lacksType()
-        : new ScsiReservationKeyReader(name, disk).lacksType();
+        ? nvme.get().lacksReservationType()
+        : new ScsiReservationKeyReader(name, disk).lacksReservationType();
   }
 
   /** Returns the keys of all registered hosts. */
@@ -80,35 +81,35 @@ final class DiskReservations {
    * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with
    *     another node's key
    */
-  void register(ReservationKey own) throws DeviceException {
+  void register(ReservationKey ownKey) throws DeviceException {
     // Another node may preempt the old key between any two of these commands.
     for (int attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      if (change(0, own.number()) || replaceEarlierKey(own)) {
+      if (replaceKey(0, ownKey.encode()) || replaceEarlierKey(ownKey)) {
         return;
       }
     }
     for (long key : keys()) {
       // Replacing a key with itself changes nothing, and succeeds only on the host that is
       // registered with that key.
-      if (own.isSameCluster(key) && change(key, key)) {
-        throw sharedIdentity(own.decodePeerKey(key));
+      if (ownKey.isSameCluster(key) && replaceKey(key, key)) {
+        throw sharedIdentityError(ownKey.decodePeerKey(key));
       }
     }
     throw new DeviceException(IoFailure.BUSY, name + ": the disk does not let this host register");
   }
 
-  private boolean replaceEarlierKey(ReservationKey own) throws DeviceException {
+  private boolean replaceEarlierKey(ReservationKey ownKey) throws DeviceException {
     for (long key : keys()) {
-      if (own.isSameCluster(key)
-          && own.decodePeerKey(key).node() == own.node()
-          && change(key, own.number())) {
+      if (ownKey.isSameCluster(key)
+          && ownKey.decodePeerKey(key).node() == ownKey.node()
+          && replaceKey(key, ownKey.encode())) {
         return true;
       }
     }
     return false;
   }
 
-  private DeviceException sharedIdentity(ReservationKey other) {
+  private DeviceException sharedIdentityError(ReservationKey other) {
     String identity =
         nvme.isPresent()
             ? "NVMe host ID (/etc/nvme/hostid and hostnqn)"
@@ -123,11 +124,11 @@ final class DiskReservations {
                 + " (%s), so the disk could not fence that node and this one separately. If"
                 + " this host is a clone, give it its own %s and reconnect the disk. If the"
                 + " other node ran on this host and has stopped, remove its key: %s=0x%x %s")
-            .formatted(name, other, identity, removal, other.number(), ShellQuoter.of(name)));
+            .formatted(name, other, identity, removal, other.encode(), ShellQuoter.quote(name)));
   }
 
   /** Replaces this host's key. Returns false if the host is not registered with the old key. */
-  boolean change(long old, long next) throws DeviceException {
+  boolean replaceKey(long old, long next) throws DeviceException {
     return sendCommand("registering with", REGISTER, old, next, 0);
   }
 
@@ -136,7 +137,7 @@ final class DiskReservations {
     if (nvme.isPresent()) {
       nvme.get().unregister(key);
     } else {
-      var _ = change(key, 0);
+      var _ = replaceKey(key, 0);
     }
   }
 
@@ -144,14 +145,14 @@ final class DiskReservations {
    * Reserves the disk, so that only registered hosts can write. Returns false if this host is not
    * registered, or if the disk is reserved with a different type.
    */
-  boolean reserve(long own) throws DeviceException {
+  boolean reserve(long ownKey) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment reservation = arena.allocate(16, 8);
-      reservation.set(JAVA_LONG, 0, own);
+      reservation.set(JAVA_LONG, 0, ownKey);
       reservation.set(JAVA_INT, 8, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
       // Linux's NVMe target returns a conflict to all registrants but the one that reserved first.
       return sendCommand("reserving", RESERVE, reservation)
-          || (nvme.isPresent() && nvme.get().isHeldBy(own));
+          || (nvme.isPresent() && nvme.get().isHeldBy(ownKey));
     }
   }
 
@@ -161,23 +162,23 @@ final class DiskReservations {
    *
    * @return false if no host has the victim's key, or this host is not registered with its own key
    */
-  boolean preempt(long own, long victim) throws DeviceException {
+  boolean preempt(long ownKey, long victim) throws DeviceException {
     return sendCommand(
-        "preempting on", PREEMPT_ABORT, own, victim, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
+        "preempting on", PREEMPT_ABORT, ownKey, victim, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
   }
 
-  private boolean sendCommand(String what, long request, long first, long second, int third)
+  private boolean sendCommand(String operation, long request, long first, long second, int third)
       throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment argument = arena.allocate(24, 8);
       argument.set(JAVA_LONG, 0, first);
       argument.set(JAVA_LONG, 8, second);
       argument.set(JAVA_INT, 16, third);
-      return sendCommand(what, request, argument);
+      return sendCommand(operation, request, argument);
     }
   }
 
-  private boolean sendCommand(String what, long request, MemorySegment argument)
+  private boolean sendCommand(String operation, long request, MemorySegment argument)
       throws DeviceException {
     int result = 0;
     for (int attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
@@ -190,15 +191,15 @@ final class DiskReservations {
       }
     }
     if (result < 0) {
-      throw failed(result, what + " " + name);
+      throw toException(result, operation + " " + name);
     }
     if (isPathFailure(result)) {
-      throw unreachable(what + " " + name, "status 0x%x".formatted(result));
+      throw unreachable(operation + " " + name, "status 0x%x".formatted(result));
     }
     if (result > 0) {
       throw new DeviceException(
           IoFailure.OTHER,
-          "%s %s: the disk responded with status 0x%x".formatted(what, name, result));
+          "%s %s: the disk responded with status 0x%x".formatted(operation, name, result));
     }
     return true;
   }
@@ -219,24 +220,25 @@ final class DiskReservations {
   }
 
   /** Returns the failure of a command that did not reach the disk, or whose response was lost. */
-  static DeviceException unreachable(String what, String cause) {
+  static DeviceException unreachable(String operation, String cause) {
     return new DeviceException(
-        IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(what, cause));
+        IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(operation, cause));
   }
 
   /** Returns the exception for a failed reservation system call. */
-  static DeviceException failed(int result, String what) {
+  static DeviceException toException(int result, String operation) {
     if (Errno.EPERM.is(result) || Errno.EACCES.is(result)) {
       return new DeviceException(
           IoFailure.READ_ONLY,
-          what + ": not permitted; reservations need root, or CAP_SYS_ADMIN and CAP_SYS_RAWIO");
+          operation
+              + ": not permitted; reservations need root, or CAP_SYS_ADMIN and CAP_SYS_RAWIO");
     }
     if (Errno.EAGAIN.is(result)) {
-      return unreachable(what, "it has no usable path");
+      return unreachable(operation, "it has no usable path");
     }
     if (Errno.EINTR.is(result)) {
-      return unreachable(what, "the driver cancelled the command");
+      return unreachable(operation, "the driver cancelled the command");
     }
-    return Errno.exception(result, what);
+    return Errno.exception(result, operation);
   }
 }

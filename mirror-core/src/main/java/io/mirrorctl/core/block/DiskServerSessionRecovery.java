@@ -6,9 +6,9 @@ import java.util.Optional;
 /**
  * The operations that let a node abandon its pending requests to a disk server. A node needs these
  * operations when it can no longer reach the server but other nodes can. First, the disconnected
- * node calls {@link #lost} to identify its lost session, and reports that session. Second, another
- * node calls {@link #cut} to make the server terminate the lost session. Finally, the disconnected
- * node may {@link #abandon} its pending requests.
+ * node calls {@link #lostSession} to identify its lost session, and reports that session. Second,
+ * another node calls {@link #terminate} to make the server terminate the lost session. Finally, the
+ * disconnected node may {@link #abandon} its pending requests.
  *
  * <p>Threading: thread-safe.
  */
@@ -18,7 +18,7 @@ public interface DiskServerSessionRecovery {
    * Returns the session that the device has lost. Returns empty if the device has a newer session,
    * or if the server cannot distinguish sessions. Does not block.
    */
-  Optional<LostSession> lost();
+  Optional<LostSession> lostSession();
 
   /**
    * Makes the server terminate one of another node's sessions, together with all earlier sessions
@@ -28,15 +28,16 @@ public interface DiskServerSessionRecovery {
    * @throws IOException if the termination is not confirmed; thrown immediately if this device has
    *     no connection
    */
-  void cut(LostSession session) throws IOException;
+  void terminate(LostSession session) throws IOException;
 
   /**
    * Permanently fails all requests of the device, unless its server is responding again. Probing
    * the server blocks for at most a few seconds.
    *
-   * @param cut the session from {@link #lost}, whose termination the server must have confirmed
+   * @param terminated the session from {@link #lostSession}, whose termination the server must have
+   *     confirmed
    * @return false, with nothing changed, if the server responds, its host name cannot be resolved,
    *     or the device has had a later session
    */
-  boolean abandon(LostSession cut);
+  boolean abandon(LostSession terminated);
 }

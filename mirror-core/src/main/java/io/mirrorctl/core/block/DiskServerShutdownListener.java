@@ -26,8 +26,8 @@ public interface DiskServerShutdownListener {
   /**
    * Returns the current vote. This method is called several times a second until the server exits.
    */
-  Vote announced();
+  Vote onShutdownAnnounced();
 
   /** Reports that the server has exited or become unreachable after announcing its shutdown. */
-  void ended();
+  void onServerExited();
 }

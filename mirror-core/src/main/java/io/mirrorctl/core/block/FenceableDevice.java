@@ -10,14 +10,15 @@ import java.util.Map;
 public interface FenceableDevice extends BlockDevice {
 
   /** The result of a fence. */
-  enum Fence {
+  enum FenceResult {
     /**
      * The storage accepts no further requests from the victim, and none of the victim's requests is
      * in flight.
      */
     DONE,
     /**
-     * The fence request could not be delivered to the storage. The device will resend it before its next I/O request.
+     * The fence request could not be delivered to the storage. The device will resend it before its
+     * next I/O request.
      */
     BEFORE_USE,
     /** The storage cannot fence, because it cannot identify the node that sends a request. */
@@ -35,11 +36,11 @@ public interface FenceableDevice extends BlockDevice {
    * @throws IOException if the fence is not yet in effect; the message gives the reason, and the
    *     call should be retried
    */
-  Fence fence(Map<Integer, Long> victims) throws IOException;
+  FenceResult fence(Map<Integer, Long> victims) throws IOException;
 
   /**
    * Fences nodes like {@link #fence}, but returns immediately. Requests submitted after this call
    * wait until the storage has been notified of the fence.
    */
-  void fenceFirst(Map<Integer, Long> victims);
+  void fenceBeforeNextRequest(Map<Integer, Long> victims);
 }

@@ -48,23 +48,23 @@ import java.util.function.Supplier;
  * {@link InterruptedIOException} and stays interrupted. An interrupt never harms the device.
  */
 public final class FileDevice implements KernelDisk {
-  private static final int MAX_REQUEST_BYTES = AlignedBuffers.LARGEST;
+  private static final int MAX_REQUEST_BYTES = AlignedBuffers.MAX_BUFFER_BYTES;
 
   /**
-   * The size of the pieces in which a range is zeroed or discarded. Long ranges are split because the kernel blocks other
-   * I/O to the file during each call.
+   * The size of the pieces in which a range is zeroed or discarded. Long ranges are split because
+   * the kernel blocks other I/O to the file during each call.
    */
-  private static final long RANGE_PIECE = 256L << 20;
+  private static final long RANGE_PIECE_BYTES = 256L << 20;
 
   private final String name;
   private final OpenDeviceFile file;
   private final RefCountedDescriptor descriptor;
   private final TruncationDetector length;
-  private final DevicePathVerifier openedPath;
-  private final BlockingPolicy callerWait;
+  private final DevicePathVerifier pathVerifier;
+  private final BlockingPolicy blockingPolicy;
   private final BlockingFileIo io;
   private final BlockSizes sizes;
-  private final ThinProvisioningOperations allocation;
+  private final ThinProvisioningOperations provisioning;
   private final boolean readOnly;
   private final boolean inMemory;
   private final AtomicLong sizeBytes;
@@ -75,7 +75,7 @@ public final class FileDevice implements KernelDisk {
    */
   private volatile Set<DeviceFeature> features;
 
-  private volatile Consumer<DiskCalls> last = _ -> {};
+  private volatile Consumer<DiskCalls> closeHook = _ -> {};
 
   private FileDevice(Path path, OpenDeviceFile file, DeviceAccess access) {
     this.name = path.toString();
@@ -84,19 +84,20 @@ public final class FileDevice implements KernelDisk {
         new RefCountedDescriptor(file.descriptor(), name) {
           @Override
           void close(int number) {
-            last.accept((request, argument) -> Libc.ioctl(number, request, argument));
+            closeHook.accept((request, argument) -> Libc.ioctl(number, request, argument));
             super.close(number);
           }
         };
-    this.callerWait = new BlockingPolicy(name, file.status());
-    this.sizes = new BlockSizes(file.minimum(), file.preferred(), MAX_REQUEST_BYTES);
+    this.blockingPolicy = new BlockingPolicy(name, file.status());
+    this.sizes =
+        new BlockSizes(file.minBlockBytes(), file.preferredBlockBytes(), MAX_REQUEST_BYTES);
     this.sizeBytes = new AtomicLong(file.sizeBytes());
     this.length = new TruncationDetector(name, file, sizeBytes::get);
     this.io = new BlockingFileIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
-    this.openedPath = new DevicePathVerifier(path, file, readOnly);
-    this.inMemory = openedPath.isInMemory();
-    this.allocation =
+    this.pathVerifier = new DevicePathVerifier(path, file, readOnly);
+    this.inMemory = pathVerifier.isInMemory();
+    this.provisioning =
         file.status().isBlockDevice()
             ? BlockDeviceThinProvisioning.of(file.status(), access, this)
             : new FileThinProvisioning(name, file, !readOnly);
@@ -104,7 +105,7 @@ public final class FileDevice implements KernelDisk {
     if (readOnly) {
       found.add(DeviceFeature.READ_ONLY);
     } else {
-      found.addAll(allocation.features());
+      found.addAll(provisioning.features());
     }
     if (file.local()) {
       found.add(DeviceFeature.SHARED_FLUSH);
@@ -153,9 +154,9 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public long remeasure() throws IOException {
-    int _ = begin("remeasure", 0, 0, 0);
+    int _ = beginRequest("remeasure", 0, 0, 0);
     try {
-      return sizeBytes.accumulateAndGet(file.sizeNow(name), Math::max);
+      return sizeBytes.accumulateAndGet(file.measureSize(name), Math::max);
     } finally {
       descriptor.leave();
     }
@@ -178,7 +179,7 @@ public final class FileDevice implements KernelDisk {
 
   /** Measures the space of a writable regular file. This can block on the file system. */
   public Optional<SparseFileSpaceUsage> space() throws IOException {
-    return openedPath.space();
+    return pathVerifier.space();
   }
 
   /** Returns whether I/O bypasses the page cache. */
@@ -191,7 +192,7 @@ public final class FileDevice implements KernelDisk {
     if (into.isReadOnly()) {
       throw new ReadOnlyBufferException();
     }
-    int fd = begin("read", offset, into.remaining(), MAX_REQUEST_BYTES);
+    int fd = beginRequest("read", offset, into.remaining(), MAX_REQUEST_BYTES);
     try {
       io.read(fd, into, offset);
       length.check(fd);
@@ -203,7 +204,7 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    int fd = beginChange("write", offset, from.remaining(), MAX_REQUEST_BYTES);
+    int fd = beginWrite("write", offset, from.remaining(), MAX_REQUEST_BYTES);
     try {
       io.write(fd, from, offset, options.contains(WriteOption.DURABLE));
     } finally {
@@ -215,9 +216,9 @@ public final class FileDevice implements KernelDisk {
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int bytes = buffer.remaining();
-    long holder = callerWait.blockerOf(transfer);
-    boolean mayHold = holder != AioBatch.NON_BLOCKING;
-    boolean possible =
+    long blocker = blockingPolicy.blockerOf(transfer);
+    boolean mayBlock = blocker != AioBatch.NON_BLOCKING;
+    boolean canUseAio =
         batch instanceof AioBatch aio
             && file.direct()
             // Use asynchronous I/O only on known file systems, because others may block while they
@@ -225,10 +226,10 @@ public final class FileDevice implements KernelDisk {
             && file.durableWrites()
             && file.canUseDirectly(buffer)
             && isValidRequest(offset, bytes, MAX_REQUEST_BYTES)
-            && (!mayHold || aio.acceptsBlockingRequests())
+            && (!mayBlock || aio.acceptsBlockingRequests())
             && (transfer.isWrite() ? !readOnly : !buffer.isReadOnly())
-            && (io.hasDurableWrites() || !transfer.isDurable());
-    if (!possible) {
+            && (io.supportsDsync() || !transfer.isDurable());
+    if (!canUseAio) {
       return false;
     }
     int fd = descriptor.tryEnter();
@@ -239,7 +240,7 @@ public final class FileDevice implements KernelDisk {
       descriptor.leave();
       return false;
     }
-    int flags = mayHold ? 0 : AioBatch.RWF_NOWAIT;
+    int flags = mayBlock ? 0 : AioBatch.RWF_NOWAIT;
     if (transfer.isDurable()) {
       flags |= AioBatch.RWF_DSYNC;
     }
@@ -251,16 +252,16 @@ public final class FileDevice implements KernelDisk {
                 offset,
                 buffer,
                 flags,
-                holder,
+                blocker,
                 transfer::mayBegin,
                 result -> {
-                  boolean isCut = !transfer.isWrite() && !length.isIntact(fd);
+                  boolean truncated = !transfer.isWrite() && !length.isIntact(fd);
                   descriptor.leave();
-                  if (!mayHold) {
-                    callerWait.recordNonBlockingResult(transfer, result);
+                  if (!mayBlock) {
+                    blockingPolicy.recordNonBlockingResult(transfer, result);
                   }
                   String call = transfer.isWrite() ? "write" : "read";
-                  if (isCut) {
+                  if (truncated) {
                     transfer.ended(new Transfer.Failed(length.failure()));
                   } else if (result == bytes) {
                     transfer.ended(Transfer.Outcome.DONE);
@@ -275,7 +276,7 @@ public final class FileDevice implements KernelDisk {
   }
 
   /** Returns the outcome of a transfer that did not complete fully. */
-  private static Transfer.Outcome outcome(int result, Supplier<String> what) {
+  private static Transfer.Outcome outcome(int result, Supplier<String> operation) {
     // Older kernels return EINVAL for unknown flags.
     if (result >= 0
         || Errno.EAGAIN.is(result)
@@ -284,12 +285,12 @@ public final class FileDevice implements KernelDisk {
         || Errno.EINVAL.is(result)) {
       return Transfer.Outcome.UNFINISHED;
     }
-    return new Transfer.Failed(Errno.exception(result, what.get()));
+    return new Transfer.Failed(Errno.exception(result, operation.get()));
   }
 
   @Override
   public void flush() throws IOException {
-    int fd = begin("flush", 0, 0, 0);
+    int fd = beginRequest("flush", 0, 0, 0);
     try {
       io.sync(fd);
     } finally {
@@ -339,7 +340,7 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    int fd = beginChange("discard", offset, length, Long.MAX_VALUE);
+    int fd = beginWrite("discard", offset, length, Long.MAX_VALUE);
     try {
       long end = offset + length;
       for (long at = offset; at < end; at = endOfPiece(at, end)) {
@@ -355,7 +356,7 @@ public final class FileDevice implements KernelDisk {
 
   private void discard(int fd, long offset, long length) throws DeviceException {
     LeaseCheckedWrite.check();
-    int result = allocation.discard(fd, offset, length);
+    int result = provisioning.discard(fd, offset, length);
     if (Errno.EOPNOTSUPP.is(result)) {
       features =
           Sets.immutableEnumSet(
@@ -364,13 +365,13 @@ public final class FileDevice implements KernelDisk {
       // The device has advertised that a discard zeroes the range, so zero the range explicitly.
       zero(fd, offset, length, WriteOption.NONE);
     } else {
-      io.check(result, "discard", length, offset);
+      io.checkResult(result, "discard", length, offset);
     }
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    int fd = beginChange("write zeroes of", offset, length, Long.MAX_VALUE);
+    int fd = beginWrite("write zeroes of", offset, length, Long.MAX_VALUE);
     try {
       long end = offset + length;
       for (long at = offset; at < end; at = endOfPiece(at, end)) {
@@ -387,9 +388,9 @@ public final class FileDevice implements KernelDisk {
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
     checkArgument(length > 0, "extents of %s bytes", length);
-    int fd = begin("extents", offset, length, Long.MAX_VALUE);
+    int fd = beginRequest("extents", offset, length, Long.MAX_VALUE);
     try {
-      return allocation.extents(fd, offset, length);
+      return provisioning.extents(fd, offset, length);
     } finally {
       descriptor.leave();
     }
@@ -407,13 +408,13 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public void atEnd(Consumer<DiskCalls> task) {
-    last = task;
+    closeHook = task;
   }
 
   @Override
   public Optional<String> checkPath() throws IOException {
     // A stalled path lookup must not delay close(), so the descriptor is validated only afterwards.
-    Optional<String> fault = openedPath.check();
+    Optional<String> fault = pathVerifier.check();
     int _ = descriptor.enter();
     descriptor.leave();
     // Do not report a path fault for an unplugged disk, because the disk fails anyway and has no
@@ -428,7 +429,7 @@ public final class FileDevice implements KernelDisk {
       return Optional.empty();
     }
     try {
-      return length.trouble(fd);
+      return length.describeFault(fd);
     } finally {
       descriptor.leave();
     }
@@ -453,18 +454,19 @@ public final class FileDevice implements KernelDisk {
     return name;
   }
 
-  private int beginChange(String what, long offset, long length, long longest) throws IOException {
+  private int beginWrite(String operation, long offset, long length, long maxLength)
+      throws IOException {
     if (readOnly) {
       throw new DeviceException(IoFailure.READ_ONLY, name + " was opened for reading only");
     }
-    int fd = begin(what, offset, length, longest);
-    boolean isWhole = false;
+    int fd = beginRequest(operation, offset, length, maxLength);
+    boolean intact = false;
     try {
       this.length.check(fd);
-      isWhole = true;
+      intact = true;
       return fd;
     } finally {
-      if (!isWhole) {
+      if (!intact) {
         descriptor.leave();
       }
     }
@@ -474,40 +476,43 @@ public final class FileDevice implements KernelDisk {
    * Validates a request and returns the descriptor. The caller must call {@link
    * RefCountedDescriptor#leave} afterwards.
    */
-  private int begin(String what, long offset, long length, long longest) throws IOException {
+  private int beginRequest(String operation, long offset, long length, long maxLength)
+      throws IOException {
     if (offset < 0 || length < 0 || offset > sizeBytes() - length) {
-      throw invalidRequest(what, offset, length, "the device has %d bytes", sizeBytes());
+      throw invalidRequest(operation, offset, length, "the device has %d bytes", sizeBytes());
     }
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {
-      throw invalidRequest(what, offset, length, "its sectors have %d bytes", sizes.minimum());
+      throw invalidRequest(operation, offset, length, "its sectors have %d bytes", sizes.minimum());
     }
-    if (length > longest) {
-      throw invalidRequest(what, offset, length, "no request may be longer than %d bytes", longest);
+    if (length > maxLength) {
+      throw invalidRequest(
+          operation, offset, length, "no request may be longer than %d bytes", maxLength);
     }
     int fd = descriptor.enter();
     if (Thread.currentThread().isInterrupted()) {
       descriptor.leave();
       throw new InterruptedIOException(
           "interrupted before the %s of %d bytes at offset %d of %s"
-              .formatted(what, length, offset, name));
+              .formatted(operation, length, offset, name));
     }
     return fd;
   }
 
-  private boolean isValidRequest(long offset, long length, long longest) {
+  private boolean isValidRequest(long offset, long length, long maxLength) {
     return offset >= 0
         && length > 0
-        && length <= longest
+        && length <= maxLength
         && offset <= sizeBytes() - length
         && ((offset | length) & (sizes.minimum() - 1)) == 0;
   }
 
   @FormatMethod
   private DeviceException invalidRequest(
-      String what, long offset, long length, @FormatString String why, long number) {
+      String operation, long offset, long length, @FormatString String why, long number) {
     return new DeviceException(
         IoFailure.INVALID,
-        "%s %d bytes at %d of %s: ".formatted(what, length, offset, name) + why.formatted(number));
+        "%s %d bytes at %d of %s: ".formatted(operation, length, offset, name)
+            + why.formatted(number));
   }
 
   /**
@@ -515,15 +520,15 @@ public final class FileDevice implements KernelDisk {
    * the piece size, so the storage's allocation units are never split.
    */
   private static long endOfPiece(long at, long end) {
-    return Math.min(end, (at / RANGE_PIECE + 1) * RANGE_PIECE);
+    return Math.min(end, (at / RANGE_PIECE_BYTES + 1) * RANGE_PIECE_BYTES);
   }
 
   private void zero(int fd, long offset, long length, Set<WriteOption> options)
       throws DeviceException {
     LeaseCheckedWrite.check();
-    int result = allocation.zero(fd, offset, length, options);
+    int result = provisioning.zero(fd, offset, length, options);
     if (!Errno.EOPNOTSUPP.is(result) || options.contains(WriteOption.FAST_ONLY)) {
-      io.check(result, "write zeroes of", length, offset);
+      io.checkResult(result, "write zeroes of", length, offset);
       return;
     }
     io.writeZeroes(fd, offset, length);

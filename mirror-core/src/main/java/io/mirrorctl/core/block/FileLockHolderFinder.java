@@ -12,12 +12,12 @@ import java.util.List;
  *
  * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must
  * therefore inspect the open files of processes, and a host may have a hundred thousand open files.
- * To save time, the search first checks whether the file is locked at all. It then inspects
- * the programs that are known to take these file locks. Other processes are inspected only if none
- * of the known programs holds the lock.
+ * To save time, the search first checks whether the file is locked at all. It then inspects the
+ * programs that are known to take these file locks. Other processes are inspected only if none of
+ * the known programs holds the lock.
  */
 final class FileLockHolderFinder {
-  static final String OWN = "this process itself";
+  static final String THIS_PROCESS = "this process itself";
 
   private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
 
@@ -44,45 +44,45 @@ final class FileLockHolderFinder {
    * unavailable.
    */
   private boolean isLocked() {
-    String locks = DeviceUserFinder.text(proc.resolve("locks"));
+    String locks = DeviceUserFinder.readOrEmpty(proc.resolve("locks"));
     return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
   }
 
   private List<String> find() {
-    List<String> usual = new ArrayList<>();
+    List<String> likely = new ArrayList<>();
     List<String> others = new ArrayList<>();
-    for (String pid : DeviceUserFinder.names(proc)) {
+    for (String pid : DeviceUserFinder.listNames(proc)) {
       if (Character.isDigit(pid.charAt(0))) {
-        (takesSuchLocks(program(pid)) ? usual : others).add(pid);
+        (isKnownLocker(program(pid)) ? likely : others).add(pid);
       }
     }
-    List<String> found = among(usual);
-    return found.isEmpty() ? among(others) : found;
+    List<String> found = holdersAmong(likely);
+    return found.isEmpty() ? holdersAmong(others) : found;
   }
 
-  private static boolean takesSuchLocks(String program) {
+  private static boolean isKnownLocker(String program) {
     return program.equals("java") || program.startsWith("qemu") || program.equals("kvm");
   }
 
-  private List<String> among(List<String> pids) {
+  private List<String> holdersAmong(List<String> pids) {
     return pids.stream().filter(this::holdsLock).map(this::describe).toList();
   }
 
   private String describe(String pid) {
     return pid.equals(Long.toString(ProcessHandle.current().pid()))
-        ? OWN
+        ? THIS_PROCESS
         : "process %s (%s)".formatted(pid, program(pid));
   }
 
   private String program(String pid) {
-    return DeviceUserFinder.text(proc.resolve(pid).resolve("comm")).strip();
+    return DeviceUserFinder.readOrEmpty(proc.resolve(pid).resolve("comm")).strip();
   }
 
   private boolean holdsLock(String pid) {
     Path process = proc.resolve(pid);
-    for (String file : DeviceUserFinder.names(process.resolve("fd"))) {
-      if (isPath(process.resolve("fd").resolve(file))
-          && DeviceUserFinder.text(process.resolve("fdinfo").resolve(file))
+    for (String file : DeviceUserFinder.listNames(process.resolve("fd"))) {
+      if (hasPath(process.resolve("fd").resolve(file))
+          && DeviceUserFinder.readOrEmpty(process.resolve("fdinfo").resolve(file))
               .lines()
               .anyMatch(line -> line.startsWith("lock:") && isClaim(line.substring(5)))) {
         return true;
@@ -92,7 +92,7 @@ final class FileLockHolderFinder {
   }
 
   /** Returns whether an open file has a path, unlike a socket or pipe. */
-  private static boolean isPath(Path open) {
+  private static boolean hasPath(Path open) {
     try {
       return Files.readSymbolicLink(open).isAbsolute();
     } catch (IOException e) {
@@ -114,6 +114,6 @@ final class FileLockHolderFinder {
       return false;
     }
     long first = Long.parseLong(fields.get(6));
-    return FileLocks.owns(first) || (first >= 100 && first < 300);
+    return FileLocks.isInClaimRegion(first) || (first >= 100 && first < 300);
   }
 }

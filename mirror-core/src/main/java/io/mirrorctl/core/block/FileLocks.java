@@ -28,7 +28,7 @@ import java.nio.charset.StandardCharsets;
  * claim is refused if a QEMU process denies writes to others.
  */
 final class FileLocks {
-  private static final long REGION = 1L << 62;
+  private static final long REGION_START = 1L << 62;
   private static final long REGION_BYTES = 1L << 61;
 
   private static final long QEMU_WRITES = 101;
@@ -41,8 +41,8 @@ final class FileLocks {
    * Returns whether a lock that starts at the given byte is in the region that mirrorctl uses to
    * claim files.
    */
-  static boolean owns(long firstByte) {
-    return firstByte >= REGION;
+  static boolean isInClaimRegion(long firstByte) {
+    return firstByte >= REGION_START;
   }
 
   /**
@@ -50,35 +50,36 @@ final class FileLocks {
    *
    * @throws DeviceException of kind {@link IoFailure#BUSY} if another user has claimed the file
    */
-  static void take(int fd, FileStatus file, String name, DeviceAccess access)
+  static void acquire(int fd, FileStatus file, String name, DeviceAccess access)
       throws DeviceException {
     switch (access) {
       case DeviceAccess.ReadOnly _ -> {}
-      case DeviceAccess.Exclusive _ -> takeExclusive(fd, file, name);
-      case DeviceAccess.SharedBy shared -> takeShared(fd, file, name, shared);
+      case DeviceAccess.Exclusive _ -> acquireExclusive(fd, file, name);
+      case DeviceAccess.SharedBy shared -> acquireShared(fd, file, name, shared);
     }
   }
 
-  private static void takeExclusive(int fd, FileStatus file, String name) throws DeviceException {
-    if (!lock(fd, name, Libc.LOCK_WRITE, REGION, REGION_BYTES)) {
-      throw refused(fd, file, name);
-    }
-    if (!lock(fd, name, Libc.LOCK_READ, QEMU_WRITES, 1)
-        || conflicts(fd, name, QEMU_DENIES_WRITES, 1)) {
-      throw refused(fd, file, name);
-    }
-    keepQemuOut(fd, file, name);
-  }
-
-  private static void takeShared(int fd, FileStatus file, String name, DeviceAccess.SharedBy access)
+  private static void acquireExclusive(int fd, FileStatus file, String name)
       throws DeviceException {
-    long own = REGION + byteOf(access.cluster());
-    if (!lock(fd, name, Libc.LOCK_READ, own, 1)
-        || conflicts(fd, name, REGION + 1, own - REGION - 1)
-        || conflicts(fd, name, own + 1, REGION + REGION_BYTES - own - 1)) {
-      throw refused(fd, file, name);
+    if (!tryLock(fd, name, Libc.LOCK_WRITE, REGION_START, REGION_BYTES)) {
+      throw unlockAndRefuse(fd, file, name);
     }
-    keepQemuOut(fd, file, name);
+    if (!tryLock(fd, name, Libc.LOCK_READ, QEMU_WRITES, 1)
+        || conflicts(fd, name, QEMU_DENIES_WRITES, 1)) {
+      throw unlockAndRefuse(fd, file, name);
+    }
+    denyQemuWrites(fd, file, name);
+  }
+
+  private static void acquireShared(
+      int fd, FileStatus file, String name, DeviceAccess.SharedBy access) throws DeviceException {
+    long clusterByte = REGION_START + lockOffsetOf(access.cluster());
+    if (!tryLock(fd, name, Libc.LOCK_READ, clusterByte, 1)
+        || conflicts(fd, name, REGION_START + 1, clusterByte - REGION_START - 1)
+        || conflicts(fd, name, clusterByte + 1, REGION_START + REGION_BYTES - clusterByte - 1)) {
+      throw unlockAndRefuse(fd, file, name);
+    }
+    denyQemuWrites(fd, file, name);
   }
 
   /**
@@ -86,23 +87,23 @@ final class FileLocks {
    * holds this lock for only two system calls. The wait is noticeable only if another process is
    * stopped while it holds the lock.
    */
-  static void takeTurn(int fd, String name) throws DeviceException {
-    check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
+  static void lockMutex(int fd, String name) throws DeviceException {
+    check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION_START, 1), name);
   }
 
-  static void endTurn(int fd) {
-    Libc.setLock(fd, Libc.LOCK_NONE, REGION, 1);
+  static void unlockMutex(int fd) {
+    Libc.setLock(fd, Libc.LOCK_NONE, REGION_START, 1);
   }
 
   /**
    * Prevents QEMU from writing to the file. If a QEMU process tries to lock the file for writing at
    * the same moment, at least one side detects the conflict.
    */
-  private static void keepQemuOut(int fd, FileStatus file, String name) throws DeviceException {
-    if (!lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
-        || !lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_RESIZE, 1)
+  private static void denyQemuWrites(int fd, FileStatus file, String name) throws DeviceException {
+    if (!tryLock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
+        || !tryLock(fd, name, Libc.LOCK_READ, QEMU_DENIES_RESIZE, 1)
         || conflicts(fd, name, QEMU_WRITES, 1)) {
-      throw refused(fd, file, name);
+      throw unlockAndRefuse(fd, file, name);
     }
   }
 
@@ -111,12 +112,12 @@ final class FileLocks {
    * to the start of the lock region. The first two bytes and the last byte of the region are never
    * chosen, so the locked byte has neighbors on both sides.
    */
-  private static long byteOf(String cluster) {
+  private static long lockOffsetOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();
     return 2 + Long.remainderUnsigned(hash, REGION_BYTES - 3);
   }
 
-  private static boolean lock(int fd, String name, short type, long start, long length)
+  private static boolean tryLock(int fd, String name, short type, long start, long length)
       throws DeviceException {
     int result = Libc.setLock(fd, type, start, length);
     if (Errno.EAGAIN.is(result) || Errno.EACCES.is(result)) {
@@ -140,10 +141,10 @@ final class FileLocks {
     }
   }
 
-  private static DeviceException refused(int fd, FileStatus file, String name) {
+  private static DeviceException unlockAndRefuse(int fd, FileStatus file, String name) {
     // Release this descriptor's locks first, so that the error message does not list this process
     // as a holder.
     Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE);
-    return new DeviceException(IoFailure.BUSY, DeviceUserFinder.of(file, name));
+    return new DeviceException(IoFailure.BUSY, DeviceUserFinder.fileInUseMessage(file, name));
   }
 }

@@ -26,7 +26,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
 
   private final String name;
   private final OpenDeviceFile file;
-  private final boolean punches;
+  private final boolean canPunchHoles;
 
   /**
    * Creates the discard and zeroing operations for an open file.
@@ -37,13 +37,13 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
     this.name = name;
     this.file = file;
     // Probe past the end of the file, where there is no data.
-    long behind = Math.ceilDiv(file.status().sizeBytes(), 1L << 20) << 20;
-    this.punches = writable && Libc.fallocate(file.descriptor(), PUNCH, behind, 4096) == 0;
+    long pastEnd = Math.ceilDiv(file.status().sizeBytes(), 1L << 20) << 20;
+    this.canPunchHoles = writable && Libc.fallocate(file.descriptor(), PUNCH, pastEnd, 4096) == 0;
   }
 
   @Override
   public Set<DeviceFeature> features() {
-    if (!punches) {
+    if (!canPunchHoles) {
       return Set.of();
     }
     return file.local()
@@ -53,7 +53,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
 
   @Override
   public int discard(int fd, long offset, long length) {
-    return punches ? Libc.fallocate(fd, PUNCH, offset, length) : 0;
+    return canPunchHoles ? Libc.fallocate(fd, PUNCH, offset, length) : 0;
   }
 
   @Override
@@ -70,7 +70,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
     if (!file.local()) {
       return List.of(new Extent(length, false, false));
     }
-    int unit = file.minimum();
+    int unit = file.minBlockBytes();
     List<Extent> extents = new ArrayList<>();
     long end = offset + length;
     long at = offset;
@@ -84,14 +84,14 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
       if (Errno.ENXIO.is(data)) {
         data = end; // The rest of the file is a hole.
       }
-      check(data, at);
+      checkSeek(data, at);
       data = Math.min(end, data - data % unit);
       if (data > at) {
         extents.add(new Extent(data - at, true, true));
         at = data;
       } else {
         long hole = Libc.lseek(fd, at, Libc.SEEK_HOLE);
-        check(hole, at);
+        checkSeek(hole, at);
         hole = Math.min(end, Math.max(at + unit, Math.ceilDiv(hole, unit) * unit));
         extents.add(new Extent(hole - at, false, false));
         at = hole;
@@ -100,7 +100,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
     return extents;
   }
 
-  private void check(long result, long at) throws DeviceException {
+  private void checkSeek(long result, long at) throws DeviceException {
     if (result < 0) {
       throw Errno.exception(result, "lseek to the next extent after %d of %s".formatted(at, name));
     }

@@ -11,7 +11,7 @@ import java.util.List;
  */
 public final class IoCompletionGroup {
   private static final System.Logger LOG = System.getLogger(IoCompletionGroup.class.getName());
-  private static final ThreadLocal<IoCompletionGroup> OF_THREAD =
+  private static final ThreadLocal<IoCompletionGroup> CURRENT =
       ThreadLocal.withInitial(IoCompletionGroup::new);
 
   private final List<Runnable> deferred = new ArrayList<>();
@@ -23,14 +23,14 @@ public final class IoCompletionGroup {
    * Runs the code that delivers completions, and then runs the tasks that were deferred during the
    * delivery.
    */
-  public static void of(Runnable ends) {
-    IoCompletionGroup burst = OF_THREAD.get();
-    burst.delivering = true;
+  public static void deliver(Runnable delivery) {
+    IoCompletionGroup group = CURRENT.get();
+    group.delivering = true;
     try {
-      ends.run();
+      delivery.run();
     } finally {
-      burst.delivering = false;
-      burst.runDeferred();
+      group.delivering = false;
+      group.runDeferred();
     }
   }
 
@@ -40,7 +40,7 @@ public final class IoCompletionGroup {
       try {
         task.run();
       } catch (RuntimeException | Error e) { // The thread has other completions to deliver.
-        report("a deferred task failed after requests completed", e);
+        logFailure("a deferred task failed after requests completed", e);
       }
     }
   }
@@ -49,10 +49,10 @@ public final class IoCompletionGroup {
    * Logs a failure in the handling of one completion. Never throws, although logging itself may
    * fail when memory is exhausted.
    */
-  static void report(String what, Throwable failure) {
+  static void logFailure(String what, Throwable failure) {
     try {
       LOG.log(Level.ERROR, what, failure);
-    } catch (RuntimeException | Error untold) {
+    } catch (RuntimeException | Error loggingFailed) {
       // Delivering the other completions is more important.
     }
   }
@@ -62,12 +62,12 @@ public final class IoCompletionGroup {
    * only once, even if it is registered several times. If the calling thread is not delivering a
    * group, the task runs immediately. The task must neither block nor throw.
    */
-  public static void afterwards(Runnable task) {
-    IoCompletionGroup burst = OF_THREAD.get();
-    if (!burst.delivering) {
+  public static void defer(Runnable task) {
+    IoCompletionGroup group = CURRENT.get();
+    if (!group.delivering) {
       task.run();
-    } else if (!burst.deferred.contains(task)) {
-      burst.deferred.add(task);
+    } else if (!group.deferred.contains(task)) {
+      group.deferred.add(task);
     }
   }
 }

@@ -18,38 +18,38 @@ public interface IoLease {
 
   /**
    * Waits like {@link #await}, and then counts one request as in flight. Call this method before
-   * submitting a request. The request counts as in flight until {@link #returned} is called.
+   * submitting a request. The request counts as in flight until {@link #onCompleted} is called.
    * Requests are counted so that another thread can wait until all of them have completed.
    */
-  default void submit() throws DeviceException {
+  default void admit() throws DeviceException {
     await();
   }
 
   /**
-   * Admits and counts a request like {@link #submit}, but never waits. Returns false, without
+   * Admits and counts a request like {@link #admit}, but never waits. Returns false, without
    * counting the request, if it cannot be admitted immediately.
    */
-  default boolean trySubmit() {
+  default boolean tryAdmit() {
     return false;
   }
 
   /** Returns whether {@link #await} would return immediately. */
   boolean isValid();
 
-  /** Records the completion of a request that {@link #submit} or {@link #trySubmit} admitted. */
-  default void returned() {}
+  /** Records the completion of a request that {@link #admit} or {@link #tryAdmit} admitted. */
+  default void onCompleted() {}
 
   /**
    * Records that the caller is abandoning the given number of requests. The caller abandons
    * requests when their disk is unresponsive, or when all nodes have marked the disk as failed. The
-   * caller must then call {@link #returned} for each abandoned request, even though the request has
-   * not completed. If an abandoned request completes later, the caller calls {@link
-   * #abandonedReturned}.
+   * caller must then call {@link #onCompleted} for each abandoned request, even though the request
+   * has not completed. If an abandoned request completes later, the caller calls {@link
+   * #onAbandonedCompleted}.
    */
-  default void abandoned(int requests) {}
+  default void onAbandoned(int requests) {}
 
   /** Records the completion of an abandoned request. */
-  default void abandonedReturned() {}
+  default void onAbandonedCompleted() {}
 
   /**
    * Reports a write that completed after the lease had ended permanently. By the time this write

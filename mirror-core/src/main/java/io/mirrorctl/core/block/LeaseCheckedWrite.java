@@ -17,7 +17,7 @@ public final class LeaseCheckedWrite {
    * The maximum number of bytes that one step modifies. The limit applies to operations, such as
    * zeroing, that can be as slow as writing the whole range.
    */
-  static final int STEP = 1 << 20;
+  static final int MAX_STEP_BYTES = 1 << 20;
 
   private static final ScopedValue<LeaseCheckedWrite> CURRENT = ScopedValue.newInstance();
 

@@ -55,7 +55,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
    * A thread that waits for all of this node's I/O to complete does not wait for abandoned
    * requests.
    */
-  public void leaveBehind() {
+  public void abandonRequests() {
     requests.abandon();
   }
 
@@ -66,11 +66,11 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    LeasedRequests.RequestGroup request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.admit();
     try {
       device.read(offset, into);
     } finally {
-      requests.returned(request);
+      requests.onCompleted(request);
     }
     lease.await();
   }
@@ -78,7 +78,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int length = from.remaining();
-    changing(offset, length, () -> device.write(offset, from, options));
+    runLeasedWrite(offset, length, () -> device.write(offset, from, options));
   }
 
   @Override
@@ -92,30 +92,30 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     return start(flush, 0, 0, leased -> device.startFlush(batch, leased));
   }
 
-  private boolean start(Transfer transfer, long offset, int length, Predicate<Transfer> below) {
-    Optional<LeasedRequests.RequestGroup> request = requests.trySubmit();
+  private boolean start(Transfer transfer, long offset, int length, Predicate<Transfer> starter) {
+    Optional<LeasedRequests.RequestGroup> request = requests.tryAdmit();
     if (request.isEmpty()) {
       return false;
     }
-    var leased = new Leased(transfer, request.get(), offset, length);
+    var leased = new LeasedTransfer(transfer, request.get(), offset, length);
     boolean started = false;
     try {
-      started = below.test(leased);
+      started = starter.test(leased);
     } finally {
       if (!started) {
-        requests.returned(request.get());
+        requests.onCompleted(request.get());
       }
     }
     return started;
   }
 
-  private final class Leased extends Transfer.Forwarded {
+  private final class LeasedTransfer extends Transfer.Forwarded {
     private final LeasedRequests.RequestGroup request;
     private final long offset;
     private final int length;
     private boolean begun;
 
-    Leased(Transfer passed, LeasedRequests.RequestGroup request, long offset, int length) {
+    LeasedTransfer(Transfer passed, LeasedRequests.RequestGroup request, long offset, int length) {
       super(passed);
       this.request = request;
       this.offset = offset;
@@ -130,14 +130,14 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
     @Override
     public void ended(Outcome outcome) {
-      requests.returned(request);
+      requests.onCompleted(request);
       passed.ended(
-          !begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> usable(outcome)));
+          !begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> awaitLease(outcome)));
     }
 
-    private Outcome usable(Outcome outcome) throws DeviceException {
+    private Outcome awaitLease(Outcome outcome) throws DeviceException {
       if (isWrite()) {
-        afterChange(offset, length);
+        checkLeaseAfterWrite(offset, length);
       } else {
         lease.await();
       }
@@ -147,33 +147,33 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   @Override
   public void flush() throws IOException {
-    LeasedRequests.RequestGroup request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.admit();
     try {
       device.flush();
     } finally {
-      requests.returned(request);
+      requests.onCompleted(request);
     }
     lease.await();
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    changing(offset, length, () -> device.discard(offset, length, options));
+    runLeasedWrite(offset, length, () -> device.discard(offset, length, options));
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    changing(offset, length, () -> device.writeZeroes(offset, length, options));
+    runLeasedWrite(offset, length, () -> device.writeZeroes(offset, length, options));
   }
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    LeasedRequests.RequestGroup request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.admit();
     List<Extent> extents;
     try {
       extents = device.extents(offset, length);
     } finally {
-      requests.returned(request);
+      requests.onCompleted(request);
     }
     lease.await();
     return extents;
@@ -184,35 +184,37 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
    * has lost its lease is itself fenced, so the storage rejects its requests.
    */
   @Override
-  public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return device instanceof FenceableDevice fencing ? fencing.fence(victims) : Fence.NOT_POSSIBLE;
+  public FenceResult fence(Map<Integer, Long> victims) throws IOException {
+    return device instanceof FenceableDevice fencing
+        ? fencing.fence(victims)
+        : FenceResult.NOT_POSSIBLE;
   }
 
   @Override
-  public void fenceFirst(Map<Integer, Long> victims) {
+  public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
     if (device instanceof FenceableDevice fencing) {
-      fencing.fenceFirst(victims);
+      fencing.fenceBeforeNextRequest(victims);
     }
   }
 
-  private void changing(long offset, long length, LeaseCheckedWrite.Steps steps)
+  private void runLeasedWrite(long offset, long length, LeaseCheckedWrite.Steps steps)
       throws IOException {
     boolean done = false;
     while (!done) {
-      LeasedRequests.RequestGroup request = requests.submit();
-      var change = new LeaseCheckedWrite(lease);
+      LeasedRequests.RequestGroup request = requests.admit();
+      var write = new LeaseCheckedWrite(lease);
       try {
-        done = change.run(steps);
+        done = write.run(steps);
       } finally {
-        requests.returned(request);
-        if (change.mayHaveBegun()) {
-          afterChange(offset, length);
+        requests.onCompleted(request);
+        if (write.mayHaveBegun()) {
+          checkLeaseAfterWrite(offset, length);
         }
       }
     }
   }
 
-  private void afterChange(long offset, long length) throws DeviceException {
+  private void checkLeaseAfterWrite(long offset, long length) throws DeviceException {
     try {
       lease.await();
     } catch (DeviceException e) {
@@ -237,7 +239,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     private final IoLease lease;
 
     @GuardedBy("this")
-    private RequestGroup now = new RequestGroup();
+    private RequestGroup currentGroup = new RequestGroup();
 
     @GuardedBy("this")
     private int inFlight;
@@ -248,7 +250,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
      */
     static final class RequestGroup {
       private int requests;
-      private boolean left;
+      private boolean abandoned;
     }
 
     LeasedRequests(IoLease lease) {
@@ -256,35 +258,35 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     }
 
     /**
-     * Waits until a request may be submitted. The caller must call {@link #returned} afterwards.
+     * Waits until a request may be submitted. The caller must call {@link #onCompleted} afterwards.
      */
-    RequestGroup submit() throws DeviceException {
-      lease.submit();
-      return counted();
+    RequestGroup admit() throws DeviceException {
+      lease.admit();
+      return addRequest();
     }
 
-    /** Admits a request as {@link #submit} does, but returns empty instead of waiting. */
-    Optional<RequestGroup> trySubmit() {
-      return lease.trySubmit() ? Optional.of(counted()) : Optional.empty();
+    /** Admits a request as {@link #admit} does, but returns empty instead of waiting. */
+    Optional<RequestGroup> tryAdmit() {
+      return lease.tryAdmit() ? Optional.of(addRequest()) : Optional.empty();
     }
 
-    private synchronized RequestGroup counted() {
+    private synchronized RequestGroup addRequest() {
       inFlight++;
-      now.requests++;
-      return now;
+      currentGroup.requests++;
+      return currentGroup;
     }
 
-    void returned(RequestGroup with) {
-      boolean left;
+    void onCompleted(RequestGroup group) {
+      boolean abandoned;
       synchronized (this) {
         inFlight--;
-        with.requests--;
-        left = with.left;
+        group.requests--;
+        abandoned = group.abandoned;
       }
-      if (left) {
-        lease.abandonedReturned();
+      if (abandoned) {
+        lease.onAbandonedCompleted();
       } else {
-        lease.returned();
+        lease.onCompleted();
       }
     }
 
@@ -297,17 +299,17 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
      * them.
      */
     void abandon() {
-      int left;
+      int abandoned;
       synchronized (this) {
-        left = now.requests;
+        abandoned = currentGroup.requests;
         // Notify the lease inside the lock, before any of the abandoned requests can report
         // completion.
-        lease.abandoned(left);
-        now.left = true;
-        now = new RequestGroup();
+        lease.onAbandoned(abandoned);
+        currentGroup.abandoned = true;
+        currentGroup = new RequestGroup();
       }
-      for (int i = 0; i < left; i++) {
-        lease.returned();
+      for (int i = 0; i < abandoned; i++) {
+        lease.onCompleted();
       }
     }
   }

@@ -67,30 +67,32 @@ final class Libc {
   private static final MethodHandle OPEN =
       variadic("open", 2, FunctionDescriptor.of(INT, POINTER, INT));
   private static final MethodHandle MEMFD_CREATE =
-      call("memfd_create", FunctionDescriptor.of(INT, POINTER, INT));
-  private static final MethodHandle CLOSE = call("close", FunctionDescriptor.of(INT, INT));
+      downcall("memfd_create", FunctionDescriptor.of(INT, POINTER, INT));
+  private static final MethodHandle CLOSE = downcall("close", FunctionDescriptor.of(INT, INT));
   private static final MethodHandle STATX =
-      call("statx", FunctionDescriptor.of(INT, INT, POINTER, INT, INT, POINTER));
+      downcall("statx", FunctionDescriptor.of(INT, INT, POINTER, INT, INT, POINTER));
   private static final MethodHandle FSTATFS =
-      call("fstatfs", FunctionDescriptor.of(INT, INT, POINTER));
+      downcall("fstatfs", FunctionDescriptor.of(INT, INT, POINTER));
   private static final MethodHandle PREAD =
-      call("pread", FunctionDescriptor.of(LONG, INT, POINTER, LONG, LONG));
+      downcall("pread", FunctionDescriptor.of(LONG, INT, POINTER, LONG, LONG));
   private static final MethodHandle PWRITE =
-      call("pwrite", FunctionDescriptor.of(LONG, INT, POINTER, LONG, LONG));
+      downcall("pwrite", FunctionDescriptor.of(LONG, INT, POINTER, LONG, LONG));
   private static final MethodHandle PWRITEV2 =
-      call("pwritev2", FunctionDescriptor.of(LONG, INT, POINTER, INT, LONG, INT));
-  private static final MethodHandle FDATASYNC = call("fdatasync", FunctionDescriptor.of(INT, INT));
+      downcall("pwritev2", FunctionDescriptor.of(LONG, INT, POINTER, INT, LONG, INT));
+  private static final MethodHandle FDATASYNC =
+      downcall("fdatasync", FunctionDescriptor.of(INT, INT));
   private static final MethodHandle FALLOCATE =
-      call("fallocate", FunctionDescriptor.of(INT, INT, INT, LONG, LONG));
+      downcall("fallocate", FunctionDescriptor.of(INT, INT, INT, LONG, LONG));
   private static final MethodHandle FTRUNCATE =
-      call("ftruncate", FunctionDescriptor.of(INT, INT, LONG));
+      downcall("ftruncate", FunctionDescriptor.of(INT, INT, LONG));
   private static final MethodHandle LSEEK =
-      call("lseek", FunctionDescriptor.of(LONG, INT, LONG, INT));
+      downcall("lseek", FunctionDescriptor.of(LONG, INT, LONG, INT));
   private static final MethodHandle FCNTL =
       variadic("fcntl", 2, FunctionDescriptor.of(INT, INT, INT, POINTER));
-  private static final MethodHandle GETPAGESIZE = call("getpagesize", FunctionDescriptor.of(INT));
+  private static final MethodHandle GETPAGESIZE =
+      downcall("getpagesize", FunctionDescriptor.of(INT));
   private static final MethodHandle MADVISE =
-      call("madvise", FunctionDescriptor.of(INT, POINTER, LONG, INT));
+      downcall("madvise", FunctionDescriptor.of(INT, POINTER, LONG, INT));
   private static final MethodHandle IOCTL =
       variadic("ioctl", 2, FunctionDescriptor.of(INT, INT, LONG, POINTER));
 
@@ -112,10 +114,10 @@ final class Libc {
 
     /** Returns whether a signal interrupted the call before it had any effect. */
     private boolean shouldRetry(long result) {
-      return result < 0 && Errno.EINTR.is(outcome(result));
+      return result < 0 && Errno.EINTR.is(resultOrErrno(result));
     }
 
-    private long outcome(long result) {
+    private long resultOrErrno(long result) {
       return result >= 0 ? result : -(int) ERRNO.get(captured, 0L);
     }
   }
@@ -131,16 +133,16 @@ final class Libc {
    * Runs a call, and retries it after EINTR. Calls on the I/O path have their own retry loops, so
    * that they allocate no objects.
    */
-  private static int retrying(String name, Call call) {
+  private static int retryOnEintr(String name, Call call) {
     try {
       Scratch scratch = SCRATCH.get();
       int result;
       do {
         result = call.run(scratch.captured);
       } while (scratch.shouldRetry(result));
-      return (int) scratch.outcome(result);
+      return (int) scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken(name, t);
+      throw callFailure(name, t);
     }
   }
 
@@ -148,7 +150,7 @@ final class Libc {
   static int open(Path path, int flags) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment name = cString(arena, path);
-      return retrying("open", errno -> (int) OPEN.invokeExact(errno, name, flags | O_CLOEXEC));
+      return retryOnEintr("open", errno -> (int) OPEN.invokeExact(errno, name, flags | O_CLOEXEC));
     }
   }
 
@@ -156,10 +158,10 @@ final class Libc {
    * Opens an empty file that exists only in memory. The {@code name} is only a human-readable
    * label.
    */
-  static int memoryFile(String name) {
+  static int memfdCreate(String name) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment text = arena.allocateFrom(name);
-      return retrying(
+      return retryOnEintr(
           "memfd_create", errno -> (int) MEMFD_CREATE.invokeExact(errno, text, MFD_CLOEXEC));
     }
   }
@@ -169,9 +171,9 @@ final class Libc {
     try {
       Scratch scratch = SCRATCH.get();
       int result = (int) CLOSE.invokeExact(scratch.captured, fd);
-      return (int) scratch.outcome(result);
+      return (int) scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken("close", t);
+      throw callFailure("close", t);
     }
   }
 
@@ -189,7 +191,7 @@ final class Libc {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment name = cString(arena, path);
       int mask = STATX_BASIC_AND_DIOALIGN;
-      return retrying(
+      return retryOnEintr(
           "statx", errno -> (int) STATX.invokeExact(errno, fd, name, AT_EMPTY_PATH, mask, into));
     }
   }
@@ -198,7 +200,7 @@ final class Libc {
   static long fileSystemMagic(int fd) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment into = arena.allocate(256, 8);
-      int result = retrying("fstatfs", errno -> (int) FSTATFS.invokeExact(errno, fd, into));
+      int result = retryOnEintr("fstatfs", errno -> (int) FSTATFS.invokeExact(errno, fd, into));
       return result == 0 ? into.get(LONG, 0) : result;
     }
   }
@@ -211,9 +213,9 @@ final class Libc {
       do {
         done = (long) PREAD.invokeExact(scratch.captured, fd, into, into.byteSize(), offset);
       } while (scratch.shouldRetry(done));
-      return scratch.outcome(done);
+      return scratch.resultOrErrno(done);
     } catch (Throwable t) {
-      throw broken("pread", t);
+      throw callFailure("pread", t);
     }
   }
 
@@ -225,9 +227,9 @@ final class Libc {
       do {
         done = (long) PWRITE.invokeExact(scratch.captured, fd, from, from.byteSize(), offset);
       } while (scratch.shouldRetry(done));
-      return scratch.outcome(done);
+      return scratch.resultOrErrno(done);
     } catch (Throwable t) {
-      throw broken("pwrite", t);
+      throw callFailure("pwrite", t);
     }
   }
 
@@ -244,9 +246,9 @@ final class Libc {
         done =
             (long) PWRITEV2.invokeExact(scratch.captured, fd, scratch.iovec, 1, offset, RWF_DSYNC);
       } while (scratch.shouldRetry(done));
-      return scratch.outcome(done);
+      return scratch.resultOrErrno(done);
     } catch (Throwable t) {
-      throw broken("pwritev2", t);
+      throw callFailure("pwritev2", t);
     } finally {
       Reference.reachabilityFence(from); // The iovec holds only the segment's numeric address.
     }
@@ -259,9 +261,9 @@ final class Libc {
       do {
         result = (int) FDATASYNC.invokeExact(scratch.captured, fd);
       } while (scratch.shouldRetry(result));
-      return (int) scratch.outcome(result);
+      return (int) scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken("fdatasync", t);
+      throw callFailure("fdatasync", t);
     }
   }
 
@@ -272,15 +274,15 @@ final class Libc {
       do {
         result = (int) FALLOCATE.invokeExact(scratch.captured, fd, mode, offset, length);
       } while (scratch.shouldRetry(result));
-      return (int) scratch.outcome(result);
+      return (int) scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken("fallocate", t);
+      throw callFailure("fallocate", t);
     }
   }
 
   /** Sets the size of a file. Any added range reads as zeroes. */
   static int truncate(int fd, long bytes) {
-    return retrying("ftruncate", errno -> (int) FTRUNCATE.invokeExact(errno, fd, bytes));
+    return retryOnEintr("ftruncate", errno -> (int) FTRUNCATE.invokeExact(errno, fd, bytes));
   }
 
   /**
@@ -291,9 +293,9 @@ final class Libc {
     try {
       Scratch scratch = SCRATCH.get();
       long result = (long) LSEEK.invokeExact(scratch.captured, fd, offset, whence);
-      return scratch.outcome(result);
+      return scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken("lseek", t);
+      throw callFailure("lseek", t);
     }
   }
 
@@ -312,16 +314,17 @@ final class Libc {
 
   private static int setLock(int fd, int command, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment lock = lock(arena, type, start, length);
-      return retrying("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, command, lock));
+      MemorySegment lock = newFlock(arena, type, start, length);
+      return retryOnEintr("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, command, lock));
     }
   }
 
   /** Returns 1 if another user's lock conflicts with the given lock, or 0 if none does. */
   static int wouldConflict(int fd, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment lock = lock(arena, type, start, length);
-      int result = retrying("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, OFD_GETLK, lock));
+      MemorySegment lock = newFlock(arena, type, start, length);
+      int result =
+          retryOnEintr("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, OFD_GETLK, lock));
       if (result != 0) {
         return result;
       }
@@ -331,7 +334,7 @@ final class Libc {
 
   /** Performs an ioctl that reads or fills {@code argument}. */
   static int ioctl(int fd, long request, MemorySegment argument) {
-    return retrying("ioctl", errno -> (int) IOCTL.invokeExact(errno, fd, request, argument));
+    return retryOnEintr("ioctl", errno -> (int) IOCTL.invokeExact(errno, fd, request, argument));
   }
 
   /**
@@ -352,9 +355,9 @@ final class Libc {
       Scratch scratch = SCRATCH.get();
       int result =
           (int) MADVISE.invokeExact(scratch.captured, pages, pages.byteSize(), MADV_DONTNEED);
-      return (int) scratch.outcome(result);
+      return (int) scratch.resultOrErrno(result);
     } catch (Throwable t) {
-      throw broken("madvise", t);
+      throw callFailure("madvise", t);
     }
   }
 
@@ -362,12 +365,12 @@ final class Libc {
     try {
       return (int) GETPAGESIZE.invokeExact(SCRATCH.get().captured);
     } catch (Throwable t) {
-      throw broken("getpagesize", t);
+      throw callFailure("getpagesize", t);
     }
   }
 
   /** Creates a {@code struct flock} for 64-bit Linux. l_whence is SEEK_SET, and l_pid must be 0. */
-  private static MemorySegment lock(Arena arena, short type, long start, long length) {
+  private static MemorySegment newFlock(Arena arena, short type, long start, long length) {
     MemorySegment lock = arena.allocate(32, 8);
     lock.set(ValueLayout.JAVA_SHORT, 0, type);
     lock.set(LONG, 8, start);
@@ -376,33 +379,33 @@ final class Libc {
   }
 
   private static MemorySegment cString(Arena arena, Path path) {
-    byte[] bytes = path.toString().getBytes(FILE_NAMES);
+    byte[] bytes = path.toString().getBytes(FILE_NAME_CHARSET);
     MemorySegment string = arena.allocate(bytes.length + 1L);
     MemorySegment.copy(bytes, 0, string, ValueLayout.JAVA_BYTE, 0, bytes.length);
     return string;
   }
 
   /** The encoding that the JDK uses to convert paths to file names. */
-  private static final Charset FILE_NAMES =
+  private static final Charset FILE_NAME_CHARSET =
       Charset.forName(System.getProperty("sun.jnu.encoding", "UTF-8"));
 
-  private static MethodHandle call(String name, FunctionDescriptor shape) {
-    return link(name, shape, Linker.Option.captureCallState("errno"));
+  private static MethodHandle downcall(String name, FunctionDescriptor descriptor) {
+    return link(name, descriptor, Linker.Option.captureCallState("errno"));
   }
 
   /**
    * Links a variadic function that has the given number of fixed arguments, and captures its errno.
    */
-  static MethodHandle variadic(String name, int fixed, FunctionDescriptor shape) {
+  static MethodHandle variadic(String name, int fixed, FunctionDescriptor descriptor) {
     return link(
         name,
-        shape,
+        descriptor,
         Linker.Option.captureCallState("errno"),
         Linker.Option.firstVariadicArg(fixed));
   }
 
   private static MethodHandle link(
-      String name, FunctionDescriptor shape, Linker.Option... options) {
+      String name, FunctionDescriptor descriptor, Linker.Option... options) {
     Linker linker = Linker.nativeLinker();
     MemorySegment symbol =
         linker
@@ -411,7 +414,7 @@ final class Libc {
             .orElseThrow(() ->
                 new UnsatisfiedLinkError(
                     "the C library has no " + name + "; glibc 2.28 or newer is needed"));
-    return linker.downcallHandle(symbol, shape, options);
+    return linker.downcallHandle(symbol, descriptor, options);
   }
 
   private static int oDirect(String architecture) {
@@ -429,7 +432,7 @@ final class Libc {
    * Converts an exception from a native call into an unchecked exception. A native call throws only
    * because of a bug, such as a wrong argument type or memory that has been freed.
    */
-  static Error broken(String name, Throwable cause) {
+  static Error callFailure(String name, Throwable cause) {
     Throwables.throwIfUnchecked(cause);
     return new AssertionError("calling " + name, cause);
   }

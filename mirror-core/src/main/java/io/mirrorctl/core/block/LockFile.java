@@ -1,17 +1,16 @@
 package io.mirrorctl.core.block;
 
-import java.nio.file.attribute.BasicFileAttributes;
-import java.nio.file.Files;
-import java.util.HashMap;
-import java.util.Map;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
-import java.nio.channels.FileLock;
 import java.nio.channels.OverlappingFileLockException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.BasicFileAttributes;
 import java.nio.file.attribute.FileAttribute;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 
@@ -38,7 +37,7 @@ public final class LockFile implements Closeable {
    *
    * @param attributes the attributes of the lock file, if it has to be created
    */
-  public static Optional<LockFile> take(Path file, FileAttribute<?>... attributes)
+  public static Optional<LockFile> tryAcquire(Path file, FileAttribute<?>... attributes)
       throws IOException {
     Path path = file.resolveSibling(file.getFileName() + ".lock");
     synchronized (HELD) {

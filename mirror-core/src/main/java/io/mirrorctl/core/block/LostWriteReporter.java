@@ -17,7 +17,7 @@ public final class LostWriteReporter {
    * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated failure kind
    * for lost writes.
    */
-  private static final Set<IoFailure> LOSSES =
+  private static final Set<IoFailure> LOSS_FAILURES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
 
   private final BlockDevice device;
@@ -31,11 +31,12 @@ public final class LostWriteReporter {
   /**
    * Creates a tracker.
    *
-   * @param heard the number of earlier write-loss events, which need not be reported to the user
+   * @param initialLosses the number of earlier write-loss events, which need not be reported to the
+   *     user
    */
-  public LostWriteReporter(BlockDevice device, long heard) {
+  public LostWriteReporter(BlockDevice device, long initialLosses) {
     this.device = device;
-    this.reportedLosses = new AtomicLong(heard);
+    this.reportedLosses = new AtomicLong(initialLosses);
   }
 
   /**
@@ -58,18 +59,18 @@ public final class LostWriteReporter {
     try {
       device.flush();
     } catch (DeviceException e) {
-      if (LOSSES.contains(e.failure()) && isAnyNew(before)) {
+      if (LOSS_FAILURES.contains(e.failure()) && recordLossesSince(before)) {
         throw new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
       }
       throw e; // The caller may retry the flush, and the next flush reports any lost writes.
     }
-    if (isAnyNew(before)) {
+    if (recordLossesSince(before)) {
       throw new DeviceException(
           IoFailure.VOLATILE_LOSS, device.name() + ": earlier writes may be lost");
     }
   }
 
-  private boolean isAnyNew(long before) {
+  private boolean recordLossesSince(long before) {
     long now = device.losses();
     reportedLosses.accumulateAndGet(now, Math::max);
     return now > before;

@@ -13,7 +13,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A helper that lists the keys registered with an NVMe disk and removes this host's key. It sends both requests as passthrough commands, because Linux does not provide these operations before
+ * A helper that lists the keys registered with an NVMe disk and removes this host's key. It sends
+ * both requests as passthrough commands, because Linux does not provide these operations before
  * versions 6.19 and 7.3.
  */
 final class NvmeReservationKeys {
@@ -26,7 +27,7 @@ final class NvmeReservationKeys {
   private static final int IDENTIFY_BYTES = 4096;
 
   /** The offset of a namespace's reservation capabilities (RESCAP). */
-  private static final int CAPABILITIES_AT = 31;
+  private static final int CAPABILITIES_OFFSET = 31;
 
   private static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 0x20;
 
@@ -41,12 +42,12 @@ final class NvmeReservationKeys {
   private static final int EXTENDED = 1;
 
   /** The offset of the reservation type in a report. */
-  private static final int TYPE_AT = 4;
+  private static final int TYPE_OFFSET = 4;
 
   /** The mask for the status code and its type, without flags such as "do not retry". */
-  private static final int STATUS = 0x7ff;
+  private static final int STATUS_MASK = 0x7ff;
 
-  private static final int STATUS_TYPE = 0x700;
+  private static final int STATUS_TYPE_MASK = 0x700;
   private static final int PATH_RELATED = 0x300;
   private static final int INVALID_NAMESPACE = 0x0b;
   private static final int NAMESPACE_NOT_READY = 0x82;
@@ -69,7 +70,7 @@ final class NvmeReservationKeys {
   static Optional<NvmeReservationKeys> of(String name, DiskCalls disk) throws DeviceException {
     int namespace = disk.ioctl(ID, MemorySegment.NULL);
     if (Errno.EAGAIN.is(namespace)) {
-      throw DiskReservations.failed(namespace, "identifying " + name);
+      throw DiskReservations.toException(namespace, "identifying " + name);
     }
     return namespace > 0
         ? Optional.of(new NvmeReservationKeys(name, disk, namespace))
@@ -77,20 +78,21 @@ final class NvmeReservationKeys {
   }
 
   /** Returns whether the disk reports that it does not support the required reservation type. */
-  boolean lacksType() throws DeviceException {
+  boolean lacksReservationType() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment about = arena.allocate(IDENTIFY_BYTES, 8);
-      int status = command(ADMIN_COMMAND, IDENTIFY, about, 0, 0);
+      MemorySegment identifyData = arena.allocate(IDENTIFY_BYTES, 8);
+      int status = sendCommand(ADMIN_COMMAND, IDENTIFY, identifyData, 0, 0);
       if (status != 0) {
         throw refused("does not report its capabilities", status);
       }
-      return (about.get(JAVA_BYTE, CAPABILITIES_AT) & WRITE_EXCLUSIVE_ALL_REGISTRANTS) == 0;
+      return (identifyData.get(JAVA_BYTE, CAPABILITIES_OFFSET) & WRITE_EXCLUSIVE_ALL_REGISTRANTS)
+          == 0;
     }
   }
 
   /** Returns the keys of all registered hosts. */
   Set<Long> read() throws DeviceException {
-    return report().keys();
+    return readReport().keys();
   }
 
   /**
@@ -98,7 +100,7 @@ final class NvmeReservationKeys {
    * reservation.
    */
   boolean isHeldBy(long key) throws DeviceException {
-    Report report = report();
+    Report report = readReport();
     return report.type() == DiskReservations.WRITE_EXCLUSIVE_ALL_REGISTRANTS
         && report.keys().contains(key);
   }
@@ -109,14 +111,14 @@ final class NvmeReservationKeys {
    */
   private record Report(int type, Set<Long> keys) {}
 
-  private Report report() throws DeviceException {
+  private Report readReport() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment report = arena.allocate(64L * (1 + MAX_KEYS), 8);
       int dwords = (int) report.byteSize() / 4 - 1;
-      if (command(IO_COMMAND, REPORT, report, dwords, EXTENDED) == 0) {
+      if (sendCommand(IO_COMMAND, REPORT, report, dwords, EXTENDED) == 0) {
         return decode(report, 64, 8);
       }
-      int status = command(IO_COMMAND, REPORT, report, dwords, 0);
+      int status = sendCommand(IO_COMMAND, REPORT, report, dwords, 0);
       if (status != 0) {
         throw refused("does not list its registered keys", status);
       }
@@ -125,7 +127,8 @@ final class NvmeReservationKeys {
   }
 
   /** Decodes a reservation report, whose header has the same size as an entry. */
-  private Report decode(MemorySegment report, int entryBytes, int keyAt) throws DeviceException {
+  private Report decode(MemorySegment report, int entryBytes, int keyOffset)
+      throws DeviceException {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));
     if (count > MAX_KEYS) {
       throw new DeviceException(
@@ -133,20 +136,20 @@ final class NvmeReservationKeys {
     }
     var found = ImmutableSet.<Long>builder();
     for (long entry = 1; entry <= count; entry++) {
-      found.add(report.get(JAVA_LONG, entry * entryBytes + keyAt));
+      found.add(report.get(JAVA_LONG, entry * entryBytes + keyOffset));
     }
-    return new Report(report.get(JAVA_BYTE, TYPE_AT), found.build());
+    return new Report(report.get(JAVA_BYTE, TYPE_OFFSET), found.build());
   }
 
   /**
    * Removes this host's registration. Does nothing if the host has a different key or is not
    * registered.
    */
-  void unregister(long own) throws DeviceException {
+  void unregister(long ownKey) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment keys = arena.allocate(16, 8);
-      keys.set(JAVA_LONG, 0, own);
-      int status = command(IO_COMMAND, REGISTER, keys, UNREGISTER, 0);
+      keys.set(JAVA_LONG, 0, ownKey);
+      int status = sendCommand(IO_COMMAND, REGISTER, keys, UNREGISTER, 0);
       if (status != 0 && !isConflict(status)) {
         throw refused("refused to remove this host's registration", status);
       }
@@ -154,7 +157,7 @@ final class NvmeReservationKeys {
   }
 
   /** Runs a {@code struct nvme_passthru_cmd}, and returns the disk's status. */
-  private int command(long call, byte opcode, MemorySegment data, int first, int second)
+  private int sendCommand(long call, byte opcode, MemorySegment data, int cdw10, int cdw11)
       throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment command = arena.allocate(72, 8);
@@ -162,13 +165,13 @@ final class NvmeReservationKeys {
       command.set(JAVA_INT, 4, namespace);
       command.set(ValueLayout.ADDRESS, 24, data);
       command.set(JAVA_INT, 36, (int) data.byteSize());
-      command.set(JAVA_INT, 40, first);
-      command.set(JAVA_INT, 44, second);
+      command.set(JAVA_INT, 40, cdw10);
+      command.set(JAVA_INT, 44, cdw11);
       command.set(JAVA_INT, 64, TIMEOUT_MILLIS);
       int result = disk.ioctl(call, command);
       String what = "asking %s for its reservations".formatted(name);
       if (result < 0) {
-        throw DiskReservations.failed(result, what);
+        throw DiskReservations.toException(result, what);
       }
       if (isUnreachable(result)) {
         throw DiskReservations.unreachable(what, "NVMe status 0x%x".formatted(result));
@@ -178,14 +181,14 @@ final class NvmeReservationKeys {
   }
 
   static boolean isConflict(int status) {
-    return (status & STATUS) == CONFLICT;
+    return (status & STATUS_MASK) == CONFLICT;
   }
 
   /** Returns whether a status means that this host has lost its access to the namespace. */
   static boolean isUnreachable(int status) {
-    return (status & STATUS_TYPE) == PATH_RELATED
-        || (status & STATUS) == INVALID_NAMESPACE
-        || (status & STATUS) == NAMESPACE_NOT_READY;
+    return (status & STATUS_TYPE_MASK) == PATH_RELATED
+        || (status & STATUS_MASK) == INVALID_NAMESPACE
+        || (status & STATUS_MASK) == NAMESPACE_NOT_READY;
   }
 
   private DeviceException refused(String what, int status) {

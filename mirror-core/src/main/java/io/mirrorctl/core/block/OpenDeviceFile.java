@@ -15,7 +15,7 @@ import java.util.Optional;
 /**
  * An opened and claimed regular file or block device, with its detected properties.
  *
- * @param sizeBytes the size, rounded down to a multiple of {@code minimum} bytes
+ * @param sizeBytes the size, rounded down to a multiple of {@code minBlockBytes} bytes
  * @param memoryAlign the required alignment of a buffer's address
  * @param direct whether I/O bypasses the page cache
  * @param durableWrites whether a write with RWF_DSYNC can be trusted to be durable
@@ -25,55 +25,57 @@ record OpenDeviceFile(
     int descriptor,
     FileStatus status,
     long sizeBytes,
-    int minimum,
-    int preferred,
+    int minBlockBytes,
+    int preferredBlockBytes,
     int memoryAlign,
     boolean direct,
     boolean durableWrites,
     boolean local) {
 
-  private static final int LARGEST_UNIT = 4096;
+  private static final int MAX_BLOCK_BYTES = 4096;
 
   private static final int MAX_ATTEMPTS = 30;
-  private static final Duration PAUSE = Duration.ofMillis(10);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(10);
 
   /**
    * Opens and claims a file.
    *
-   * @param wanted whether to use direct I/O if the file supports it
+   * @param preferDirect whether to use direct I/O if the file supports it
    */
-  static OpenDeviceFile open(Path path, DeviceAccess access, boolean wanted) throws IOException {
+  static OpenDeviceFile open(Path path, DeviceAccess access, boolean preferDirect)
+      throws IOException {
     FileStatus found = FileStatus.of(path);
     if (!found.isRegularFile() && !found.isBlockDevice()) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s is %s; a member must be a regular file or a block device".formatted(path, found.kind()));
+          "%s is %s; a member must be a regular file or a block device"
+              .formatted(path, found.kind()));
     }
-    boolean direct = wanted && found.directOffsetAlign() != 0;
-    int fd = direct ? openFlags(path, found, access, Libc.O_DIRECT) : -1;
+    boolean direct = preferDirect && found.directOffsetAlign() != 0;
+    int fd = direct ? openWithFlags(path, found, access, Libc.O_DIRECT) : -1;
     if (!direct || Errno.EINVAL.is(fd)) {
       direct = false;
-      fd = openFlags(path, found, access, 0);
+      fd = openWithFlags(path, found, access, 0);
     }
     if (fd < 0) {
-      throw refusal(path, found, access, fd);
+      throw openFailure(path, found, access, fd);
     }
-    boolean kept = false;
+    boolean claimed = false;
     try {
       OpenDeviceFile file = claim(fd, path, found, access, direct);
-      kept = true;
+      claimed = true;
       return file;
     } finally {
-      if (!kept) {
+      if (!claimed) {
         Libc.close(fd);
       }
     }
   }
 
-  private static int openFlags(Path path, FileStatus file, DeviceAccess access, int flags) {
+  private static int openWithFlags(Path path, FileStatus file, DeviceAccess access, int flags) {
     int mode = access instanceof DeviceAccess.ReadOnly ? Libc.O_RDONLY : Libc.O_RDWR;
-    boolean alone = file.isBlockDevice() && access instanceof DeviceAccess.Exclusive;
-    return alone ? openExclusively(path, file, flags | mode) : Libc.open(path, flags | mode);
+    boolean exclusive = file.isBlockDevice() && access instanceof DeviceAccess.Exclusive;
+    return exclusive ? openExclusively(path, file, flags | mode) : Libc.open(path, flags | mode);
   }
 
   private static int openExclusively(Path path, FileStatus disk, int flags) {
@@ -82,7 +84,7 @@ record OpenDeviceFile(
 
   private static void pauseBeforeRetry() {
     try {
-      Env.system().sleep(PAUSE);
+      Env.system().sleep(RETRY_DELAY);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -105,11 +107,11 @@ record OpenDeviceFile(
     return fd;
   }
 
-  private static DeviceException refusal(
+  private static DeviceException openFailure(
       Path path, FileStatus file, DeviceAccess access, int result) {
     if (Errno.EBUSY.is(result) && file.isBlockDevice()) {
       return new DeviceException(
-          IoFailure.BUSY, DeviceUserFinder.ofBlockDevice(file, path.toString()));
+          IoFailure.BUSY, DeviceUserFinder.deviceInUseMessage(file, path.toString()));
     }
     String purpose = access instanceof DeviceAccess.ReadOnly ? "reading" : "writing";
     return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
@@ -121,20 +123,21 @@ record OpenDeviceFile(
     FileStatus file = FileStatus.of(fd, name);
     if (!file.isSameFile(found)) {
       throw new DeviceException(
-          IoFailure.GONE, name + " was replaced by another file while it was being opened; try again");
+          IoFailure.GONE,
+          name + " was replaced by another file while it was being opened; try again");
     }
-    FileLocks.take(fd, file, name, access);
+    FileLocks.acquire(fd, file, name, access);
     if (file.isRegularFile() && !(access instanceof DeviceAccess.ReadOnly)) {
-      checkNotBelowLoop(path);
+      checkNotLoopBacking(path);
     }
     if (file.isBlockDevice()) {
-      return disk(fd, path, file, access, direct);
+      return ofBlockDevice(fd, path, file, access, direct);
     }
-    return regular(fd, name, file, direct);
+    return ofRegularFile(fd, name, file, direct);
   }
 
-  private static void checkNotBelowLoop(Path path) throws DeviceException {
-    Optional<String> loop = DeviceUserFinder.loopDeviceOver(path);
+  private static void checkNotLoopBacking(Path path) throws DeviceException {
+    Optional<String> loop = DeviceUserFinder.findLoopDevice(path);
     if (loop.isPresent()) {
       throw new DeviceException(
           IoFailure.BUSY,
@@ -143,7 +146,7 @@ record OpenDeviceFile(
     }
   }
 
-  private static OpenDeviceFile disk(
+  private static OpenDeviceFile ofBlockDevice(
       int fd, Path path, FileStatus file, DeviceAccess access, boolean direct)
       throws DeviceException {
     String name = path.toString();
@@ -159,34 +162,35 @@ record OpenDeviceFile(
     }
     int logical = (int) queryIoctl(fd, Libc.BLKSSZGET, name);
     int physical = (int) queryIoctl(fd, Libc.BLKPBSZGET, name);
-    int minimum = Math.max(SECTOR_BYTES, logical);
-    int memoryAlign = file.directMemoryAlign() > 0 ? file.directMemoryAlign() : minimum;
-    long size = wholeUnits(queryIoctl(fd, Libc.BLKGETSIZE64, name), minimum, name);
-    int preferred = Math.max(LARGEST_UNIT, Math.max(minimum, physical));
+    int minBlockBytes = Math.max(SECTOR_BYTES, logical);
+    int memoryAlign = file.directMemoryAlign() > 0 ? file.directMemoryAlign() : minBlockBytes;
+    long size = alignedSize(queryIoctl(fd, Libc.BLKGETSIZE64, name), minBlockBytes, name);
+    int preferredBlockBytes = Math.max(MAX_BLOCK_BYTES, Math.max(minBlockBytes, physical));
     return new OpenDeviceFile(
-        fd, file, size, minimum, preferred, memoryAlign, direct, direct, true);
+        fd, file, size, minBlockBytes, preferredBlockBytes, memoryAlign, direct, direct, true);
   }
 
-  private static OpenDeviceFile regular(int fd, String name, FileStatus file, boolean direct)
+  private static OpenDeviceFile ofRegularFile(int fd, String name, FileStatus file, boolean direct)
       throws DeviceException {
     FileSystem system = FileSystem.of(Libc.fileSystemMagic(fd));
-    int minimum = SECTOR_BYTES;
+    int minBlockBytes = SECTOR_BYTES;
     int memoryAlign = 1;
     if (direct && file.directOffsetAlign() > 0) {
-      minimum = Math.max(SECTOR_BYTES, file.directOffsetAlign());
+      minBlockBytes = Math.max(SECTOR_BYTES, file.directOffsetAlign());
       memoryAlign = file.directMemoryAlign();
     } else if (direct) {
-      minimum = unitByTrial(fd, file.sizeBytes());
-      memoryAlign = minimum;
+      minBlockBytes = probeBlockSize(fd, file.sizeBytes());
+      memoryAlign = minBlockBytes;
     }
-    long size = wholeUnits(file.sizeBytes(), minimum, name);
-    int preferred = Math.max(minimum, Math.clamp(file.preferredBytes(), LARGEST_UNIT, 1 << 20));
+    long size = alignedSize(file.sizeBytes(), minBlockBytes, name);
+    int preferredBlockBytes =
+        Math.max(minBlockBytes, Math.clamp(file.preferredBytes(), MAX_BLOCK_BYTES, 1 << 20));
     return new OpenDeviceFile(
         fd,
         file,
         size,
-        minimum,
-        Integer.highestOneBit(preferred),
+        minBlockBytes,
+        Integer.highestOneBit(preferredBlockBytes),
         memoryAlign,
         direct,
         direct && system.honoursDurableWrites(),
@@ -199,23 +203,23 @@ record OpenDeviceFile(
   }
 
   /** Returns the current size, rounded down to a multiple of the minimum request size. */
-  long sizeNow(String name) throws DeviceException {
+  long measureSize(String name) throws DeviceException {
     long bytes =
         status.isBlockDevice()
             ? queryIoctl(descriptor, Libc.BLKGETSIZE64, name)
             : FileStatus.of(descriptor, name).sizeBytes();
-    return wholeUnits(bytes, minimum, name);
+    return alignedSize(bytes, minBlockBytes, name);
   }
 
   /**
    * Finds the minimum request size for direct I/O by trying reads of increasing size. This method
    * is needed on kernels that do not report the minimum size.
    */
-  private static int unitByTrial(int fd, long fileBytes) {
+  private static int probeBlockSize(int fd, long fileBytes) {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment buffer = arena.allocate(LARGEST_UNIT, LARGEST_UNIT);
+      MemorySegment buffer = arena.allocate(MAX_BLOCK_BYTES, MAX_BLOCK_BYTES);
       int unit = SECTOR_BYTES;
-      while (unit < LARGEST_UNIT) {
+      while (unit < MAX_BLOCK_BYTES) {
         long offset = fileBytes >= 2L * unit ? unit : 0;
         if (!Errno.EINVAL.is(Libc.pread(fd, buffer.asSlice(0, unit), offset))) {
           return unit;
@@ -226,7 +230,7 @@ record OpenDeviceFile(
     }
   }
 
-  private static long wholeUnits(long bytes, int unit, String name) throws DeviceException {
+  private static long alignedSize(long bytes, int unit, String name) throws DeviceException {
     if (bytes < unit) {
       throw new DeviceException(
           IoFailure.INVALID,
@@ -238,42 +242,43 @@ record OpenDeviceFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment.
-   * A node cannot keep the disk open exclusively, because other nodes need it too. The check therefore runs only once, after the disk has been locked. The nodes take turns running the check, because one node would mistake
-   * another's exclusive open for a mount.
+   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
+   * node cannot keep the disk open exclusively, because other nodes need it too. The check
+   * therefore runs only once, after the disk has been locked. The nodes take turns running the
+   * check, because one node would mistake another's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
-    int alone;
-    FileLocks.takeTurn(fd, path.toString());
+    int exclusiveFd;
+    FileLocks.lockMutex(fd, path.toString());
     try {
-      alone = openExclusively(path, file, Libc.O_RDONLY);
-      if (alone >= 0) {
-        Libc.close(alone);
+      exclusiveFd = openExclusively(path, file, Libc.O_RDONLY);
+      if (exclusiveFd >= 0) {
+        Libc.close(exclusiveFd);
       }
     } finally {
-      FileLocks.endTurn(fd);
+      FileLocks.unlockMutex(fd);
     }
-    if (alone < 0) {
-      throw refusal(path, file, new DeviceAccess.Exclusive(), alone);
+    if (exclusiveFd < 0) {
+      throw openFailure(path, file, new DeviceAccess.Exclusive(), exclusiveFd);
     }
   }
 
   private static long queryIoctl(int fd, long request, String name) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment answer = arena.allocate(8, 8);
-      int result = Libc.ioctl(fd, request, answer);
+      MemorySegment value = arena.allocate(8, 8);
+      int result = Libc.ioctl(fd, request, value);
       if (result < 0) {
         throw Errno.exception(result, "ioctl 0x%x of %s".formatted(request, name));
       }
       return request == Libc.BLKGETSIZE64
-          ? answer.get(ValueLayout.JAVA_LONG, 0)
-          : answer.get(ValueLayout.JAVA_INT, 0);
+          ? value.get(ValueLayout.JAVA_LONG, 0)
+          : value.get(ValueLayout.JAVA_INT, 0);
     }
   }
 
   /**
-   * The file systems that are known to implement requests such as hole punching exactly, rather than treat them as hints. Each file system is
-   * identified by its statfs(2) magic number.
+   * The file systems that are known to implement requests such as hole punching exactly, rather
+   * than treat them as hints. Each file system is identified by its statfs(2) magic number.
    *
    * <p>FUSE, network file systems and others pass requests to a server, which may carry them out
    * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the

@@ -6,21 +6,21 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 
 /**
- * A sparse in-memory image of a disk. It contains selected parts of the disk at their
- * original offsets, and all other ranges read as zeroes. With this image, the host's libblkid can
- * probe a disk that is not a local file. The image also lets the caller choose which parts of the
- * disk libblkid sees.
+ * A sparse in-memory image of a disk. It contains selected parts of the disk at their original
+ * offsets, and all other ranges read as zeroes. With this image, the host's libblkid can probe a
+ * disk that is not a local file. The image also lets the caller choose which parts of the disk
+ * libblkid sees.
  *
  * <p>Threading: confined to one thread.
  */
 public final class PartialDiskImage implements Closeable {
-  private final int fd = Libc.memoryFile("mirrorctl-disk");
-  private boolean whole;
+  private final int fd = Libc.memfdCreate("mirrorctl-disk");
+  private boolean intact;
   private boolean blank = true;
 
   /** Creates a blank image of a disk of the given size. */
   public PartialDiskImage(long bytes) {
-    this.whole = fd >= 0 && Libc.truncate(fd, bytes) == 0;
+    this.intact = fd >= 0 && Libc.truncate(fd, bytes) == 0;
   }
 
   /** Returns whether the host has the library that can probe these images. */
@@ -35,7 +35,7 @@ public final class PartialDiskImage implements Closeable {
    */
   public void add(long offset, ByteBuffer bytes) {
     blank = false;
-    whole = whole && Libc.pwrite(fd, MemorySegment.ofBuffer(bytes), offset) == bytes.remaining();
+    intact = intact && Libc.pwrite(fd, MemorySegment.ofBuffer(bytes), offset) == bytes.remaining();
   }
 
   /**
@@ -45,8 +45,8 @@ public final class PartialDiskImage implements Closeable {
    */
   public ImmutableList<String> signatures() {
     return Blkid.installed()
-        .filter(_ -> whole && !blank)
-        .map(library -> ImmutableList.copyOf(library.types(fd)))
+        .filter(_ -> intact && !blank)
+        .map(library -> ImmutableList.copyOf(library.probeTypes(fd)))
         .orElse(ImmutableList.of());
   }
 

@@ -4,17 +4,18 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The fence requests that have not been delivered to a disk yet. They are delivered before the disk receives any other request. The methods identify nodes with a map: each
- * key is a node number, and its value is the last incarnation of that node to fence.
+ * The fence requests that have not been delivered to a disk yet. They are delivered before the disk
+ * receives any other request. The methods identify nodes with a map: each key is a node number, and
+ * its value is the last incarnation of that node to fence.
  *
  * <p>Threading: thread-safe.
  */
 public final class PendingFenceRequests {
-  private final Map<Integer, Long> incarnations = new ConcurrentHashMap<>();
-  private final Map<Integer, Long> refused = new ConcurrentHashMap<>();
+  private final Map<Integer, Long> pending = new ConcurrentHashMap<>();
+  private final Map<Integer, Long> fenced = new ConcurrentHashMap<>();
 
   public void add(Map<Integer, Long> victims) {
-    victims.forEach((node, incarnation) -> incarnations.merge(node, incarnation, Math::max));
+    victims.forEach((node, incarnation) -> pending.merge(node, incarnation, Math::max));
   }
 
   /**
@@ -24,8 +25,8 @@ public final class PendingFenceRequests {
   public boolean addNew(Map<Integer, Long> victims) {
     boolean any = false;
     for (Map.Entry<Integer, Long> victim : victims.entrySet()) {
-      if (refused.getOrDefault(victim.getKey(), -1L) < victim.getValue()) {
-        incarnations.merge(victim.getKey(), victim.getValue(), Math::max);
+      if (fenced.getOrDefault(victim.getKey(), -1L) < victim.getValue()) {
+        pending.merge(victim.getKey(), victim.getValue(), Math::max);
         any = true;
       }
     }
@@ -35,17 +36,17 @@ public final class PendingFenceRequests {
   /** Records that the disk has fenced the given nodes. */
   public void markDelivered(Map<Integer, Long> victims) {
     victims.forEach((node, incarnation) -> {
-      refused.merge(node, incarnation, Math::max);
-      incarnations.computeIfPresent(node, (_, owed) -> owed <= incarnation ? null : owed);
+      fenced.merge(node, incarnation, Math::max);
+      pending.computeIfPresent(node, (_, requested) -> requested <= incarnation ? null : requested);
     });
   }
 
-  public boolean any() {
-    return !incarnations.isEmpty();
+  public boolean hasPending() {
+    return !pending.isEmpty();
   }
 
   /** Returns the nodes that the disk still has to fence. */
   public Map<Integer, Long> pending() {
-    return Map.copyOf(incarnations);
+    return Map.copyOf(pending);
   }
 }

@@ -16,26 +16,26 @@ import java.util.concurrent.atomic.AtomicLong;
 class RefCountedDescriptor {
   private static final long CLOSED = Long.MIN_VALUE;
 
-  private final int number;
+  private final int fd;
   private final String name;
 
   /** The number of calls in flight, with the sign bit set once a close has been requested. */
-  private final AtomicLong users = new AtomicLong();
+  private final AtomicLong refCount = new AtomicLong();
 
   /** A latch that opens once a close has been requested and no call is in flight. */
-  private final CountDownLatch unused = new CountDownLatch(1);
+  private final CountDownLatch drained = new CountDownLatch(1);
 
   /**
    * Whether {@code close} has stopped waiting for the system calls in flight. Once this flag is
    * set, the thread that finishes the last system call must close the file.
    */
-  private volatile boolean left;
+  private volatile boolean closeDeferred;
 
   @GuardedBy("this")
   private boolean released;
 
-  RefCountedDescriptor(int number, String name) {
-    this.number = number;
+  RefCountedDescriptor(int fd, String name) {
+    this.fd = fd;
     this.name = name;
   }
 
@@ -48,7 +48,7 @@ class RefCountedDescriptor {
     if (tryEnter() < 0) {
       throw new DeviceException(IoFailure.CLOSED, name + " is closed");
     }
-    return number;
+    return fd;
   }
 
   /**
@@ -56,11 +56,11 @@ class RefCountedDescriptor {
    * -1, the caller must not call {@link #leave}.
    */
   int tryEnter() {
-    if (users.incrementAndGet() < 0) {
+    if (refCount.incrementAndGet() < 0) {
       leave();
       return -1;
     }
-    return number;
+    return fd;
   }
 
   /**
@@ -70,9 +70,9 @@ class RefCountedDescriptor {
    * it may be the one that makes the last system call.
    */
   void leave() {
-    if (users.decrementAndGet() == CLOSED) {
-      unused.countDown();
-      if (left) {
+    if (refCount.decrementAndGet() == CLOSED) {
+      drained.countDown();
+      if (closeDeferred) {
         release();
       }
     }
@@ -86,21 +86,23 @@ class RefCountedDescriptor {
    *     closes the file
    */
   void close() throws InterruptedIOException {
-    if (users.getAndUpdate(count -> count | CLOSED) == 0) {
-      unused.countDown();
+    if (refCount.getAndUpdate(count -> count | CLOSED) == 0) {
+      drained.countDown();
     }
     try {
-      if (unused.getCount() != 0) {
-        unused.await();
+      if (drained.getCount() != 0) {
+        drained.await();
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      left = true;
+      closeDeferred = true;
       // Check for calls in flight after setting the flag. Otherwise, neither thread might close the
       // file.
-      if (unused.getCount() != 0) {
+      if (drained.getCount() != 0) {
         throw new InterruptedIOException(
-            "interrupted while closing " + name + "; it will be closed when its last request completes");
+            "interrupted while closing "
+                + name
+                + "; it will be closed when its last request completes");
       }
     }
     release();
@@ -109,7 +111,7 @@ class RefCountedDescriptor {
   private synchronized void release() {
     if (!released) {
       released = true;
-      close(number);
+      close(fd);
     }
   }
 

@@ -51,7 +51,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
   /** How long one call of {@link #fence} waits for the operations of other nodes. */
   private static final Duration FENCE_TIMEOUT = Duration.ofSeconds(5);
 
-  private static final Duration PAUSE = Duration.ofMillis(50);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(50);
 
   /** A key that no node has, because every node's key contains a nonzero node number. */
   private static final long UNUSED_KEY = 1;
@@ -59,7 +59,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
   private final KernelDisk disk;
   private final DiskReservations reservations;
   private final Env env;
-  private final PendingFenceRequests owed = new PendingFenceRequests();
+  private final PendingFenceRequests pendingFences = new PendingFenceRequests();
   private final ReentrantLock commandLock = new ReentrantLock();
   private final Set<DeviceFeature> features;
 
@@ -67,16 +67,16 @@ public final class ReservationFencedDisk implements FenceableDevice {
    * This node's key as it is registered with the disk. Changed only by the thread that holds {@link
    * #commandLock}.
    */
-  private volatile ReservationKey own;
+  private volatile ReservationKey ownKey;
 
   /** Whether this node has ensured that only registered nodes can write. */
   private volatile boolean reserved;
 
   private ReservationFencedDisk(
-      KernelDisk disk, DiskReservations reservations, ReservationKey own, Env env) {
+      KernelDisk disk, DiskReservations reservations, ReservationKey ownKey, Env env) {
     this.disk = disk;
     this.reservations = reservations;
-    this.own = own;
+    this.ownKey = ownKey;
     this.env = env;
     this.features =
         Sets.immutableEnumSet(
@@ -89,23 +89,23 @@ public final class ReservationFencedDisk implements FenceableDevice {
   /**
    * Opens a disk exclusively on this host, and registers this node.
    *
-   * @param own this node's key, which no other incarnation of any node has
+   * @param ownKey this node's key, which no other incarnation of any node has
    * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if the disk cannot fence dead
    *     nodes, or {@link IoFailure#BUSY} if others are using it; the message explains what to do
    */
-  public static ReservationFencedDisk open(Path path, ReservationKey own, Env env)
+  public static ReservationFencedDisk open(Path path, ReservationKey ownKey, Env env)
       throws IOException {
-    checkWhole(path);
-    return of(FileDevice.open(path, new DeviceAccess.Exclusive()), own, env);
+    checkWholeDisk(path);
+    return of(FileDevice.open(path, new DeviceAccess.Exclusive()), ownKey, env);
   }
 
   /**
    * Like {@link #open}, for a disk that is already open. The disk is closed if this method fails.
    */
-  public static ReservationFencedDisk of(KernelDisk disk, ReservationKey own, Env env)
+  public static ReservationFencedDisk of(KernelDisk disk, ReservationKey ownKey, Env env)
       throws IOException {
     try {
-      return register(disk, own, env);
+      return register(disk, ownKey, env);
     } catch (IOException | RuntimeException e) {
       try (disk) {
         throw e;
@@ -114,9 +114,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Rejects any device that is not a whole, directly attached disk. A reservation always covers the whole disk, and is tied to the I/O path that was used to create it.
+   * Rejects any device that is not a whole, directly attached disk. A reservation always covers the
+   * whole disk, and is tied to the I/O path that was used to create it.
    */
-  private static void checkWhole(Path path) throws DeviceException {
+  private static void checkWholeDisk(Path path) throws DeviceException {
     FileStatus file = FileStatus.of(path);
     Path device = Path.of("/sys/dev/block", file.deviceMajor() + ":" + file.deviceMinor());
     if (!file.isBlockDevice()) {
@@ -142,25 +143,26 @@ public final class ReservationFencedDisk implements FenceableDevice {
             .formatted(name, why));
   }
 
-  private static ReservationFencedDisk register(KernelDisk disk, ReservationKey own, Env env)
+  private static ReservationFencedDisk register(KernelDisk disk, ReservationKey ownKey, Env env)
       throws DeviceException {
     String name = disk.name();
     try {
       var reservations = new DiskReservations(name, disk);
       Set<Long> keys = reservations.keys();
-      checkSameCluster(name, own, keys);
-      if (reservations.lacksType()) {
+      checkSameCluster(name, ownKey, keys);
+      if (reservations.lacksReservationType()) {
         throw new DeviceException(
             IoFailure.NOT_SUPPORTED,
             "the disk does not support reservations of type \"Write Exclusive, All Registrants\"");
       }
-      boolean guards = keys.stream().map(own::decodePeerKey).anyMatch(ReservationKey::guards);
+      boolean guards = keys.stream().map(ownKey::decodePeerKey).anyMatch(ReservationKey::guards);
       var reserved =
-          new ReservationFencedDisk(disk, reservations, guards ? own.guarding() : own, env);
-      disk.atEnd(reserved::leave);
-      reservations.register(reserved.own);
+          new ReservationFencedDisk(
+              disk, reservations, guards ? ownKey.withGuardsFlag() : ownKey, env);
+      disk.atEnd(reserved::unregister);
+      reservations.register(reserved.ownKey);
       // Test preemption now, rather than when a node has died.
-      var _ = reservations.preempt(reserved.own.number(), UNUSED_KEY);
+      var _ = reservations.preempt(reserved.ownKey.encode(), UNUSED_KEY);
       return reserved;
     } catch (DeviceException e) {
       throw switch (e.failure()) {
@@ -170,11 +172,11 @@ public final class ReservationFencedDisk implements FenceableDevice {
     }
   }
 
-  private static void checkSameCluster(String name, ReservationKey own, Set<Long> keys)
+  private static void checkSameCluster(String name, ReservationKey ownKey, Set<Long> keys)
       throws DeviceException {
     String others =
         keys.stream()
-            .filter(key -> !own.isSameCluster(key))
+            .filter(key -> !ownKey.isSameCluster(key))
             .map("0x%016x"::formatted)
             .collect(Collectors.joining(", "));
     if (!others.isEmpty()) {
@@ -192,12 +194,12 @@ public final class ReservationFencedDisk implements FenceableDevice {
    * Removes this node's reservation key from the disk after the node's last request has completed.
    * Once the key is removed, the other nodes do not have to fence this node on this disk.
    */
-  private void leave(DiskCalls calls) {
+  private void unregister(DiskCalls calls) {
     try {
-      var last = new DiskReservations(disk.name(), calls);
-      long began = env.millis();
-      while (!tryLeave(last) && env.millis() - began < FENCE_TIMEOUT.toMillis()) {
-        env.sleep(PAUSE.plusMillis(env.random().nextLong(PAUSE.toMillis())));
+      var closingDisk = new DiskReservations(disk.name(), calls);
+      long startMillis = env.millis();
+      while (!tryUnregister(closingDisk) && env.millis() - startMillis < FENCE_TIMEOUT.toMillis()) {
+        env.sleep(RETRY_DELAY.plusMillis(env.random().nextLong(RETRY_DELAY.toMillis())));
       }
     } catch (DeviceException e) {
       // The other nodes, or this node's next incarnation, will remove the key.
@@ -212,64 +214,64 @@ public final class ReservationFencedDisk implements FenceableDevice {
    * their keys. At least one key with the {@code guards} flag must stay registered on the disk. To
    * avoid removing the last flagged key, nodes with flagged keys unregister one at a time.
    */
-  private boolean tryLeave(DiskReservations last) throws DeviceException {
-    ReservationKey leaving = own.busy(true);
-    if (!own.guards()) {
-      last.unregister(own.number());
+  private boolean tryUnregister(DiskReservations closingDisk) throws DeviceException {
+    ReservationKey leaving = ownKey.busy(true);
+    if (!ownKey.guards()) {
+      closingDisk.unregister(ownKey.encode());
       return true;
     }
-    if (!last.change(own.number(), leaving.number())) {
+    if (!closingDisk.replaceKey(ownKey.encode(), leaving.encode())) {
       return true; // This node has been fenced.
     }
-    List<ReservationKey> others = clusterKeys(last);
+    List<ReservationKey> others = clusterKeys(closingDisk);
     others.remove(leaving);
-    boolean isAlone = others.stream().noneMatch(ReservationKey::busy);
-    if (isAlone && others.stream().anyMatch(ReservationKey::guards)) {
-      last.unregister(leaving.number());
+    boolean noPeerBusy = others.stream().noneMatch(ReservationKey::busy);
+    if (noPeerBusy && others.stream().anyMatch(ReservationKey::guards)) {
+      closingDisk.unregister(leaving.encode());
     } else {
-      var _ = last.change(leaving.number(), own.busy(false).number());
+      var _ = closingDisk.replaceKey(leaving.encode(), ownKey.busy(false).encode());
     }
-    return isAlone;
+    return noPeerBusy;
   }
 
   private List<ReservationKey> clusterKeys(DiskReservations from) throws DeviceException {
     return from.keys().stream()
-        .filter(own::isSameCluster)
-        .map(own::decodePeerKey)
+        .filter(ownKey::isSameCluster)
+        .map(ownKey::decodePeerKey)
         .collect(Collectors.toCollection(ArrayList::new));
   }
 
   @Override
-  public Fence fence(Map<Integer, Long> victims) throws IOException {
-    owed.add(victims);
+  public FenceResult fence(Map<Integer, Long> victims) throws IOException {
+    pendingFences.add(victims);
     try {
       preemptAll(victims);
-      return Fence.DONE;
+      return FenceResult.DONE;
     } catch (DeviceException e) {
       return switch (e.failure()) {
-        case GONE, TIMEOUT, MEDIUM -> Fence.BEFORE_USE;
+        case GONE, TIMEOUT, MEDIUM -> FenceResult.BEFORE_USE;
         default -> throw e;
       };
     }
   }
 
   @Override
-  public void fenceFirst(Map<Integer, Long> victims) {
-    owed.addNew(victims);
+  public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
+    pendingFences.addNew(victims);
   }
 
   private void preemptAll(Map<Integer, Long> victims) throws IOException {
     commandLock.lock();
     try {
-      long began = env.millis();
+      long startMillis = env.millis();
       while (!fenceStep(victims)) {
-        if (env.millis() - began > FENCE_TIMEOUT.toMillis()) {
+        if (env.millis() - startMillis > FENCE_TIMEOUT.toMillis()) {
           throw new DeviceException(
               IoFailure.BUSY, disk.name() + ": another node is still fencing a dead node");
         }
-        env.sleep(PAUSE);
+        env.sleep(RETRY_DELAY);
       }
-      owed.markDelivered(victims);
+      pendingFences.markDelivered(victims);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException)
@@ -287,28 +289,28 @@ public final class ReservationFencedDisk implements FenceableDevice {
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
-    List<ReservationKey> found = keys.stream().filter(key -> key.isUpTo(victims)).toList();
+    List<ReservationKey> found = keys.stream().filter(key -> key.matchesVictim(victims)).toList();
     if (!found.isEmpty()) {
-      changeOwnKey(own.busy(true).guarding());
+      changeOwnKey(ownKey.busy(true).withGuardsFlag());
       for (ReservationKey victim : found) {
-        var _ = reservations.preempt(own.number(), victim.number());
+        var _ = reservations.preempt(ownKey.encode(), victim.encode());
       }
-      changeOwnKey(own.busy(false));
+      changeOwnKey(ownKey.busy(false));
       return false;
     }
-    if (own.busy()) { // A lost path interrupted this node's previous attempt.
-      changeOwnKey(own.busy(false));
+    if (ownKey.busy()) { // A lost path interrupted this node's previous attempt.
+      changeOwnKey(ownKey.busy(false));
       return false;
     }
     if (keys.stream().anyMatch(ReservationKey::busy)) {
       return false;
     }
-    if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
-      changeOwnKey(own.guarding());
+    if (!ownKey.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
+      changeOwnKey(ownKey.withGuardsFlag());
     }
     // Reserve the disk again, in case the reservation has been lost.
     if (reserved) {
-      checkRegistered(reservations.reserve(own.number()));
+      checkRegistered(reservations.reserve(ownKey.encode()));
     }
     return true;
   }
@@ -320,8 +322,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   private List<ReservationKey> refreshKeys() throws DeviceException {
     List<ReservationKey> keys = clusterKeys(reservations);
     for (ReservationKey key : keys) {
-      if (key.node() == own.node() && key.incarnation() == own.incarnation()) {
-        own = key;
+      if (key.node() == ownKey.node() && key.incarnation() == ownKey.incarnation()) {
+        ownKey = key;
       }
     }
     return keys;
@@ -330,9 +332,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
   private void changeOwnKey(ReservationKey next) throws DeviceException {
     // A command that is retried after a lost response conflicts with its own first attempt.
     checkRegistered(
-        reservations.change(own.number(), next.number())
-            || reservations.keys().contains(next.number()));
-    own = next;
+        reservations.replaceKey(ownKey.encode(), next.encode())
+            || reservations.keys().contains(next.encode()));
+    ownKey = next;
   }
 
   private void reserve() throws IOException {
@@ -340,7 +342,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
     try {
       if (!reserved) {
         var _ = refreshKeys();
-        checkRegistered(reservations.reserve(own.number()));
+        checkRegistered(reservations.reserve(ownKey.encode()));
         reserved = true;
       }
     } finally {
@@ -365,8 +367,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
    * request.
    */
   private void applyPendingFences() throws IOException {
-    if (owed.any()) {
-      preemptAll(owed.pending());
+    if (pendingFences.hasPending()) {
+      preemptAll(pendingFences.pending());
     }
   }
 
@@ -428,7 +430,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    return !owed.any()
+    return !pendingFences.hasPending()
         && (reserved || !transfer.isWrite())
         && disk.start(batch, offset, buffer, transfer);
   }
@@ -441,7 +443,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   @Override
   public boolean startFlush(Batch batch, Transfer flush) {
-    return !owed.any() && disk.startFlush(batch, flush);
+    return !pendingFences.hasPending() && disk.startFlush(batch, flush);
   }
 
   @Override

@@ -19,17 +19,17 @@ import java.util.UUID;
  */
 public record ReservationKey(
     int cluster, int node, long incarnation, boolean busy, boolean guards) {
-  private static final int CLUSTER_AT = 45;
-  private static final int NODE_AT = 34;
-  private static final long GUARDS = 1L << 33;
-  private static final long BUSY = 1L << 32;
-  private static final int HIGHEST_NODE = 1024;
-  private static final long INCARNATIONS = 0xffff_ffffL;
+  private static final int CLUSTER_SHIFT = 45;
+  private static final int NODE_SHIFT = 34;
+  private static final long GUARDS_FLAG = 1L << 33;
+  private static final long BUSY_FLAG = 1L << 32;
+  private static final int MAX_NODE = 1024;
+  private static final long INCARNATION_MASK = 0xffff_ffffL;
 
   public ReservationKey {
-    checkArgument(node >= 1 && node <= HIGHEST_NODE, "node %s is not in 1..1024", node);
+    checkArgument(node >= 1 && node <= MAX_NODE, "node %s is not in 1..1024", node);
     checkArgument(
-        incarnation >= 0 && incarnation <= INCARNATIONS,
+        incarnation >= 0 && incarnation <= INCARNATION_MASK,
         "incarnation %s is out of range",
         incarnation);
   }
@@ -37,25 +37,25 @@ public record ReservationKey(
   /** Returns the key of a node's incarnation. */
   public static ReservationKey of(UUID cluster, int node, long incarnation) {
     long id = cluster.getMostSignificantBits() ^ cluster.getLeastSignificantBits();
-    return new ReservationKey((int) (id >>> CLUSTER_AT), node, incarnation, false, false);
+    return new ReservationKey((int) (id >>> CLUSTER_SHIFT), node, incarnation, false, false);
   }
 
   /**
    * Returns the key as the disk stores it. The result is never 0, because 0 means that no key is
    * registered.
    */
-  long number() {
-    return (long) cluster << CLUSTER_AT
-        | (long) node << NODE_AT
-        | (guards ? GUARDS : 0)
-        | (busy ? BUSY : 0)
+  long encode() {
+    return (long) cluster << CLUSTER_SHIFT
+        | (long) node << NODE_SHIFT
+        | (guards ? GUARDS_FLAG : 0)
+        | (busy ? BUSY_FLAG : 0)
         | incarnation;
   }
 
   /** Returns whether a key on a disk belongs to a node of the same cluster. */
   boolean isSameCluster(long number) {
     int other = nodeOf(number);
-    return number >>> CLUSTER_AT == cluster && other >= 1 && other <= HIGHEST_NODE;
+    return number >>> CLUSTER_SHIFT == cluster && other >= 1 && other <= MAX_NODE;
   }
 
   /** Decodes a key that belongs to the same cluster. */
@@ -63,20 +63,20 @@ public record ReservationKey(
     return new ReservationKey(
         cluster,
         nodeOf(number),
-        number & INCARNATIONS,
-        (number & BUSY) != 0,
-        (number & GUARDS) != 0);
+        number & INCARNATION_MASK,
+        (number & BUSY_FLAG) != 0,
+        (number & GUARDS_FLAG) != 0);
   }
 
   private static int nodeOf(long number) {
-    return (int) (number >>> NODE_AT) & 0x7ff;
+    return (int) (number >>> NODE_SHIFT) & 0x7ff;
   }
 
   ReservationKey busy(boolean now) {
     return new ReservationKey(cluster, node, incarnation, now, guards);
   }
 
-  ReservationKey guarding() {
+  ReservationKey withGuardsFlag() {
     return new ReservationKey(cluster, node, incarnation, busy, true);
   }
 
@@ -84,14 +84,14 @@ public record ReservationKey(
    * Returns whether this key belongs to one of the given nodes, in the given incarnation or an
    * earlier one.
    *
-   * @param last a map from node number to the last incarnation that matches
+   * @param victims a map from node number to the last incarnation that matches
    */
-  boolean isUpTo(Map<Integer, Long> last) {
-    return incarnation <= last.getOrDefault(node, -1L);
+  boolean matchesVictim(Map<Integer, Long> victims) {
+    return incarnation <= victims.getOrDefault(node, -1L);
   }
 
   @Override
   public String toString() {
-    return "0x%016x of node %d (incarnation %d)".formatted(number(), node, incarnation);
+    return "0x%016x of node %d (incarnation %d)".formatted(encode(), node, incarnation);
   }
 }

@@ -12,15 +12,15 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * A reader for the reservation state of a SCSI disk. It sends PERSISTENT RESERVE IN through
- * {@code SG_IO}, because drivers before Linux 6.19 do not report the registered keys.
+ * A reader for the reservation state of a SCSI disk. It sends PERSISTENT RESERVE IN through {@code
+ * SG_IO}, because drivers before Linux 6.19 do not report the registered keys.
  */
 final class ScsiReservationKeyReader {
   private static final ValueLayout.OfInt WORD = JAVA_INT_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);
   private static final ValueLayout.OfLong KEY = JAVA_LONG_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);
 
   private static final int HEADER_BYTES = 8;
-  private static final int BYTES = HEADER_BYTES + 1023 * Long.BYTES;
+  private static final int RESPONSE_BYTES = HEADER_BYTES + 1023 * Long.BYTES;
   private static final byte PERSISTENT_RESERVE_IN = 0x5e;
   private static final byte READ_KEYS = 0;
   private static final byte REPORT_CAPABILITIES = 2;
@@ -41,10 +41,10 @@ final class ScsiReservationKeyReader {
   /** Returns the keys of all registered hosts. */
   Set<Long> read() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment keys = arena.allocate(BYTES, 8);
+      MemorySegment keys = arena.allocate(RESPONSE_BYTES, 8);
       query(READ_KEYS, keys);
       int bytes = keys.get(WORD, 4);
-      if (bytes < 0 || bytes > BYTES - HEADER_BYTES || bytes % Long.BYTES != 0) {
+      if (bytes < 0 || bytes > RESPONSE_BYTES - HEADER_BYTES || bytes % Long.BYTES != 0) {
         throw new DeviceException(
             IoFailure.OTHER,
             "%s reports an invalid length for its list of registered keys: %d bytes"
@@ -59,7 +59,7 @@ final class ScsiReservationKeyReader {
   }
 
   /** Returns whether the disk reports that it does not support the required reservation type. */
-  boolean lacksType() throws DeviceException {
+  boolean lacksReservationType() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment capabilities = arena.allocate(HEADER_BYTES, 8);
       query(REPORT_CAPABILITIES, capabilities);
@@ -76,14 +76,14 @@ final class ScsiReservationKeyReader {
     command[8] = (byte) into.byteSize();
     SgIoQuerySender.Outcome outcome = SgIoQuerySender.send(disk, command, into);
     if (outcome.result() < 0) {
-      throw DiskReservations.failed(
+      throw DiskReservations.toException(
           outcome.result(), "asking %s for its reservations".formatted(name));
     }
-    if (!outcome.isAnswered()) {
+    if (!outcome.isSuccess()) {
       throw new DeviceException(
-          outcome.transport() == 0 ? IoFailure.NOT_SUPPORTED : IoFailure.GONE,
+          outcome.hostStatus() == 0 ? IoFailure.NOT_SUPPORTED : IoFailure.GONE,
           "%s does not report its reservations (SCSI status 0x%x, host status 0x%x)"
-              .formatted(name, outcome.status(), outcome.transport()));
+              .formatted(name, outcome.status(), outcome.hostStatus()));
     }
   }
 }

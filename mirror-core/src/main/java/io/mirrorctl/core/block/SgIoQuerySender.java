@@ -31,11 +31,11 @@ final class SgIoQuerySender {
    * @param result the ioctl's result, which is the negated errno if the kernel did not send the
    *     command
    * @param status the SCSI status
-   * @param transport the host status, which the kernel reports for the path to the disk
+   * @param hostStatus the host status, which the kernel reports for the path to the disk
    */
-  record Outcome(int result, int status, int transport) {
-    boolean isAnswered() {
-      return result >= 0 && status == 0 && transport == 0;
+  record Outcome(int result, int status, int hostStatus) {
+    boolean isSuccess() {
+      return result >= 0 && status == 0 && hostStatus == 0;
     }
   }
 
@@ -68,8 +68,8 @@ final class SgIoQuerySender {
 
   /** A reader for the provisioning flags in a SCSI disk's response to READ CAPACITY (16). */
   static final class ScsiCapacity {
-    private static final int BYTES = 32;
-    private static final int AT_PROVISIONING = 14;
+    private static final int RESPONSE_BYTES = 32;
+    private static final int PROVISIONING_OFFSET = 14;
 
     /**
      * The LBPME and LBPRZ bits, which indicate that blocks can be unmapped and then read as zeroes.
@@ -83,15 +83,16 @@ final class SgIoQuerySender {
      * response to this SCSI query comes from Linux rather than from the disk. Linux promises zeroes
      * only for SATA models that are known to return them reliably.
      */
-    static boolean promisesZeroes(DiskCalls disk) {
+    static boolean unmappedReadsAsZero(DiskCalls disk) {
       byte[] command = new byte[16];
       command[0] = (byte) 0x9e;
       command[1] = 0x10;
-      command[13] = BYTES;
+      command[13] = RESPONSE_BYTES;
       try (Arena arena = Arena.ofConfined()) {
-        MemorySegment answer = arena.allocate(BYTES, 8);
-        return SgIoQuerySender.send(disk, command, answer).isAnswered()
-            && (answer.get(JAVA_BYTE, AT_PROVISIONING) & UNMAPPED_ARE_ZERO) == UNMAPPED_ARE_ZERO;
+        MemorySegment response = arena.allocate(RESPONSE_BYTES, 8);
+        return SgIoQuerySender.send(disk, command, response).isSuccess()
+            && (response.get(JAVA_BYTE, PROVISIONING_OFFSET) & UNMAPPED_ARE_ZERO)
+                == UNMAPPED_ARE_ZERO;
       } catch (DeviceException closed) {
         return false;
       }

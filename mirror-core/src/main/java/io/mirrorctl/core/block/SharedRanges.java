@@ -46,14 +46,15 @@ public interface SharedRanges {
   boolean areElsewhere(long offset, long length);
 
   /**
-   * Decides whether to serve a request that another node has forwarded to this node. If this node owns the affected ranges, the caller starts the request immediately after this
-   * call.
+   * Decides whether to serve a request that another node has forwarded to this node. If this node
+   * owns the affected ranges, the caller starts the request immediately after this call.
    */
   Visit visit(long offset, long length, boolean writes);
 
   /**
    * Makes this node lock the ranges itself on its next request, instead of forwarding the request.
-   * Call this method when the current owner replies with {@link Visit#LAST}, which asks this node to take over the ranges.
+   * Call this method when the current owner replies with {@link Visit#LAST}, which asks this node
+   * to take over the ranges.
    */
   void takeNext(long offset, long length);
 

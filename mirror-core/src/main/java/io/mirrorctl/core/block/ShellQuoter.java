@@ -8,7 +8,7 @@ public final class ShellQuoter {
 
   private ShellQuoter() {}
 
-  public static String of(String text) {
+  public static String quote(String text) {
     return PLAIN.matcher(text).matches() ? text : "'" + text.replace("'", "'\\''") + "'";
   }
 }

@@ -55,7 +55,7 @@ public final class SizeLimitedFileIo {
    * Returns one line of text with any byte order mark and trailing line breaks removed. Editors
    * often add these characters.
    */
-  public static String onlyLine(String text) {
+  public static String stripLine(String text) {
     String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
     return CharMatcher.anyOf("\r\n").trimTrailingFrom(line);
   }
@@ -66,10 +66,10 @@ public final class SizeLimitedFileIo {
    * whose name is the file's name plus {@code .new}.
    */
   public static void replace(Path file, byte[] content) throws IOException {
-    Path fresh = file.resolveSibling(file.getFileName() + ".new");
+    Path temporary = file.resolveSibling(file.getFileName() + ".new");
     try (FileChannel out =
         FileChannel.open(
-            fresh,
+            temporary,
             StandardOpenOption.CREATE,
             StandardOpenOption.WRITE,
             StandardOpenOption.TRUNCATE_EXISTING)) {
@@ -79,7 +79,8 @@ public final class SizeLimitedFileIo {
       }
       out.force(true);
     }
-    Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE, StandardCopyOption.REPLACE_EXISTING);
+    Files.move(
+        temporary, file, StandardCopyOption.ATOMIC_MOVE, StandardCopyOption.REPLACE_EXISTING);
     flushDirectory(file);
   }
 
@@ -90,9 +91,9 @@ public final class SizeLimitedFileIo {
     }
   }
 
-  static void flushDirectory(Path of) throws IOException {
+  static void flushDirectory(Path file) throws IOException {
     try (FileChannel directory =
-        FileChannel.open(of.toAbsolutePath().getParent(), StandardOpenOption.READ)) {
+        FileChannel.open(file.toAbsolutePath().getParent(), StandardOpenOption.READ)) {
       directory.force(true);
     }
   }

@@ -13,14 +13,14 @@ import java.util.function.Function;
  */
 final class ThinVolumeDetector {
   /** Pool features that do not affect zeroing. */
-  private static final ImmutableSet<String> HARMLESS =
+  private static final ImmutableSet<String> HARMLESS_FEATURES =
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
   /**
    * The index of the first feature argument in a thin pool's device-mapper table. In the table, the
    * feature arguments come after the two disks, the block size and the low water mark.
    */
-  private static final int FEATURES = 5;
+  private static final int FIRST_FEATURE_INDEX = 5;
 
   private ThinVolumeDetector() {}
 
@@ -52,23 +52,25 @@ final class ThinVolumeDetector {
       return false;
     }
     return DeviceMapperDevice.parse(part.arguments().getFirst())
-        .map(below ->
+        .map(underlying ->
             switch (part.type()) {
-              case "thin" -> givesZeroes(tables.apply(below));
-              case "linear" -> isZeroingThinVolume(below, tables);
+              case "thin" -> isZeroingPool(tables.apply(underlying));
+              case "linear" -> isZeroingThinVolume(underlying, tables);
               default -> false;
             })
         .orElse(false);
   }
 
-  private static boolean givesZeroes(List<Target> pool) {
+  private static boolean isZeroingPool(List<Target> pool) {
     if (pool.size() != 1 || !pool.getFirst().type().equals("thin-pool")) {
       return false;
     }
     List<String> arguments = pool.getFirst().arguments();
-    return arguments.size() >= FEATURES - 1
-        && Set.copyOf(arguments.subList(Math.min(FEATURES, arguments.size()), arguments.size()))
+    return arguments.size() >= FIRST_FEATURE_INDEX - 1
+        && Set.copyOf(
+                arguments.subList(
+                    Math.min(FIRST_FEATURE_INDEX, arguments.size()), arguments.size()))
             .stream()
-            .allMatch(HARMLESS::contains);
+            .allMatch(HARMLESS_FEATURES::contains);
   }
 }

@@ -52,13 +52,13 @@ public abstract class Transfer {
   /**
    * Creates a transfer that writes the buffer.
    *
-   * @param end called with the outcome, under the same rules as {@link #ended}
+   * @param onCompleted called with the outcome, under the same rules as {@link #ended}
    */
-  public static Transfer write(boolean durable, Consumer<Outcome> end) {
+  public static Transfer write(boolean durable, Consumer<Outcome> onCompleted) {
     return new Write(durable) {
       @Override
       public void ended(Outcome outcome) {
-        end.accept(outcome);
+        onCompleted.accept(outcome);
       }
     };
   }
@@ -66,13 +66,13 @@ public abstract class Transfer {
   /**
    * Creates a transfer that fills the buffer.
    *
-   * @param end called with the outcome, under the same rules as {@link #ended}
+   * @param onCompleted called with the outcome, under the same rules as {@link #ended}
    */
-  public static Transfer read(Consumer<Outcome> end) {
+  public static Transfer read(Consumer<Outcome> onCompleted) {
     return new Read() {
       @Override
       public void ended(Outcome outcome) {
-        end.accept(outcome);
+        onCompleted.accept(outcome);
       }
     };
   }
@@ -80,13 +80,13 @@ public abstract class Transfer {
   /**
    * Creates a transfer that makes earlier writes durable, for {@link BlockDevice#startFlush}.
    *
-   * @param end called with the outcome, under the same rules as {@link #ended}
+   * @param onCompleted called with the outcome, under the same rules as {@link #ended}
    */
-  public static Transfer flush(Consumer<Outcome> end) {
+  public static Transfer flush(Consumer<Outcome> onCompleted) {
     return new Transfer(false, false) {
       @Override
       public void ended(Outcome outcome) {
-        end.accept(outcome);
+        onCompleted.accept(outcome);
       }
     };
   }

@@ -5,8 +5,8 @@ import java.util.function.LongSupplier;
 
 /**
  * A detector for a file that has been truncated while in use. A truncated file is treated as
- * permanently lost, because the next write would extend it again and the missing data would
- * read as zeroes.
+ * permanently lost, because the next write would extend it again and the missing data would read as
+ * zeroes.
  *
  * <p>Only files on local file systems are checked, because on other file systems each check would
  * query a server.
@@ -15,21 +15,21 @@ import java.util.function.LongSupplier;
  */
 final class TruncationDetector {
   private final String name;
-  private final boolean isChecked;
-  private final boolean isDisk;
-  private final LongSupplier expected;
+  private final boolean isLocalFile;
+  private final boolean isBlockDevice;
+  private final LongSupplier expectedSize;
   private volatile boolean truncated;
 
   /**
    * Creates a detector for an open file.
    *
-   * @param expected supplies the file's minimum length in bytes
+   * @param expectedSize supplies the file's minimum length in bytes
    */
-  TruncationDetector(String name, OpenDeviceFile file, LongSupplier expected) {
+  TruncationDetector(String name, OpenDeviceFile file, LongSupplier expectedSize) {
     this.name = name;
-    this.isChecked = file.status().isRegularFile() && file.local();
-    this.isDisk = file.status().isBlockDevice();
-    this.expected = expected;
+    this.isLocalFile = file.status().isRegularFile() && file.local();
+    this.isBlockDevice = file.status().isBlockDevice();
+    this.expectedSize = expectedSize;
   }
 
   /**
@@ -37,7 +37,7 @@ final class TruncationDetector {
    * after a read completes.
    */
   boolean isIntact(int fd) {
-    if (isChecked && !truncated && Libc.lseek(fd, 0, Libc.SEEK_END) < expected.getAsLong()) {
+    if (isLocalFile && !truncated && Libc.lseek(fd, 0, Libc.SEEK_END) < expectedSize.getAsLong()) {
       truncated = true;
     }
     return !truncated;
@@ -56,15 +56,15 @@ final class TruncationDetector {
 
   private String truncationMessage() {
     return "%s was truncated while it was in use: it had %d bytes"
-        .formatted(name, expected.getAsLong());
+        .formatted(name, expectedSize.getAsLong());
   }
 
   /**
    * Returns a human-readable description of any fault. A disk that was removed from the host has a
    * length of zero.
    */
-  Optional<String> trouble(int fd) {
-    if (isDisk) {
+  Optional<String> describeFault(int fd) {
+    if (isBlockDevice) {
       return Libc.lseek(fd, 0, Libc.SEEK_END) == 0
           ? Optional.of(name + DeviceException.UNPLUGGED)
           : Optional.empty();

@@ -1,9 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * Signals that a write was started but not finished. Another node will rewrite
- * the data when it takes over from this node. The affected range must not be written until that
- * takeover.
+ * Signals that a write was started but not finished. Another node will rewrite the data when it
+ * takes over from this node. The affected range must not be written until that takeover.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;

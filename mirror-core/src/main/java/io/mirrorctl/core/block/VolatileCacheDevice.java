@@ -15,8 +15,8 @@ import java.util.Optional;
 public interface VolatileCacheDevice extends BlockDevice {
 
   /**
-   * Returns whether the server is currently connected, even if it may have lost data. This
-   * method does not block, and its result may be out of date by the time it returns.
+   * Returns whether the server is currently connected, even if it may have lost data. This method
+   * does not block, and its result may be out of date by the time it returns.
    */
   default boolean isConnected() {
     return true;
@@ -26,7 +26,7 @@ public interface VolatileCacheDevice extends BlockDevice {
    * Returns whether a write may still take effect although its request has ended. If a write was in
    * flight when the connection was lost, the server may still execute that write. Does not block.
    */
-  default boolean isInDoubt() {
+  default boolean hasWritesInDoubt() {
     return false;
   }
 
@@ -49,7 +49,7 @@ public interface VolatileCacheDevice extends BlockDevice {
    * Returns the operations for session recovery. These operations are available only if the server
    * is a disk server and has identified this client as a node.
    */
-  default Optional<DiskServerSessionRecovery> sessions() {
+  default Optional<DiskServerSessionRecovery> sessionRecovery() {
     return Optional.empty();
   }
 
@@ -60,7 +60,7 @@ public interface VolatileCacheDevice extends BlockDevice {
 
   /** A check of whether a new connection leads to the disk that the user expects. */
   @FunctionalInterface
-  interface Admission {
+  interface ConnectionCheck {
     /**
      * Checks a new connection before any other request is sent over it.
      *
@@ -74,7 +74,7 @@ public interface VolatileCacheDevice extends BlockDevice {
    * Sets a check that each future connection must pass before it serves requests. While the check
    * runs, requests wait as they do during a reconnect. The current connection is not checked.
    */
-  default void setAdmission(Admission admission) {}
+  default void setConnectionCheck(ConnectionCheck check) {}
 
   /**
    * Acknowledges that unflushed writes may have been lost. After this call, the device serves
@@ -83,5 +83,5 @@ public interface VolatileCacheDevice extends BlockDevice {
   void acknowledgeLoss();
 
   /** Sets the listener for shutdown announcements. Only disk servers announce a shutdown. */
-  default void onShutdown(DiskServerShutdownListener listener) {}
+  default void setShutdownListener(DiskServerShutdownListener listener) {}
 }

@@ -29,7 +29,8 @@
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
  *       FileThinProvisioning}, {@code BlockDeviceThinProvisioning} or {@code
  *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},
- *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which implementation applies.
+ *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which implementation
+ *       applies.
  *   <li><b>Remote disks.</b> {@code VolatileCacheDevice}, with {@code DiskServerShutdownListener},
  *       {@code DiskServerSessionRecovery} and {@code LostSession}. A {@code DelegatingBlockDevice}
  *       forwards these operations.

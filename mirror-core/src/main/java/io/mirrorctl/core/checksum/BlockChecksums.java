@@ -21,14 +21,14 @@ public final class BlockChecksums {
   /** An instance that covers no blocks. */
   public static final BlockChecksums EMPTY = new BlockChecksums(0, 0);
 
-  private static final int ZEROES = valueOf(ByteBuffer.allocate(BLOCK_BYTES));
+  private static final int ZERO_BLOCK_CHECKSUM = checksumOf(ByteBuffer.allocate(BLOCK_BYTES));
 
-  private final long first;
+  private final long firstBlock;
   private final int[] values;
 
   private BlockChecksums(long offset, long length) {
-    first = offset / BLOCK_BYTES;
-    values = new int[Math.toIntExact(Math.ceilDiv(offset + length, BLOCK_BYTES) - first)];
+    firstBlock = offset / BLOCK_BYTES;
+    values = new int[Math.toIntExact(Math.ceilDiv(offset + length, BLOCK_BYTES) - firstBlock)];
   }
 
   /** Returns an instance that covers all blocks that the range touches, with no values yet. */
@@ -44,14 +44,14 @@ public final class BlockChecksums {
    * @param data the data from the buffer's position to its limit; the position is not changed
    */
   public static BlockChecksums of(long offset, ByteBuffer data) {
-    var all = new BlockChecksums(offset, data.remaining());
+    var checksums = new BlockChecksums(offset, data.remaining());
     ByteBuffer view = data.duplicate();
     long end = (offset + data.remaining()) / BLOCK_BYTES;
     for (long block = Math.ceilDiv(offset, BLOCK_BYTES); block < end; block++) {
       int at = data.position() + (int) (block * BLOCK_BYTES - offset);
-      all.set(block, valueOf(view.limit(at + BLOCK_BYTES).position(at)));
+      checksums.set(block, checksumOf(view.limit(at + BLOCK_BYTES).position(at)));
     }
-    return all;
+    return checksums;
   }
 
   /**
@@ -59,15 +59,15 @@ public final class BlockChecksums {
    * range covers only part of it.
    */
   public static BlockChecksums ofZeroes(SectorRange range) {
-    BlockChecksums all = none(range);
+    BlockChecksums checksums = none(range);
     long end = (range.startBytes() + range.lengthBytes()) / BLOCK_BYTES;
     for (long block = Math.ceilDiv(range.startBytes(), BLOCK_BYTES); block < end; block++) {
-      all.set(block, ZEROES);
+      checksums.set(block, ZERO_BLOCK_CHECKSUM);
     }
-    return all;
+    return checksums;
   }
 
-  private static int valueOf(ByteBuffer block) {
+  private static int checksumOf(ByteBuffer block) {
     var crc = new CRC32C();
     crc.update(block);
     int value = (int) crc.getValue();
@@ -75,29 +75,30 @@ public final class BlockChecksums {
   }
 
   /** Returns the number of the first block. */
-  public long first() {
-    return first;
+  public long firstBlock() {
+    return firstBlock;
   }
 
   /** Returns the number of the first block after the run. */
-  public long end() {
-    return first + values.length;
+  public long endBlock() {
+    return firstBlock + values.length;
   }
 
   public int get(long block) {
-    return block < first || block >= end() ? NONE : values[(int) (block - first)];
+    return block < firstBlock || block >= endBlock() ? NONE : values[(int) (block - firstBlock)];
   }
 
   public void set(long block, int value) {
-    values[(int) (block - first)] = value;
+    values[(int) (block - firstBlock)] = value;
   }
 
   /** Removes the values of all blocks that the range touches. */
-  public void drop(SectorRange range) {
-    long from = Math.max(first, range.startBytes() / BLOCK_BYTES);
-    long to = Math.min(end(), Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES));
+  public void clear(SectorRange range) {
+    long from = Math.max(firstBlock, range.startBytes() / BLOCK_BYTES);
+    long to =
+        Math.min(endBlock(), Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES));
     if (from < to) {
-      Arrays.fill(values, (int) (from - first), (int) (to - first), NONE);
+      Arrays.fill(values, (int) (from - firstBlock), (int) (to - firstBlock), NONE);
     }
   }
 
@@ -120,7 +121,7 @@ public final class BlockChecksums {
 
   /** Returns whether the two instances have different values for any block. */
   public boolean contradicts(BlockChecksums other) {
-    for (long block = first; block < end(); block++) {
+    for (long block = firstBlock; block < endBlock(); block++) {
       if (contradicts(other, block)) {
         return true;
       }
@@ -138,6 +139,6 @@ public final class BlockChecksums {
 
   /** Returns whether any block has a value other than the checksum of a block of zeroes. */
   public boolean contradictsZeroes() {
-    return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZEROES);
+    return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZERO_BLOCK_CHECKSUM);
   }
 }

@@ -26,9 +26,9 @@ import org.jspecify.annotations.Nullable;
  * page is <em>marked</em> if its stored version is out of date. The table tracks which pages are
  * out of date and how each has changed ({@link PendingChecksumUpdates}), and it also caches pages.
  *
- * <p>An <em>unstored</em> checksum is a new checksum that exists only in memory so far. A block is <em>stale</em>
- * if it was written but its new checksum is not known. A page is <em>pending</em> as long as it has
- * changes to store.
+ * <p>An <em>unstored</em> checksum is a new checksum that exists only in memory so far. A block is
+ * <em>stale</em> if it was written but its new checksum is not known. A page is <em>pending</em> as
+ * long as it has changes to store.
  *
  * <p>A page is in one of three states.
  *
@@ -40,12 +40,13 @@ import org.jspecify.annotations.Nullable;
  *       memory are valid.
  * </ul>
  *
- * <p>The missing checksums of stale blocks and unknown pages are computed later by reading the data.
+ * <p>The missing checksums of stale blocks and unknown pages are computed later by reading the
+ * data.
  *
- * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The page cache
- * and the unsaved checksums have separate memory budgets. When the unsaved checksums exceed their
- * budget, the table stops tracking the changes to some pages, which become <em>unknown</em>. More
- * blocks then lack a checksum, but no block ever gets an incorrect one.
+ * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page
+ * cache and the unsaved checksums have separate memory budgets. When the unsaved checksums exceed
+ * their budget, the table stops tracking the changes to some pages, which become <em>unknown</em>.
+ * More blocks then lack a checksum, but no block ever gets an incorrect one.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
@@ -57,56 +58,57 @@ public final class ChecksumTable {
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of bytes of memory budget required for each entry in {@link #gaps}. At this ratio, the map uses at most a sixteenth of the budget.
+   * The number of bytes of memory budget required for each entry in {@link #gapCounts}. At this
+   * ratio, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
   private volatile ChecksumArea area;
   private final long budgetBytes;
-  private final long cachePages;
-  private final BitSet marked = new BitSet();
-  private final BitSet pending = new BitSet();
-  private final BitSet unknown = new BitSet();
+  private final long maxCachedPages;
+  private final BitSet markedPages = new BitSet();
+  private final BitSet pendingPages = new BitSet();
+  private final BitSet unknownPages = new BitSet();
 
   /**
    * The pages whose checksums still have to be computed, in whole or in part. A page is in this set
    * if its stored copy is invalid, or if some of its blocks were written without a known checksum.
    */
-  private final BitSet unfilled = new BitSet();
+  private final BitSet uncomputedPages = new BitSet();
 
   /**
    * The pages whose checksums were incomplete at the last call to {@link #age}. A page leaves this
    * set when it is stored.
    */
-  private final BitSet aging = new BitSet();
+  private final BitSet agingPages = new BitSet();
 
   /**
    * The pages whose checksums are still not computed after a whole timer period. These pages were
-   * already in {@link #aging} when {@link #age} was last called.
+   * already in {@link #agingPages} when {@link #age} was last called.
    */
-  private final BitSet overdue = new BitSet();
+  private final BitSet overduePages = new BitSet();
 
   /**
    * The number of blocks without a checksum (gaps) in each stored page. The map contains only pages
    * that are known to have gaps.
    */
-  private final Map<Integer, Integer> gaps = new HashMap<>();
+  private final Map<Integer, Integer> gapCounts = new HashMap<>();
 
   /**
-   * The pages whose missing checksums are not counted individually, because {@link #gaps} is full.
-   * All blocks of these pages count as having no checksum.
+   * The pages whose missing checksums are not counted individually, because {@link #gapCounts} is
+   * full. All blocks of these pages count as having no checksum.
    */
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The dirty blocks of the on-disk bitmap that marks checksum pages as out of date. A block
-   * is in this set if it has changed since {@link #takeMarks} last returned it.
+   * The dirty blocks of the on-disk bitmap that marks checksum pages as out of date. A block is in
+   * this set if it has changed since {@link #takeMarkBlocks} last returned it.
    */
-  private final BitSet changed = new BitSet();
+  private final BitSet changedMarkBlocks = new BitSet();
 
-  private final Map<Integer, PendingChecksumUpdates> notes = new HashMap<>();
+  private final Map<Integer, PendingChecksumUpdates> updatesByPage = new HashMap<>();
   private final LinkedHashMap<Integer, Page> cache = new LinkedHashMap<>(16, 0.75f, true);
-  private long noteBytes;
+  private long updateBytes;
 
   /**
    * Creates a table in which no page is marked as out of date.
@@ -117,7 +119,7 @@ public final class ChecksumTable {
   public ChecksumTable(ChecksumArea area, long budgetBytes, long cacheBytes) {
     this.area = area;
     this.budgetBytes = budgetBytes;
-    this.cachePages = cacheBytes / BLOCK_BYTES;
+    this.maxCachedPages = cacheBytes / BLOCK_BYTES;
   }
 
   /** Returns the current checksum area, which changes when the array grows. */
@@ -128,20 +130,20 @@ public final class ChecksumTable {
   /**
    * Switches to the checksum area of a larger array.
    *
-   * @param fillsNewBlocks whether this node, rather than another node, computes the checksums of
+   * @param computesNewBlocks whether this node, rather than another node, computes the checksums of
    *     the added blocks
    */
-  public synchronized void grow(ChecksumArea larger, boolean fillsNewBlocks) {
+  public synchronized void grow(ChecksumArea larger, boolean computesNewBlocks) {
     SectorRange added =
         SectorRange.coveringBytes(area.arrayBytes(), larger.arrayBytes() - area.arrayBytes());
     int last = area.pages() - 1;
     area = larger;
-    PendingChecksumUpdates own = notes.get(last);
-    if (own != null) {
-      own.extend(larger.valuesOf(last));
-      noted(last, own, own.bytes());
+    PendingChecksumUpdates updates = updatesByPage.get(last);
+    if (updates != null) {
+      updates.extend(larger.valueCount(last));
+      refreshPageState(last, updates, updates.memoryBytes());
     }
-    if (fillsNewBlocks) {
+    if (computesNewBlocks) {
       invalidate(added);
     }
     cache.clear();
@@ -164,15 +166,15 @@ public final class ChecksumTable {
   }
 
   private void invalidate(int page, int from, int to) {
-    if (unknown.get(page) && !notes.containsKey(page)) {
+    if (unknownPages.get(page) && !updatesByPage.containsKey(page)) {
       return;
     }
-    PendingChecksumUpdates own = open(page);
-    int before = own.bytes();
-    own.invalidate(from, to);
-    noted(page, own, before);
-    if (noteBytes > budgetBytes || own.staleBlocks() == area.valuesOf(page)) {
-      forget(page, page + 1);
+    PendingChecksumUpdates updates = getOrCreateUpdates(page);
+    int before = updates.memoryBytes();
+    updates.invalidate(from, to);
+    refreshPageState(page, updates, before);
+    if (updateBytes > budgetBytes || updates.staleBlocks() == area.valueCount(page)) {
+      markUnknown(page, page + 1);
     }
   }
 
@@ -180,40 +182,41 @@ public final class ChecksumTable {
    * Returns whether this node may have written the block since it last stored the block's checksum
    * page.
    */
-  public synchronized boolean isWritten(long block) {
+  public synchronized boolean mayBeWritten(long block) {
     int page = area.pageOf(block);
     int index = (int) (block % area.valuesPerPage());
-    PendingChecksumUpdates own = notes.get(page);
-    return unknown.get(page) || (own != null && (own.isStale(index) || own.has(index)));
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    return unknownPages.get(page)
+        || (updates != null && (updates.isStale(index) || updates.has(index)));
   }
 
   /**
    * Records the checksums of written blocks. A block that was only partly written becomes stale, so
    * its checksum must be computed later.
    */
-  public synchronized void note(BlockChecksums written) {
-    long end = Math.min(written.end(), area.blocks());
-    for (long block = written.first(); block < end; ) {
+  public synchronized void recordWritten(BlockChecksums written) {
+    long end = Math.min(written.endBlock(), area.blocks());
+    for (long block = written.firstBlock(); block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
-      if (isCrowded() && marked.get(page) && !notes.containsKey(page)) {
+      if (isUnderMemoryPressure() && markedPages.get(page) && !updatesByPage.containsKey(page)) {
         // The remaining memory budget is reserved for pages that are complete enough to be stored.
         block = start + area.valuesPerPage();
         continue;
       }
-      PendingChecksumUpdates own = open(page);
-      int before = own.bytes();
+      PendingChecksumUpdates updates = getOrCreateUpdates(page);
+      int before = updates.memoryBytes();
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
         int index = (int) (block - start);
         if (written.get(block) == NONE) {
-          own.invalidate(index, index + 1);
+          updates.invalidate(index, index + 1);
         } else {
-          own.put(index, written.get(block));
+          updates.put(index, written.get(block));
         }
       }
-      noted(page, own, before);
-      if (noteBytes > budgetBytes) {
-        forget(page, page + 1);
+      refreshPageState(page, updates, before);
+      if (updateBytes > budgetBytes) {
+        markUnknown(page, page + 1);
       }
     }
   }
@@ -227,65 +230,67 @@ public final class ChecksumTable {
    * @param before the checksums that the table had when the data was read
    * @return the pages that received new checksums
    */
-  public synchronized Set<Integer> learn(BlockChecksums read, BlockChecksums before) {
+  public synchronized Set<Integer> recordComputed(BlockChecksums read, BlockChecksums before) {
     var pages = new HashSet<Integer>();
-    for (long block = read.first(); block < Math.min(read.end(), area.blocks()); block++) {
+    for (long block = read.firstBlock();
+        block < Math.min(read.endBlock(), area.blocks());
+        block++) {
       int page = area.pageOf(block);
       int index = (int) (block % area.valuesPerPage());
-      if (before.get(block) == NONE && (read.get(block) != NONE || lacksNote(page, index))) {
-        PendingChecksumUpdates own = open(page);
-        int bytes = own.bytes();
-        own.put(index, read.get(block));
-        noted(page, own, bytes);
+      if (before.get(block) == NONE && (read.get(block) != NONE || needsChecksum(page, index))) {
+        PendingChecksumUpdates updates = getOrCreateUpdates(page);
+        int bytes = updates.memoryBytes();
+        updates.put(index, read.get(block));
+        refreshPageState(page, updates, bytes);
         pages.add(page);
       }
     }
     return pages;
   }
 
-  private boolean lacksNote(int page, int index) {
-    PendingChecksumUpdates own = notes.get(page);
-    return own == null
-        ? unknown.get(page)
-        : own.isStale(index) || (unknown.get(page) && !own.has(index));
+  private boolean needsChecksum(int page, int index) {
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    return updates == null
+        ? unknownPages.get(page)
+        : updates.isStale(index) || (unknownPages.get(page) && !updates.has(index));
   }
 
   /**
    * Schedules a valid page to be stored again, because a member's copy of the page is damaged.
    *
-   * @param whenFilling true if pages are stored only after their missing checksums have been
+   * @param needsComputation true if pages are stored only after their missing checksums have been
    *     computed; if true, this page is also queued for checksum computation
    */
-  public synchronized void rewrite(int page, boolean whenFilling) {
-    if (!marked.get(page)) {
-      PendingChecksumUpdates own = open(page);
-      noted(page, own, own.bytes());
-      unfilled.set(page, whenFilling);
+  public synchronized void scheduleRewrite(int page, boolean needsComputation) {
+    if (!markedPages.get(page)) {
+      PendingChecksumUpdates updates = getOrCreateUpdates(page);
+      refreshPageState(page, updates, updates.memoryBytes());
+      uncomputedPages.set(page, needsComputation);
     }
   }
 
-  private PendingChecksumUpdates open(int page) {
-    PendingChecksumUpdates own = notes.get(page);
-    if (own == null) {
-      own = new PendingChecksumUpdates(area.valuesOf(page), !marked.get(page));
-      notes.put(page, own);
-      noteBytes += own.bytes();
+  private PendingChecksumUpdates getOrCreateUpdates(int page) {
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    if (updates == null) {
+      updates = new PendingChecksumUpdates(area.valueCount(page), !markedPages.get(page));
+      updatesByPage.put(page, updates);
+      updateBytes += updates.memoryBytes();
       mark(page);
     }
-    return own;
+    return updates;
   }
 
-  private void noted(int page, PendingChecksumUpdates own, int bytesBefore) {
-    noteBytes += own.bytes() - bytesBefore;
-    pending.set(page, own.isPending());
-    unknown.set(page, !own.isComplete());
-    unfilled.set(page, !own.isComplete() || own.nextStale(0) >= 0);
+  private void refreshPageState(int page, PendingChecksumUpdates updates, int bytesBefore) {
+    updateBytes += updates.memoryBytes() - bytesBefore;
+    pendingPages.set(page, updates.isReadyToStore());
+    unknownPages.set(page, !updates.isComplete());
+    uncomputedPages.set(page, !updates.isComplete() || updates.nextStale(0) >= 0);
   }
 
   private void mark(int page) {
-    if (!marked.get(page)) {
-      marked.set(page);
-      changed.set(page / MARKS_PER_BLOCK);
+    if (!markedPages.get(page)) {
+      markedPages.set(page);
+      changedMarkBlocks.set(page / MARKS_PER_BLOCK);
     }
   }
 
@@ -293,48 +298,50 @@ public final class ChecksumTable {
    * Marks the stored checksum pages of the given range as invalid (unknown), so that their
    * checksums are computed again.
    */
-  public synchronized void forget(SectorRange range) {
-    forget(area.firstPage(range), area.endPage(range));
+  public synchronized void markUnknown(SectorRange range) {
+    markUnknown(area.firstPage(range), area.endPage(range));
   }
 
   /**
    * Marks the given stored pages as invalid (unknown), so that their checksums are computed again.
    */
-  public synchronized void forget(BitSet pages) {
-    pages.stream().takeWhile(page -> page < area.pages()).forEach(page -> forget(page, page + 1));
+  public synchronized void markUnknown(BitSet pages) {
+    pages.stream()
+        .takeWhile(page -> page < area.pages())
+        .forEach(page -> markUnknown(page, page + 1));
   }
 
-  private void forget(int first, int end) {
+  private void markUnknown(int first, int end) {
     for (int page = first; page < end; page++) {
-      dropNotes(page);
+      removeUpdates(page);
       mark(page);
-      unknown.set(page);
-      unfilled.set(page);
+      unknownPages.set(page);
+      uncomputedPages.set(page);
     }
   }
 
   /**
    * Discards all checksums that are not stored yet, so that they are computed again from the data.
    */
-  public synchronized void forgetNotes() {
-    for (int page : List.copyOf(notes.keySet())) {
-      PendingChecksumUpdates own = notes.get(page);
-      if (!own.amendsStoredPage()) {
-        forget(page, page + 1);
-      } else if (pending.get(page)) {
-        int before = own.bytes();
-        own.invalidateNotes();
-        noted(page, own, before);
-        unfilled.set(page);
+  public synchronized void invalidateUnstored() {
+    for (int page : List.copyOf(updatesByPage.keySet())) {
+      PendingChecksumUpdates updates = updatesByPage.get(page);
+      if (!updates.amendsStoredPage()) {
+        markUnknown(page, page + 1);
+      } else if (pendingPages.get(page)) {
+        int before = updates.memoryBytes();
+        updates.invalidateUnstored();
+        refreshPageState(page, updates, before);
+        uncomputedPages.set(page);
       }
     }
   }
 
-  private void dropNotes(int page) {
-    PendingChecksumUpdates own = notes.isEmpty() ? null : notes.remove(page);
-    if (own != null) {
-      noteBytes -= own.bytes();
-      pending.clear(page);
+  private void removeUpdates(int page) {
+    PendingChecksumUpdates updates = updatesByPage.isEmpty() ? null : updatesByPage.remove(page);
+    if (updates != null) {
+      updateBytes -= updates.memoryBytes();
+      pendingPages.clear(page);
     }
   }
 
@@ -346,29 +353,29 @@ public final class ChecksumTable {
   /** Returns whether {@link #cached} would return the checksums of the range. */
   public synchronized boolean isCached(SectorRange range) {
     for (int page = area.firstPage(range); page < area.endPage(range); page++) {
-      if (!cache.containsKey(page) && dependsOnMembers(page)) {
+      if (!cache.containsKey(page) && needsStoredPage(page)) {
         return false;
       }
     }
     return true;
   }
 
-  private boolean dependsOnMembers(int page) {
-    PendingChecksumUpdates own = notes.get(page);
-    return own == null ? !marked.get(page) : own.amendsStoredPage();
+  private boolean needsStoredPage(int page) {
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    return updates == null ? !markedPages.get(page) : updates.amendsStoredPage();
   }
 
   /**
    * Returns whether the page before the range is cached, which suggests that a client is reading
    * sequentially.
    */
-  public synchronized boolean followsCached(SectorRange range) {
+  public synchronized boolean isPreviousPageCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);
   }
 
   /** Returns whether the cache has room for all pages. */
-  public boolean cachesAll() {
-    return area.pages() <= cachePages;
+  public boolean canCacheAll() {
+    return area.pages() <= maxCachedPages;
   }
 
   /**
@@ -379,28 +386,28 @@ public final class ChecksumTable {
    */
   public synchronized BlockChecksums valuesOf(SectorRange range, Map<Integer, Page> read) {
     BlockChecksums values = BlockChecksums.none(range);
-    long end = Math.min(values.end(), area.blocks());
-    for (long block = values.first(); block < end; ) {
+    long end = Math.min(values.endBlock(), area.blocks());
+    for (long block = values.firstBlock(); block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
       Page base = read.containsKey(page) ? read.get(page) : cache.getOrDefault(page, Page.EMPTY);
-      Page counting = dependsOnMembers(page) ? base : Page.EMPTY;
-      PendingChecksumUpdates own = notes.get(page);
+      Page validBase = needsStoredPage(page) ? base : Page.EMPTY;
+      PendingChecksumUpdates updates = updatesByPage.get(page);
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
-        values.set(block, valueOf((int) (block - start), own, counting));
+        values.set(block, valueOf((int) (block - start), updates, validBase));
       }
     }
     return values;
   }
 
-  private static int valueOf(int index, @Nullable PendingChecksumUpdates own, Page base) {
-    return own == null ? base.value(index) : own.get(index, base.value(index));
+  private static int valueOf(int index, @Nullable PendingChecksumUpdates updates, Page base) {
+    return updates == null ? base.value(index) : updates.get(index, base.value(index));
   }
 
   /** Caches a page as it is currently stored on the members. */
   public synchronized void cache(int index, Page page) {
     cache.put(index, page);
-    if (cache.size() > cachePages) {
+    if (cache.size() > maxCachedPages) {
       cache.pollFirstEntry();
     }
   }
@@ -424,16 +431,16 @@ public final class ChecksumTable {
   public static final class Draft {
     private final int index;
     private final Page page;
-    private final PendingChecksumUpdates from;
+    private final PendingChecksumUpdates source;
     private final long changes;
     private final long number;
 
-    private Draft(int index, Page page, PendingChecksumUpdates from) {
+    private Draft(int index, Page page, PendingChecksumUpdates source) {
       this.index = index;
       this.page = page;
-      this.from = from;
-      this.changes = from.changes();
-      this.number = from.nextDraft();
+      this.source = source;
+      this.changes = source.changeCount();
+      this.number = source.nextDraft();
     }
 
     /** Returns the page to write to the members. */
@@ -447,38 +454,38 @@ public final class ChecksumTable {
    *
    * @param newest the newest of the page's current copies on the members
    */
-  public synchronized Optional<Draft> draft(int index, Page newest) {
-    if (!pending.get(index)) {
+  public synchronized Optional<Draft> createDraft(int index, Page newest) {
+    if (!pendingPages.get(index)) {
       return Optional.empty();
     }
-    PendingChecksumUpdates own = notes.get(index);
-    var values = ImmutableIntArray.builder(area.valuesOf(index));
-    for (int block = 0; block < area.valuesOf(index); block++) {
-      values.add(valueOf(block, own, newest));
+    PendingChecksumUpdates updates = updatesByPage.get(index);
+    var values = ImmutableIntArray.builder(area.valueCount(index));
+    for (int block = 0; block < area.valueCount(index); block++) {
+      values.add(valueOf(block, updates, newest));
     }
-    return Optional.of(new Draft(index, new Page(newest.number() + 1, values.build()), own));
+    return Optional.of(new Draft(index, new Page(newest.number() + 1, values.build()), updates));
   }
 
   /**
    * Records that a checksum page has been written durably to all members. If the page has no
    * further changes to store, it is no longer marked as out of date.
    */
-  public synchronized void stored(Draft draft) {
-    PendingChecksumUpdates own = notes.get(draft.index);
-    if (own != draft.from) {
+  public synchronized void markStored(Draft draft) {
+    PendingChecksumUpdates updates = updatesByPage.get(draft.index);
+    if (updates != draft.source) {
       return;
     }
-    aging.clear(draft.index);
-    overdue.clear(draft.index);
-    if (own.nextStale(0) < 0 && draft.from.changes() == draft.changes) {
-      dropNotes(draft.index);
-      marked.clear(draft.index);
-      unfilled.clear(draft.index);
-      changed.set(draft.index / MARKS_PER_BLOCK);
+    agingPages.clear(draft.index);
+    overduePages.clear(draft.index);
+    if (updates.nextStale(0) < 0 && draft.source.changeCount() == draft.changes) {
+      removeUpdates(draft.index);
+      markedPages.clear(draft.index);
+      uncomputedPages.clear(draft.index);
+      changedMarkBlocks.set(draft.index / MARKS_PER_BLOCK);
     } else {
-      int before = own.bytes();
-      own.rebase(draft.number, draft.page);
-      noted(draft.index, own, before);
+      int before = updates.memoryBytes();
+      updates.rebase(draft.number, draft.page);
+      refreshPageState(draft.index, updates, before);
     }
     countGaps(draft.index, draft.page);
   }
@@ -486,16 +493,16 @@ public final class ChecksumTable {
   /** Records how many blocks of a stored page have no checksum. */
   public synchronized void countGaps(int page, Page stored) {
     int count = gapsIn(page, stored).cardinality();
-    forgetGaps(page);
-    if (count > 0 && gaps.size() < budgetBytes / BUDGET_BYTES_PER_GAP_ENTRY) {
-      gaps.put(page, count);
+    clearGapCount(page);
+    if (count > 0 && gapCounts.size() < budgetBytes / BUDGET_BYTES_PER_GAP_ENTRY) {
+      gapCounts.put(page, count);
     } else if (count > 0) {
       uncountedGaps.set(page);
     }
   }
 
-  private void forgetGaps(int page) {
-    gaps.remove(page);
+  private void clearGapCount(int page) {
+    gapCounts.remove(page);
     uncountedGaps.clear(page);
   }
 
@@ -505,15 +512,16 @@ public final class ChecksumTable {
    */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
-    forgetGaps(page);
+    clearGapCount(page);
   }
 
   private BitSet gapsIn(int page, Page stored) {
     var found = new BitSet();
-    PendingChecksumUpdates own = notes.get(page);
-    int blocks = unknown.get(page) ? 0 : area.valuesOf(page);
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    int blocks = unknownPages.get(page) ? 0 : area.valueCount(page);
     for (int index = 0; index < blocks; index++) {
-      if (stored.value(index) == NONE && (own == null || !(own.has(index) || own.isStale(index)))) {
+      if (stored.value(index) == NONE
+          && (updates == null || !(updates.has(index) || updates.isStale(index)))) {
         found.set(index);
       }
     }
@@ -524,34 +532,34 @@ public final class ChecksumTable {
    * Returns the first page at or after the given page that has changes to store, or -1 if there is
    * none.
    */
-  public synchronized int nextPending(int from) {
-    return pending.nextSetBit(from);
+  public synchronized int nextPendingPage(int from) {
+    return pendingPages.nextSetBit(from);
   }
 
   /**
    * Returns the first page at or after the given page that has checksums left to compute, or -1 if
    * there is none.
    */
-  public synchronized int nextUnfilled(int from) {
-    return unfilled.nextSetBit(from);
+  public synchronized int nextPageToCompute(int from) {
+    return uncomputedPages.nextSetBit(from);
   }
 
   /**
    * Returns the next data range that must be read to compute a page's missing checksums. The range
    * starts at or after the given sector.
    */
-  public synchronized Optional<SectorRange> unfilledIn(int page, long fromSector) {
+  public synchronized Optional<SectorRange> nextRangeToCompute(int page, long fromSector) {
     SectorRange all = area.rangeOf(page);
     long start = Math.max(fromSector, all.start());
-    if (!unfilled.get(page) || start >= all.end()) {
+    if (!uncomputedPages.get(page) || start >= all.end()) {
       return Optional.empty();
     }
-    PendingChecksumUpdates own = notes.get(page);
-    if (own == null || unknown.get(page) || own.nextStale(0) < 0) {
+    PendingChecksumUpdates updates = updatesByPage.get(page);
+    if (updates == null || unknownPages.get(page) || updates.nextStale(0) < 0) {
       return Optional.of(new SectorRange(start, all.end()));
     }
     int first =
-        own.nextStale(
+        updates.nextStale(
             (int) Math.ceilDiv((start - all.start()) * SectorRange.SECTOR_BYTES, BLOCK_BYTES));
     if (first < 0) {
       return Optional.empty();
@@ -559,7 +567,7 @@ public final class ChecksumTable {
     int last = first;
     for (int next = first;
         next >= 0 && next - last <= MAX_GAP_BLOCKS;
-        next = own.nextStale(next + 1)) {
+        next = updates.nextStale(next + 1)) {
       last = next;
     }
     return Optional.of(
@@ -568,15 +576,15 @@ public final class ChecksumTable {
   }
 
   public synchronized boolean isUnknown(int page) {
-    return unknown.get(page);
+    return unknownPages.get(page);
   }
 
   /**
    * Returns all pages whose stored checksums are not valid (the pages in the <em>unknown</em>
    * state).
    */
-  public synchronized BitSet unknown() {
-    return (BitSet) unknown.clone();
+  public synchronized BitSet unknownPages() {
+    return (BitSet) unknownPages.clone();
   }
 
   /**
@@ -585,8 +593,8 @@ public final class ChecksumTable {
    * checksums after a whole period.
    */
   public synchronized void age() {
-    overdue.or(aging);
-    aging.or(unfilled);
+    overduePages.or(agingPages);
+    agingPages.or(uncomputedPages);
   }
 
   /**
@@ -594,7 +602,7 @@ public final class ChecksumTable {
    * writing nearby.
    */
   public synchronized boolean isOverdue(int page) {
-    return overdue.get(page);
+    return overduePages.get(page);
   }
 
   /**
@@ -602,32 +610,32 @@ public final class ChecksumTable {
    * a checksum page in {@code uncoveredPages}.
    */
   public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
-    BitSet whole = unknown();
+    BitSet whole = unknownPages();
     whole.or(uncountedGaps);
     whole.or(uncoveredPages.get(0, area.pages()));
     int last = area.pages() - 1;
     long blocks =
         (long) whole.get(0, last).cardinality() * area.valuesPerPage()
-            + (whole.get(last) ? area.valuesOf(last) : 0);
-    for (int page : Sets.union(notes.keySet(), gaps.keySet())) {
+            + (whole.get(last) ? area.valueCount(last) : 0);
+    for (int page : Sets.union(updatesByPage.keySet(), gapCounts.keySet())) {
       if (!whole.get(page)) {
-        PendingChecksumUpdates own = notes.get(page);
+        PendingChecksumUpdates updates = updatesByPage.get(page);
         blocks +=
             Math.min(
-                area.valuesOf(page),
-                gaps.getOrDefault(page, 0) + (own == null ? 0 : own.staleBlocks()));
+                area.valueCount(page),
+                gapCounts.getOrDefault(page, 0) + (updates == null ? 0 : updates.staleBlocks()));
       }
     }
     return blocks;
   }
 
   /** Returns whether the unstored changes use more than half of their memory budget. */
-  public synchronized boolean isCrowded() {
-    return noteBytes > budgetBytes / 2;
+  public synchronized boolean isUnderMemoryPressure() {
+    return updateBytes > budgetBytes / 2;
   }
 
   public synchronized boolean hasMarks() {
-    return !marked.isEmpty();
+    return !markedPages.isEmpty();
   }
 
   /**
@@ -636,15 +644,16 @@ public final class ChecksumTable {
    *
    * @param all whether to include the unchanged blocks too
    */
-  public synchronized SortedMap<Integer, BitSet> takeMarks(boolean all) {
+  public synchronized SortedMap<Integer, BitSet> takeMarkBlocks(boolean all) {
     if (all) {
-      changed.set(0, area.markBlocks());
+      changedMarkBlocks.set(0, area.markBlocks());
     }
     var blocks = new TreeMap<Integer, BitSet>();
-    changed.stream()
+    changedMarkBlocks.stream()
         .forEach(index ->
-            blocks.put(index, marked.get(index * MARKS_PER_BLOCK, (index + 1) * MARKS_PER_BLOCK)));
-    changed.clear();
+            blocks.put(
+                index, markedPages.get(index * MARKS_PER_BLOCK, (index + 1) * MARKS_PER_BLOCK)));
+    changedMarkBlocks.clear();
     return blocks;
   }
 }

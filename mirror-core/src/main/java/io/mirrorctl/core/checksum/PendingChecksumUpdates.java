@@ -6,15 +6,16 @@ import java.util.BitSet;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The changes to a checksum page that are not stored on the members yet. Each change either gives a block a new checksum or marks it as stale. A <em>stale</em> block was written without a
- * known checksum, so its checksum has to be computed from the data. Blocks are identified by their
- * index in the page.
+ * The changes to a checksum page that are not stored on the members yet. Each change either gives a
+ * block a new checksum or marks it as stale. A <em>stale</em> block was written without a known
+ * checksum, so its checksum has to be computed from the data. Blocks are identified by their index
+ * in the page.
  *
  * <p>Threading: guarded by the lock of {@link ChecksumTable}.
  */
 final class PendingChecksumUpdates {
   /** The approximate memory use of an instance that holds no checksums, including its map entry. */
-  private static final int OWN_BYTES = 120;
+  private static final int BASE_BYTES = 120;
 
   private static final int BIT_SET_BYTES = 40;
 
@@ -27,14 +28,14 @@ final class PendingChecksumUpdates {
    */
   private @Nullable BitSet stale;
 
-  private long drafts;
+  private long latestDraft;
 
   /** The indexes of the blocks that have unstored checksums, in ascending order. */
   private short[] indexes = new short[2];
 
   private int[] values = new int[2];
   private int count;
-  private long changes;
+  private long changeCount;
 
   /**
    * Creates an instance that holds no checksums.
@@ -61,13 +62,13 @@ final class PendingChecksumUpdates {
   }
 
   /** Returns a counter that increases whenever a checksum is recorded or invalidated. */
-  long changes() {
-    return changes;
+  long changeCount() {
+    return changeCount;
   }
 
-  int bytes() {
+  int memoryBytes() {
     int staleBytes = stale == null ? 0 : BIT_SET_BYTES + stale.size() / Byte.SIZE;
-    return OWN_BYTES + staleBytes + values.length * (Short.BYTES + Integer.BYTES);
+    return BASE_BYTES + staleBytes + values.length * (Short.BYTES + Integer.BYTES);
   }
 
   boolean has(int index) {
@@ -83,19 +84,19 @@ final class PendingChecksumUpdates {
     if (isStale(index)) {
       return BlockChecksums.NONE;
     }
-    int place = find(index);
-    return place >= 0 ? values[place] : otherwise;
+    int position = find(index);
+    return position >= 0 ? values[position] : otherwise;
   }
 
   void put(int index, int value) {
-    changes++;
-    int place = find(index);
-    if (place < 0) {
-      place = -place - 1;
-      makeRoom(place);
-      indexes[place] = (short) index;
+    changeCount++;
+    int position = find(index);
+    if (position < 0) {
+      position = -position - 1;
+      makeRoom(position);
+      indexes[position] = (short) index;
     }
-    values[place] = value;
+    values[position] = value;
     if (stale != null) {
       stale.clear(index);
       stale = stale.isEmpty() ? null : stale;
@@ -107,7 +108,7 @@ final class PendingChecksumUpdates {
    * that their checksums are unknown.
    */
   void invalidate(int from, int to) {
-    changes++;
+    changeCount++;
     if (stale == null) {
       stale = new BitSet(blocks);
     }
@@ -132,14 +133,14 @@ final class PendingChecksumUpdates {
    * block. An entry may say that its block has no checksum yet, so the result can be true before
    * all checksums have been computed.
    */
-  boolean isPending() {
+  boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);
   }
 
   /** Discards all unstored checksums and marks their blocks as stale. */
-  void invalidateNotes() {
-    for (int place = 0; place < count; place++) {
-      invalidate(indexes[place], indexes[place] + 1);
+  void invalidateUnstored() {
+    for (int position = 0; position < count; position++) {
+      invalidate(indexes[position], indexes[position] + 1);
     }
     truncate(0);
   }
@@ -149,22 +150,22 @@ final class PendingChecksumUpdates {
    * has been prepared for writing. The new draft supersedes all earlier drafts.
    */
   long nextDraft() {
-    return ++drafts;
+    return ++latestDraft;
   }
 
   /**
-   * Records that a draft (version) of the page has been written, and removes the pending checksums that it contains. Does nothing if a later draft may already have been written to the
-   * members.
+   * Records that a draft (version) of the page has been written, and removes the pending checksums
+   * that it contains. Does nothing if a later draft may already have been written to the members.
    */
   void rebase(long draft, Page stored) {
-    if (draft != drafts) {
+    if (draft != latestDraft) {
       return;
     }
     int remaining = 0;
-    for (int place = 0; place < count; place++) {
-      if (!isStale(indexes[place]) && values[place] != stored.value(indexes[place])) {
-        indexes[remaining] = indexes[place];
-        values[remaining++] = values[place];
+    for (int position = 0; position < count; position++) {
+      if (!isStale(indexes[position]) && values[position] != stored.value(indexes[position])) {
+        indexes[remaining] = indexes[position];
+        values[remaining++] = values[position];
       }
     }
     truncate(remaining);
@@ -196,14 +197,14 @@ final class PendingChecksumUpdates {
     return Arrays.binarySearch(indexes, 0, count, (short) index);
   }
 
-  private void makeRoom(int place) {
+  private void makeRoom(int position) {
     if (count == values.length) {
-      int room = Math.min(blocks, 4 * count);
-      indexes = Arrays.copyOf(indexes, room);
-      values = Arrays.copyOf(values, room);
+      int capacity = Math.min(blocks, 4 * count);
+      indexes = Arrays.copyOf(indexes, capacity);
+      values = Arrays.copyOf(values, capacity);
     }
-    System.arraycopy(indexes, place, indexes, place + 1, count - place);
-    System.arraycopy(values, place, values, place + 1, count - place);
+    System.arraycopy(indexes, position, indexes, position + 1, count - position);
+    System.arraycopy(values, position, values, position + 1, count - position);
     count++;
   }
 }

@@ -26,9 +26,9 @@ public final class ReadChecksumCache {
    * A cached page.
    *
    * @param outdated blocks that were written since this version of the page was stored
-   * @param muted blocks that are not verified until the entry expires
+   * @param suppressed blocks that are not verified until the entry expires
    */
-  private record CachedPage(Page page, long loadedAt, BitSet outdated, BitSet muted) {}
+  private record CachedPage(Page page, long loadedAt, BitSet outdated, BitSet suppressed) {}
 
   private final int valuesPerPage;
   private final long capacity;
@@ -50,7 +50,7 @@ public final class ReadChecksumCache {
    * Returns whether all pages from {@code first} up to, but not including, {@code end} are cached
    * and have not expired.
    */
-  public synchronized boolean has(int first, int end) {
+  public synchronized boolean hasFreshPages(int first, int end) {
     long now = ticker.read();
     for (int index = first; index < end; index++) {
       CachedPage cached = pages.get(index);
@@ -65,15 +65,15 @@ public final class ReadChecksumCache {
    * Returns the cached checksums of a range. A cached page is still used after it has expired,
    * until a newer copy replaces it.
    */
-  public synchronized BlockChecksums of(SectorRange range) {
+  public synchronized BlockChecksums checksumsOf(SectorRange range) {
     BlockChecksums values = BlockChecksums.none(range);
     CachedPage cached = null;
-    for (long block = values.first(); block < values.end(); block++) {
+    for (long block = values.firstBlock(); block < values.endBlock(); block++) {
       int index = (int) (block % valuesPerPage);
-      if (index == 0 || block == values.first()) {
+      if (index == 0 || block == values.firstBlock()) {
         cached = pages.get((int) (block / valuesPerPage));
       }
-      if (cached != null && !cached.outdated.get(index) && !cached.muted.get(index)) {
+      if (cached != null && !cached.outdated.get(index) && !cached.suppressed.get(index)) {
         values.set(block, cached.page.value(index));
       }
     }
@@ -91,13 +91,13 @@ public final class ReadChecksumCache {
   }
 
   /** Ignores the cached checksum of a written block until a newer version of its page is cached. */
-  public void outdate(long block) {
+  public void markOutdated(long block) {
     set(block, CachedPage::outdated);
   }
 
   /** Ignores the cached checksum of a block until its page is read again. */
-  public void mute(long block) {
-    set(block, CachedPage::muted);
+  public void suppress(long block) {
+    set(block, CachedPage::suppressed);
   }
 
   private synchronized void set(long block, Function<CachedPage, BitSet> bits) {

@@ -25,7 +25,7 @@ import java.util.concurrent.TimeoutException;
  */
 public final class Await {
 
-  /** The timeout of {@link #answer(Future, String)}. */
+  /** The timeout of {@link #response(Future, String)}. */
   public static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(60);
 
   private Await() {}
@@ -37,7 +37,7 @@ public final class Await {
   }
 
   /** Starts a task on another thread. An exception from the task fails the future. */
-  public static <T> CompletableFuture<T> start(Executor threads, Task<T> work) {
+  public static <T> CompletableFuture<T> start(Executor executor, Task<T> work) {
     return CompletableFuture.supplyAsync(
         () -> {
           try {
@@ -46,14 +46,14 @@ public final class Await {
             throw new CompletionException(e);
           }
         },
-        threads);
+        executor);
   }
 
   /**
    * Returns the result of a {@linkplain #start started} task, or rethrows its original {@link
    * IOException}. Waits without a timeout, and preserves the interrupt status.
    */
-  public static <T> T joined(CompletableFuture<T> future) throws IOException {
+  public static <T> T join(CompletableFuture<T> future) throws IOException {
     try {
       return future.join();
     } catch (CompletionException e) {
@@ -70,21 +70,21 @@ public final class Await {
    * certain to complete by the time this node's membership ends. The thread's interrupt status is
    * preserved.
    */
-  public static <T> T done(Future<T> future, String what) throws IOException {
+  public static <T> T uninterruptibly(Future<T> future, String what) throws IOException {
     try {
       return Uninterruptibles.getUninterruptibly(future);
     } catch (ExecutionException e) {
-      throw failed(what, e);
+      throw wrapFailure(what, e);
     }
   }
 
-  /** Waits like {@link #done}, but stops if the thread is interrupted. */
+  /** Waits like {@link #uninterruptibly}, but stops if the thread is interrupted. */
   public static <T> T interruptibly(Future<T> future, String what)
       throws IOException, InterruptedException {
     try {
       return future.get();
     } catch (ExecutionException e) {
-      throw failed(what, e);
+      throw wrapFailure(what, e);
     }
   }
 
@@ -93,12 +93,12 @@ public final class Await {
    *
    * @throws InterruptedIOException if the thread is interrupted; its interrupt status stays set
    */
-  public static <T> T within(Future<T> future, Duration limit, String what)
+  public static <T> T within(Future<T> future, Duration timeout, String what)
       throws IOException, TimeoutException {
     try {
-      return future.get(limit.toMillis(), TimeUnit.MILLISECONDS);
+      return future.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
     } catch (ExecutionException e) {
-      throw failed(what, e);
+      throw wrapFailure(what, e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted: " + what).initCause(e);
@@ -109,29 +109,30 @@ public final class Await {
    * Waits like {@link #within} for the cluster's response to a command, and reports a timeout as an
    * {@link IOException}.
    */
-  public static <T> T answer(Future<T> future, Duration limit, String what) throws IOException {
+  public static <T> T response(Future<T> future, Duration timeout, String what) throws IOException {
     try {
-      return within(future, limit, what);
+      return within(future, timeout, what);
     } catch (TimeoutException e) {
       throw new IOException(
           "%s: no answer within %d s; the operation may still complete, see mirrorctl nodes"
-              .formatted(what, limit.toSeconds()),
+              .formatted(what, timeout.toSeconds()),
           e);
     }
   }
 
   /**
-   * Waits like {@link #answer(Future, Duration, String)}, with {@link #DEFAULT_TIMEOUT} as the
+   * Waits like {@link #response(Future, Duration, String)}, with {@link #DEFAULT_TIMEOUT} as the
    * timeout.
    */
-  public static <T> T answer(Future<T> future, String what) throws IOException {
-    return answer(future, DEFAULT_TIMEOUT, what);
+  public static <T> T response(Future<T> future, String what) throws IOException {
+    return response(future, DEFAULT_TIMEOUT, what);
   }
 
   /** Returns whether the future completes within the timeout, either normally or exceptionally. */
-  public static boolean ends(Future<?> future, Duration limit) throws InterruptedException {
+  public static boolean completesWithin(Future<?> future, Duration timeout)
+      throws InterruptedException {
     try {
-      var _ = future.get(limit.toMillis(), TimeUnit.MILLISECONDS);
+      var _ = future.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
       return true;
     } catch (ExecutionException _) {
       return true;
@@ -140,7 +141,7 @@ public final class Await {
     }
   }
 
-  private static IOException failed(String what, ExecutionException e) {
+  private static IOException wrapFailure(String what, ExecutionException e) {
     return new IOException(what + ": " + e.getCause().getMessage(), e.getCause());
   }
 }

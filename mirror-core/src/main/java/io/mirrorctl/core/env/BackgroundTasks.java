@@ -29,8 +29,7 @@ public final class BackgroundTasks {
   private BackgroundTasks() {}
 
   /**
-   * Runs a callback when the stage succeeds. If the stage fails, its owner must handle the
-   * failure.
+   * Runs a callback when the stage succeeds. If the stage fails, its owner must handle the failure.
    */
   public static <T> void onSuccess(CompletionStage<T> stage, Consumer<? super T> callback) {
     var _ = stage.thenAccept(result -> runLogged(() -> callback.accept(result)));
@@ -51,11 +50,11 @@ public final class BackgroundTasks {
     try {
       task.run();
     } catch (RuntimeException | Error e) {
-      report(Thread.currentThread(), e);
+      logFailure(Thread.currentThread(), e);
     }
   }
 
-  static void report(Thread thread, Throwable failure) {
+  static void logFailure(Thread thread, Throwable failure) {
     LOG.log(Level.ERROR, "a background task failed on thread " + thread.getName(), failure);
   }
 }

@@ -24,9 +24,9 @@ public record DualClockTimestamp(long nanos, long wallMillis) {
    * before this timestamp, because the interval cannot be determined in that case.
    */
   public long nanosUntil(DualClockTimestamp later) {
-    long byWall = later.wallMillis - wallMillis;
-    return byWall < 0
+    long wallElapsedMillis = later.wallMillis - wallMillis;
+    return wallElapsedMillis < 0
         ? Long.MAX_VALUE
-        : Math.max(later.nanos - nanos, TimeUnit.MILLISECONDS.toNanos(byWall));
+        : Math.max(later.nanos - nanos, TimeUnit.MILLISECONDS.toNanos(wallElapsedMillis));
   }
 }

@@ -50,7 +50,7 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-io-", 0)
               .daemon(true)
-              .uncaughtExceptionHandler(BackgroundTasks::report)
+              .uncaughtExceptionHandler(BackgroundTasks::logFailure)
               .factory());
 
   private static final ScheduledExecutorService TIMER =
@@ -58,7 +58,7 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-timer")
               .daemon(true)
-              .uncaughtExceptionHandler(BackgroundTasks::report)
+              .uncaughtExceptionHandler(BackgroundTasks::logFailure)
               .factory());
 
   /** Creates an environment in which each loop runs on its own thread. */
@@ -118,7 +118,7 @@ public record Env(
    *
    * @param purpose a human-readable description of the task, such as "clear bits"
    */
-  public ScheduledFuture<?> repeat(String purpose, Duration every, Runnable task) {
+  public ScheduledFuture<?> repeat(String purpose, Duration interval, Runnable task) {
     Runnable start =
         () -> {
           try {
@@ -130,7 +130,7 @@ public record Env(
           }
         };
     return timer.scheduleWithFixedDelay(
-        start, every.toNanos(), every.toNanos(), TimeUnit.NANOSECONDS);
+        start, interval.toNanos(), interval.toNanos(), TimeUnit.NANOSECONDS);
   }
 
   /**
@@ -152,12 +152,12 @@ public record Env(
 
   /** Sleeps for the given time, unless the thread is interrupted. */
   public void sleep(Duration time) throws InterruptedException {
-    var over = new CountDownLatch(1);
-    Future<?> end = after(time, over::countDown);
+    var elapsed = new CountDownLatch(1);
+    Future<?> wakeUp = after(time, elapsed::countDown);
     try {
-      over.await();
+      elapsed.await();
     } finally {
-      end.cancel(false);
+      wakeUp.cancel(false);
     }
   }
 
@@ -170,11 +170,11 @@ public record Env(
    */
   @SuppressWarnings("WaitNotInLoop") // The caller provides the loop.
   public void await(ReentrantLock lock, Condition changed, long nanos) throws InterruptedException {
-    Future<?> end = timer.schedule(() -> signal(lock, changed), nanos, TimeUnit.NANOSECONDS);
+    Future<?> wakeUp = timer.schedule(() -> signal(lock, changed), nanos, TimeUnit.NANOSECONDS);
     try {
       changed.await();
     } finally {
-      end.cancel(false);
+      wakeUp.cancel(false);
     }
   }
 

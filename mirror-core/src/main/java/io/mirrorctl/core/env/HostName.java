@@ -9,10 +9,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 
 /**
- * The name of this host. In the superblock, the name of an array that belongs to this host is prefixed with the host name. A host name that is too long for a superblock is truncated, and a hash of
- * the full name is appended, as in {@code ip-10-0-12-2_k3v7qa}. A shortened name cannot collide
- * with a real one, because no host name contains an underscore. Other programs treat a shortened
- * name as the name of a different host.
+ * The name of this host. In the superblock, the name of an array that belongs to this host is
+ * prefixed with the host name. A host name that is too long for a superblock is truncated, and a
+ * hash of the full name is appended, as in {@code ip-10-0-12-2_k3v7qa}. A shortened name cannot
+ * collide with a real one, because no host name contains an underscore. Other programs treat a
+ * shortened name as the name of a different host.
  */
 public final class HostName {
   private static final Path FILE = Path.of("/proc/sys/kernel/hostname");
@@ -34,24 +35,26 @@ public final class HostName {
    * Returns a host name shortened to at most the given number of bytes, or an empty string if that
    * is impossible.
    */
-  public static String shortenTo(int bytes, String host) {
-    if (host.getBytes(UTF_8).length <= bytes) {
+  public static String shortenTo(int maxBytes, String host) {
+    if (host.getBytes(UTF_8).length <= maxBytes) {
       return host;
     }
-    int kept = bytes - HASH_CHARACTERS - 1;
-    String begin = host.replaceAll("[^A-Za-z0-9.-]", "");
-    return kept < 0
+    int prefixLength = maxBytes - HASH_CHARACTERS - 1;
+    String sanitized = host.replaceAll("[^A-Za-z0-9.-]", "");
+    return prefixLength < 0
         ? ""
-        : begin.substring(0, Math.min(kept, begin.length())) + HASH_SEPARATOR + hash(host);
+        : sanitized.substring(0, Math.min(prefixLength, sanitized.length()))
+            + HASH_SEPARATOR
+            + hash(host);
   }
 
   private static String hash(String host) {
-    byte[] whole = Hashing.sha256().hashString(host, UTF_8).asBytes();
-    return BaseEncoding.base32().lowerCase().encode(whole).substring(0, HASH_CHARACTERS);
+    byte[] digest = Hashing.sha256().hashString(host, UTF_8).asBytes();
+    return BaseEncoding.base32().lowerCase().encode(digest).substring(0, HASH_CHARACTERS);
   }
 
   /** Returns whether a host name that is recorded in a superblock refers to the given host. */
-  public static boolean matches(String told, String host) {
-    return !told.isEmpty() && told.equals(shortenTo(told.getBytes(UTF_8).length, host));
+  public static boolean matches(String recorded, String host) {
+    return !recorded.isEmpty() && recorded.equals(shortenTo(recorded.getBytes(UTF_8).length, host));
   }
 }

@@ -4,8 +4,8 @@ import java.time.Duration;
 import java.util.concurrent.Executor;
 
 /**
- * A single-threaded event loop that runs its tasks one at a time in submission order. State
- * needs no lock if only the loop's tasks access it.
+ * A single-threaded event loop that runs its tasks one at a time in submission order. State needs
+ * no lock if only the loop's tasks access it.
  *
  * <p>Tasks must not block. An exception from a task is a bug in the loop's owner. The loop passes a
  * task's exception to the handler that was given when the loop was created. After {@link #close},
@@ -23,7 +23,7 @@ public interface Loop extends Executor, AutoCloseable {
   @FunctionalInterface
   interface Starter {
     /** Starts a loop; see {@link Loop#start}. */
-    Loop start(String name, Thread.UncaughtExceptionHandler broken);
+    Loop start(String name, Thread.UncaughtExceptionHandler exceptionHandler);
   }
 
   /** Runs a task on this loop after at least the given delay. */
@@ -49,9 +49,9 @@ public interface Loop extends Executor, AutoCloseable {
   /**
    * Starts a loop with its own thread.
    *
-   * @param broken called with any exception that a task throws; the loop keeps running
+   * @param exceptionHandler called with any exception that a task throws; the loop keeps running
    */
-  static Loop start(String name, Thread.UncaughtExceptionHandler broken) {
-    return new ThreadEventLoop(name, broken);
+  static Loop start(String name, Thread.UncaughtExceptionHandler exceptionHandler) {
+    return new ThreadEventLoop(name, exceptionHandler);
   }
 }

@@ -15,14 +15,14 @@ import java.util.function.Function;
  */
 public final class TextRecordReader {
 
-  private static final Splitter AT_LINE = Splitter.on('\n');
-  private static final Splitter AT_SPACE = Splitter.on(' ');
+  private static final Splitter LINE_SPLITTER = Splitter.on('\n');
+  private static final Splitter WORD_SPLITTER = Splitter.on(' ');
 
   private final List<String> lines;
   private int next;
 
   private TextRecordReader(String text) {
-    lines = AT_LINE.splitToList(text);
+    lines = LINE_SPLITTER.splitToList(text);
   }
 
   /** A builder for a text record in the format that {@link TextRecordReader} parses. */
@@ -63,11 +63,11 @@ public final class TextRecordReader {
               .formatted(found, kind, version));
     }
     T record = content.apply(lines);
-    lines.end();
+    lines.expectEnd();
     return record;
   }
 
-  private void end() {
+  private void expectEnd() {
     if (next == lines.size()) {
       throw invalidLine("the record is truncated");
     }
@@ -78,42 +78,42 @@ public final class TextRecordReader {
   }
 
   /** Returns whether the next line has the given key. */
-  public boolean at(String key) {
+  public boolean nextKeyIs(String key) {
     return next < lines.size() && lines.get(next).startsWith(key + " ");
   }
 
   /** Reads the value of the next line, which must have the given key. */
   public String value(String key) {
-    if (!at(key)) {
+    if (!nextKeyIs(key)) {
       throw new IllegalArgumentException("line %d should be \"%s\"".formatted(next + 1, key));
     }
     return lines.get(next++).substring(key.length() + 1);
   }
 
   /** Reads the next line's value as a number in the given range. */
-  public long number(String key, long least, long most) {
-    return parsed(value(key), least, most);
+  public long number(String key, long min, long max) {
+    return parseNumber(value(key), min, max);
   }
 
   /** Reads the next line's value as a list of words. */
   public List<String> words(String key) {
-    return AT_SPACE.splitToList(value(key));
+    return WORD_SPLITTER.splitToList(value(key));
   }
 
   /** Reads the next line's value as exactly the given number of words. */
   public List<String> words(String key, int count) {
-    return exactly(count, words(key));
+    return requireCount(count, words(key));
   }
 
   /** Reads the next line if it has the given key. */
   public <T> Optional<T> optional(String key, int count, Function<List<String>, T> read) {
-    return at(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
+    return nextKeyIs(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
   }
 
   /** Reads all consecutive lines that have the given key. */
   public <T> List<T> all(String key, int count, Function<List<String>, T> read) {
     List<T> found = new ArrayList<>();
-    while (at(key)) {
+    while (nextKeyIs(key)) {
       found.add(read.apply(words(key, count)));
     }
     return found;
@@ -122,7 +122,7 @@ public final class TextRecordReader {
   // The following methods parse parts of the line that was read last.
 
   /** Returns the words, after checking that there are exactly {@code count} of them. */
-  public List<String> exactly(int count, List<String> words) {
+  public List<String> requireCount(int count, List<String> words) {
     if (words.size() != count) {
       throw invalidLine("found %d values, expected %d".formatted(words.size(), count));
     }
@@ -130,22 +130,23 @@ public final class TextRecordReader {
   }
 
   /** Parses a decimal number in the given range, without a plus sign or leading zeroes. */
-  public long parsed(String word, long least, long most) {
+  public long parseNumber(String word, long min, long max) {
     long number;
     try {
       number = Long.parseLong(word);
     } catch (NumberFormatException e) {
       throw invalidLine("\"%s\" is not a number".formatted(word));
     }
-    if (number < least || number > most || !Long.toString(number).equals(word)) {
+    if (number < min || number > max || !Long.toString(number).equals(word)) {
       throw invalidLine(
-          "invalid number %s; it must be %d to %d, in plain decimal notation".formatted(word, least, most));
+          "invalid number %s; it must be %d to %d, in plain decimal notation"
+              .formatted(word, min, max));
     }
     return number;
   }
 
   /** Returns the enum constant that has the given name. */
-  public <E extends Enum<E>> E named(String word, Class<E> constants) {
+  public <E extends Enum<E>> E parseEnum(String word, Class<E> constants) {
     for (E constant : constants.getEnumConstants()) {
       if (constant.name().equals(word)) {
         return constant;
@@ -155,7 +156,7 @@ public final class TextRecordReader {
   }
 
   /** Parses a word that must be one of two alternatives, and returns whether it is the first. */
-  public boolean flag(String word, String yes, String no) {
+  public boolean parseFlag(String word, String yes, String no) {
     if (!word.equals(yes) && !word.equals(no)) {
       throw invalidLine("\"%s\" is neither \"%s\" nor \"%s\"".formatted(word, yes, no));
     }

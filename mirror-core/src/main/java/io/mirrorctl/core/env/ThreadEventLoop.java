@@ -9,11 +9,11 @@ import java.util.concurrent.TimeUnit;
 /** A {@link Loop} that runs on one daemon thread. */
 final class ThreadEventLoop implements Loop {
   private final ScheduledThreadPoolExecutor executor;
-  private final Thread.UncaughtExceptionHandler broken;
+  private final Thread.UncaughtExceptionHandler exceptionHandler;
   private volatile Thread thread;
 
-  ThreadEventLoop(String name, Thread.UncaughtExceptionHandler broken) {
-    this.broken = broken;
+  ThreadEventLoop(String name, Thread.UncaughtExceptionHandler exceptionHandler) {
+    this.exceptionHandler = exceptionHandler;
     executor =
         new ScheduledThreadPoolExecutor(
             1,
@@ -49,7 +49,7 @@ final class ThreadEventLoop implements Loop {
     try {
       task.run();
     } catch (RuntimeException | Error e) {
-      broken.uncaughtException(Thread.currentThread(), e);
+      exceptionHandler.uncaughtException(Thread.currentThread(), e);
     }
   }
 

@@ -23,9 +23,7 @@ public final class Timeouts {
   /** How long a node tries to reach a disk before reporting it as unreachable. */
   public static final Duration PATH_PROBE = RECONNECT;
 
-  /**
-   * How long a connected disk may stay unresponsive before a shared array marks it as failed.
-   */
+  /** How long a connected disk may stay unresponsive before a shared array marks it as failed. */
   public static final Duration SLOW_DISK = Duration.ofSeconds(20);
 
   /**

@@ -9,15 +9,15 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A reader for arbitrary byte ranges of a device. It issues only requests that the device
- * accepts: each is aligned to the minimum block size, is no longer than the maximum, and uses
- * memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
+ * A reader for arbitrary byte ranges of a device. It issues only requests that the device accepts:
+ * each is aligned to the minimum block size, is no longer than the maximum, and uses memory that is
+ * suitable for direct I/O. Bytes past the end of the device are omitted.
  */
 public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;
 
   private final BlockDevice device;
-  private final int minimum;
+  private final int blockBytes;
   private final long start;
   private final long size;
   private final boolean ignoringBadSectors;
@@ -27,10 +27,10 @@ public final class AlignedReader {
     this(device, 0, device.sizeBytes(), false);
   }
 
-  private AlignedReader(BlockDevice device, long start, long size, boolean pastBadSectors) {
+  private AlignedReader(BlockDevice device, long start, long size, boolean ignoringBadSectors) {
     this.device = device;
-    this.ignoringBadSectors = pastBadSectors;
-    this.minimum = device.blockSizes().minimum();
+    this.ignoringBadSectors = ignoringBadSectors;
+    this.blockBytes = device.blockSizes().minimum();
     this.start = start;
     this.size = size;
   }
@@ -47,7 +47,7 @@ public final class AlignedReader {
    * Returns a reader that treats a part of this device as a separate device. The new reader does
    * not ignore read errors.
    */
-  public AlignedReader within(SectorRange part) {
+  public AlignedReader slice(SectorRange part) {
     return new AlignedReader(device, start + part.startBytes(), part.lengthBytes(), false);
   }
 
@@ -65,12 +65,12 @@ public final class AlignedReader {
     if (first >= end) {
       return ByteBuffer.allocate(0);
     }
-    long from = first / minimum * minimum;
-    long to = Math.ceilDiv(end, minimum) * minimum;
-    ByteBuffer into = room(Math.toIntExact(to - from));
-    int largest = device.blockSizes().maximum();
+    long from = first / blockBytes * blockBytes;
+    long to = Math.ceilDiv(end, blockBytes) * blockBytes;
+    ByteBuffer into = ensureCapacity(Math.toIntExact(to - from));
+    int maxRequestBytes = device.blockSizes().maximum();
     for (long at = from; at < to; ) {
-      int step = (int) Math.min(largest, to - at);
+      int step = (int) Math.min(maxRequestBytes, to - at);
       readStep(at, into.slice((int) (at - from), step));
       at += step;
     }
@@ -85,7 +85,7 @@ public final class AlignedReader {
         throw e;
       }
       int length = into.remaining();
-      int block = Math.max(MEMORY_ALIGNMENT, minimum);
+      int block = Math.max(MEMORY_ALIGNMENT, blockBytes);
       if (length <= block) {
         into.put(new byte[length]);
         return;
@@ -96,12 +96,12 @@ public final class AlignedReader {
     }
   }
 
-  private ByteBuffer room(int length) {
+  private ByteBuffer ensureCapacity(int length) {
     if (buffer.capacity() < length) {
-      int alignment = Math.max(MEMORY_ALIGNMENT, minimum);
+      int alignment = Math.max(MEMORY_ALIGNMENT, blockBytes);
       // The end of an aligned slice is aligned too.
-      int whole = Math.ceilDiv(length, alignment) * alignment;
-      buffer = ByteBuffer.allocateDirect(whole + alignment).alignedSlice(alignment);
+      int alignedLength = Math.ceilDiv(length, alignment) * alignment;
+      buffer = ByteBuffer.allocateDirect(alignedLength + alignment).alignedSlice(alignment);
     }
     return buffer.clear();
   }

@@ -17,8 +17,8 @@ import java.util.UUID;
 /**
  * The area on a member disk that stores a note; see docs/reference/formats.md. A note is a text
  * that the array's user supplies. The area is located before the array's data, just ahead of the
- * space reserved for the ownership records (claim blocks). The area has two locations for the note, which are written alternately, so the previous note survives a power failure during a
- * write.
+ * space reserved for the ownership records (claim blocks). The area has two locations for the note,
+ * which are written alternately, so the previous note survives a power failure during a write.
  *
  * @param startSector the device sector of the first location
  */
@@ -37,7 +37,7 @@ public record ArrayNoteArea(long startSector) {
    * fixed, the location of the note area depends only on the data offset and not on the number of
    * bitmap slots.
    */
-  private static final int RESERVED_CLAIMS = 64;
+  private static final int RESERVED_CLAIM_BLOCKS = 64;
 
   private static final MetadataBlockHeader HEADER = new MetadataBlockHeader("mirrorctl note.\n");
   private static final int AT_NUMBER = 40;
@@ -81,14 +81,16 @@ public record ArrayNoteArea(long startSector) {
    * @param used the ranges that the bitmap and the claim blocks occupy
    */
   public static Optional<ArrayNoteArea> of(Superblock member, List<SectorRange> used) {
-    long blocks = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
-    long end = member.dataOffset() / blocks * blocks - OwnershipClaimArea.sectors(RESERVED_CLAIMS);
+    long sectorsPerBlock = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
+    long end =
+        member.dataOffset() / sectorsPerBlock * sectorsPerBlock
+            - OwnershipClaimArea.sectors(RESERVED_CLAIM_BLOCKS);
     long start = end - SECTORS;
     if (start < member.superOffset() + SuperblockRules.BLOCK_SECTORS) {
       return Optional.empty();
     }
     var area = new ArrayNoteArea(start);
-    SectorRange log = OwnershipClaimArea.log(member);
+    SectorRange log = OwnershipClaimArea.badBlockLogRange(member);
     boolean isFree =
         used.stream().noneMatch(area.range()::overlaps)
             && (log.isEmpty() || !area.range().overlaps(log));
@@ -107,8 +109,8 @@ public record ArrayNoteArea(long startSector) {
   public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
     Optional<Note> newest = Optional.empty();
-    for (int place = 0; place < COPIES; place++) {
-      Optional<Note> found = decode(reader.read(offsetBytes(place), COPY_BYTES), array);
+    for (int copy = 0; copy < COPIES; copy++) {
+      Optional<Note> found = decode(reader.read(offsetBytes(copy), COPY_BYTES), array);
       if (found.isPresent() && (newest.isEmpty() || found.get().number() > newest.get().number())) {
         newest = found;
       }
@@ -130,13 +132,13 @@ public record ArrayNoteArea(long startSector) {
     int length = Math.ceilDiv(HEADER_BYTES + text.length, BLOCK_BYTES) * BLOCK_BYTES;
     ByteBuffer bytes = AlignedBuffers.shared().acquire(length);
     try {
-      ByteBuffer b = HEADER.begin(bytes, length, array);
+      ByteBuffer b = HEADER.initBlock(bytes, length, array);
       b.putLong(AT_NUMBER, note.number());
       b.putInt(AT_LENGTH, text.length);
       b.putInt(AT_ATTRIBUTES, note.attributes());
       b.putLong(AT_SEAL, note.seal());
       b.put(HEADER_BYTES, text);
-      MetadataBlockHeader.seal(b, HEADER_BYTES + text.length);
+      MetadataBlockHeader.putChecksum(b, HEADER_BYTES + text.length);
       device.write(offsetBytes(note.number()), bytes, WriteOption.ONLY_DURABLE);
     } finally {
       AlignedBuffers.shared().release(bytes);
@@ -144,11 +146,11 @@ public record ArrayNoteArea(long startSector) {
   }
 
   /** Decodes a note. Returns empty unless the data is an intact note of this array and version. */
-  private static Optional<Note> decode(ByteBuffer place, UUID array) {
-    if (place.remaining() < COPY_BYTES) {
+  private static Optional<Note> decode(ByteBuffer copy, UUID array) {
+    if (copy.remaining() < COPY_BYTES) {
       return Optional.empty();
     }
-    ByteBuffer b = place.slice().order(ByteOrder.LITTLE_ENDIAN);
+    ByteBuffer b = copy.slice().order(ByteOrder.LITTLE_ENDIAN);
     int length = b.getInt(AT_LENGTH);
     if (length < 0 || length > MAX_TEXT_BYTES || !HEADER.isValid(b, HEADER_BYTES + length, array)) {
       return Optional.empty();

@@ -22,8 +22,8 @@ public record ArrayOwnerIdentity(UUID ensemble, String cluster, String node, lon
   }
 
   /** Returns the identity of a node that uses the array exclusively. */
-  public static ArrayOwnerIdentity alone(UUID use, String node) {
-    return new ArrayOwnerIdentity(use, "", node, 0);
+  public static ArrayOwnerIdentity exclusive(UUID useId, String node) {
+    return new ArrayOwnerIdentity(useId, "", node, 0);
   }
 
   @Override

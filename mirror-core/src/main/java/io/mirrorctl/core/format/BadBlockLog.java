@@ -33,7 +33,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   private static final int LENGTH_BITS = 10;
   private static final long LENGTH_MASK = (1L << LENGTH_BITS) - 1;
   private static final int MAX_SHIFT = 53;
-  private static final long END = -1L;
+  private static final long END_MARKER = -1L;
 
   public BadBlockLog {
     long from = 0;
@@ -83,7 +83,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /** Returns the union of this log and another log. */
-  public BadBlockLog with(BadBlockLog other) {
+  public BadBlockLog union(BadBlockLog other) {
     if (other.isEmpty()) {
       return this;
     }
@@ -110,7 +110,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /** Returns the intersection of this log and another log. */
-  public BadBlockLog and(BadBlockLog other) {
+  public BadBlockLog intersection(BadBlockLog other) {
     return other.isEmpty() ? EMPTY : without(without(other));
   }
 
@@ -118,13 +118,13 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
    * Splits this log's ranges at the range boundaries of the other logs. Each resulting part lies
    * either completely inside or completely outside each of the other logs.
    */
-  public List<SectorRange> cutBy(Collection<BadBlockLog> others) {
+  public List<SectorRange> splitBy(Collection<BadBlockLog> others) {
     List<BadBlockLog> parts = List.of(this);
     for (BadBlockLog other : others) {
       if (!other.isEmpty()) {
         parts =
             parts.stream()
-                .flatMap(part -> Stream.of(part.and(other), part.without(other)))
+                .flatMap(part -> Stream.of(part.intersection(other), part.without(other)))
                 .toList();
       }
     }
@@ -132,7 +132,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /** Returns the same ranges, widened to whole units of the given number of sectors. */
-  public BadBlockLog inUnitsOf(long sectors) {
+  public BadBlockLog alignedTo(long sectors) {
     return of(
         ranges.stream()
             .map(range ->
@@ -143,7 +143,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /** Returns the same ranges, shifted by the given number of sectors. */
-  public BadBlockLog moved(long sectors) {
+  public BadBlockLog shifted(long sectors) {
     return new BadBlockLog(
         ranges.stream()
             .map(range -> new SectorRange(range.start() + sectors, range.end() + sectors))
@@ -172,7 +172,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     List<SectorRange> found = new ArrayList<>();
     for (int at = 0; at + Long.BYTES <= b.limit(); at += Long.BYTES) {
       long entry = b.getLong(at);
-      if (entry == END) {
+      if (entry == END_MARKER) {
         break;
       }
       long start = entry >>> LENGTH_BITS;
@@ -195,12 +195,12 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
 
   /** Returns whether this log fits into the given number of sectors. */
   public boolean fits(int shift, int bblogSectors) {
-    return entries(shift) <= (long) bblogSectors * SectorRange.SECTOR_BYTES / Long.BYTES;
+    return entryCount(shift) <= (long) bblogSectors * SectorRange.SECTOR_BYTES / Long.BYTES;
   }
 
-  private long entries(int shift) {
+  private long entryCount(int shift) {
     return ranges.stream()
-        .mapToLong(r -> Math.ceilDiv(units(r, shift).length(), MAX_ENTRY_UNITS))
+        .mapToLong(r -> Math.ceilDiv(toUnits(r, shift).length(), MAX_ENTRY_UNITS))
         .sum();
   }
 
@@ -208,7 +208,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
    * Converts a range to units of the log. The range is rounded outwards, because marking too much
    * is safe and marking too little is not.
    */
-  private static SectorRange units(SectorRange range, int shift) {
+  private static SectorRange toUnits(SectorRange range, int shift) {
     return new SectorRange(range.start() >>> shift, ((range.end() - 1) >>> shift) + 1);
   }
 
@@ -222,18 +222,18 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     checkArgument(
         fits(shift, bblogSectors),
         "%s bad blocks do not fit into a log of %s sectors",
-        entries(shift),
+        entryCount(shift),
         bblogSectors);
     ByteBuffer b =
         ByteBuffer.allocate(bblogSectors * SectorRange.SECTOR_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     for (SectorRange range : ranges) {
-      SectorRange units = units(range, shift);
+      SectorRange units = toUnits(range, shift);
       for (long start = units.start(); start < units.end(); start += MAX_ENTRY_UNITS) {
         b.putLong((start << LENGTH_BITS) | Math.min(MAX_ENTRY_UNITS, units.end() - start));
       }
     }
     while (b.hasRemaining()) {
-      b.putLong(END);
+      b.putLong(END_MARKER);
     }
     return b.flip();
   }

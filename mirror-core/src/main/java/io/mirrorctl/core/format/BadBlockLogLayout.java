@@ -37,7 +37,7 @@ public final class BadBlockLogLayout {
    * Returns the offset of the first bad-block log location on a new member, which has two such
    * locations.
    */
-  static long first(long dataOffset, int slots) {
+  static long firstOffset(long dataOffset, int slots) {
     long end = dataOffset - OwnershipClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
     return (end / (2 * SECTORS) - 1) * (2 * SECTORS);
   }
@@ -59,17 +59,17 @@ public final class BadBlockLogLayout {
    * @param bitmap the location of the member's bitmap slots
    */
   public static Optional<Superblock> withTemporaryLog(Superblock member, BitmapArea bitmap) {
-    int offset = temporary(member, bitmap.slots());
-    Superblock with = member.toBuilder().bblogSize(SECTORS).bblogOffset(offset).build();
-    if (!hasClusteredLog(with)) {
+    int offset = temporaryOffset(member, bitmap.slots());
+    Superblock withLog = member.toBuilder().bblogSize(SECTORS).bblogOffset(offset).build();
+    if (!hasClusteredLog(withLog)) {
       return Optional.empty();
     }
-    var places = SectorRange.ofLength(member.superOffset() + offset, 2 * SECTORS);
+    var bothCopies = SectorRange.ofLength(member.superOffset() + offset, 2 * SECTORS);
     boolean isFree =
-        !places.overlaps(bitmap.range())
+        !bothCopies.overlaps(bitmap.range())
             && ArrayNoteArea.of(member, List.of(bitmap.range())).stream()
-                .noneMatch(notes -> notes.range().overlaps(places));
-    return isFree ? Optional.of(with) : Optional.empty();
+                .noneMatch(notes -> notes.range().overlaps(bothCopies));
+    return isFree ? Optional.of(withLog) : Optional.empty();
   }
 
   /**
@@ -77,15 +77,16 @@ public final class BadBlockLogLayout {
    * empty.
    */
   public static boolean isTemporary(Superblock member, int slots) {
-    return hasClusteredLog(member) && (member.bblogOffset() & ~SECTORS) == temporary(member, slots);
+    return hasClusteredLog(member)
+        && (member.bblogOffset() & ~SECTORS) == temporaryOffset(member, slots);
   }
 
-  private static int temporary(Superblock member, int slots) {
-    return (int) first(member.dataOffset(), slots) - 2 * SECTORS;
+  private static int temporaryOffset(Superblock member, int slots) {
+    return (int) firstOffset(member.dataOffset(), slots) - 2 * SECTORS;
   }
 
   /** Returns the offset of the alternate log location, given the offset of one location. */
-  public static int other(int offset) {
+  public static int alternateOffset(int offset) {
     return offset ^ SECTORS;
   }
 }

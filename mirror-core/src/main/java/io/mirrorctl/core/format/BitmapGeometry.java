@@ -77,7 +77,7 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
    *     chunk size that works
    */
   public BitmapGeometry requireSupported() {
-    checkArgument(isSupported(), "%s", tooManyChunks());
+    checkArgument(isSupported(), "%s", tooManyChunksMessage());
     return this;
   }
 
@@ -85,7 +85,7 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
    * Returns a message that explains why this geometry is unsupported, and which chunk size would
    * work.
    */
-  String tooManyChunks() {
+  String tooManyChunksMessage() {
     return "a bitmap of %s chunks is not supported, the maximum is %s: use chunks of at least %s bytes"
         .formatted(chunks(), MAX_CHUNKS, smallestChunkBytes(syncSizeSectors));
   }

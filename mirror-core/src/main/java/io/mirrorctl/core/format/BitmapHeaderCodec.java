@@ -72,10 +72,10 @@ public final class BitmapHeaderCodec {
     if (version != BitmapHeader.VERSION_INTERNAL && version != BitmapHeader.VERSION_CLUSTERED) {
       return corrupt("version", "4 or 5", Integer.toUnsignedString(version));
     }
-    return checked(b, header);
+    return validate(b, header);
   }
 
-  private static BitmapHeaderReadResult checked(ByteBuffer b, BitmapHeader h) {
+  private static BitmapHeaderReadResult validate(ByteBuffer b, BitmapHeader h) {
     if (h.chunksize() < SectorRange.SECTOR_BYTES || Long.bitCount(h.chunksize()) != 1) {
       return corrupt("chunksize", "a power of two, at least 512", Long.toString(h.chunksize()));
     }
@@ -101,12 +101,12 @@ public final class BitmapHeaderCodec {
     if (h.version() == BitmapHeader.VERSION_INTERNAL && h.nodes() != 0) {
       return corrupt("nodes", "0 in version 4", Integer.toUnsignedString(h.nodes()));
     }
-    return unsupported(b, h)
+    return unsupportedReason(b, h)
         .<BitmapHeaderReadResult>map(reason -> new BitmapHeaderReadResult.Unsupported(h, reason))
         .orElseGet(() -> new BitmapHeaderReadResult.Valid(h));
   }
 
-  private static Optional<String> unsupported(ByteBuffer b, BitmapHeader h) {
+  private static Optional<String> unsupportedReason(ByteBuffer b, BitmapHeader h) {
     if (h.nodes() > MAX_NODES) {
       return Optional.of(
           "%s nodes are not supported; the maximum is %s".formatted(h.nodes(), MAX_NODES));
@@ -118,7 +118,7 @@ public final class BitmapHeaderCodec {
       return Optional.of("its padding is not zero, so it was probably written by newer software");
     }
     BitmapGeometry geometry = h.geometry();
-    return geometry.isSupported() ? Optional.empty() : Optional.of(geometry.tooManyChunks());
+    return geometry.isSupported() ? Optional.empty() : Optional.of(geometry.tooManyChunksMessage());
   }
 
   private static BitmapHeaderReadResult corrupt(String field, String expected, String found) {

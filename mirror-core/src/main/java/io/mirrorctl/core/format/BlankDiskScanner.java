@@ -10,12 +10,12 @@ import java.util.OptionalLong;
 import java.util.TreeSet;
 
 /**
- * A scanner that checks whether a disk contains data of any kind. It reads the whole first
- * and last MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank,
- * and so do blocks of 0xFF bytes, which erased flash memory returns.
+ * A scanner that checks whether a disk contains data of any kind. It reads the whole first and last
+ * MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank, and so do
+ * blocks of 0xFF bytes, which erased flash memory returns.
  */
 public final class BlankDiskScanner {
-  private static final long END_BYTES = 1 << 20;
+  private static final long EDGE_BYTES = 1 << 20;
   private static final int STEP_BYTES = 64 << 10;
   private static final int SAMPLE_BYTES = 4096;
   private static final int SAMPLES = 64;
@@ -37,10 +37,10 @@ public final class BlankDiskScanner {
    *
    * @param from the offset before which data is ignored
    */
-  public OptionalLong find(long from) throws IOException {
+  public OptionalLong findData(long from) throws IOException {
     long size = device.sizeBytes();
-    long head = Math.min(size, END_BYTES);
-    long tail = Math.max(head, size - END_BYTES);
+    long head = Math.min(size, EDGE_BYTES);
+    long tail = Math.max(head, size - EDGE_BYTES);
     OptionalLong found = findIn(from, head);
     if (found.isEmpty()) {
       found = findIn(tail, size);
@@ -48,7 +48,7 @@ public final class BlankDiskScanner {
     if (found.isPresent()) {
       return found;
     }
-    for (long at : samples(nonZeroRanges(head, tail))) {
+    for (long at : sampleOffsets(nonZeroRanges(head, tail))) {
       if (containsData(at, SAMPLE_BYTES)) {
         return OptionalLong.of(at);
       }
@@ -76,43 +76,43 @@ public final class BlankDiskScanner {
    * file as a single range.
    */
   private List<ByteRange> nonZeroRanges(long from, long to) throws IOException {
-    var stretches = new ArrayList<ByteRange>();
+    var ranges = new ArrayList<ByteRange>();
     long at = from;
-    for (int question = 0; at < to && question < MAX_EXTENT_QUERIES; question++) {
+    for (int query = 0; at < to && query < MAX_EXTENT_QUERIES; query++) {
       for (Extent extent : device.extents(at, to - at)) {
         if (!extent.zero()) {
-          stretches.add(new ByteRange(at, extent.length()));
+          ranges.add(new ByteRange(at, extent.length()));
         }
         at += extent.length();
       }
     }
     if (at < to) {
-      stretches.add(new ByteRange(at, to - at));
+      ranges.add(new ByteRange(at, to - at));
     }
-    return stretches;
+    return ranges;
   }
 
   /**
    * Returns the offsets to sample: the starts of ranges, and evenly spaced offsets across all
    * ranges.
    */
-  private static Iterable<Long> samples(List<ByteRange> stretches) {
-    var places = new TreeSet<Long>();
-    long total = stretches.stream().mapToLong(ByteRange::length).sum();
+  private static Iterable<Long> sampleOffsets(List<ByteRange> ranges) {
+    var offsets = new TreeSet<Long>();
+    long total = ranges.stream().mapToLong(ByteRange::length).sum();
     long distance = Math.ceilDiv(total, (long) SAMPLES);
-    int every = Math.ceilDiv(stretches.size(), SAMPLES);
+    int rangeStride = Math.ceilDiv(ranges.size(), SAMPLES);
     long next = 0; // Relative to the start of the current range.
-    for (int i = 0; i < stretches.size(); i++) {
-      ByteRange stretch = stretches.get(i);
-      if (i % every == 0) {
-        places.add(stretch.start());
+    for (int i = 0; i < ranges.size(); i++) {
+      ByteRange range = ranges.get(i);
+      if (i % rangeStride == 0) {
+        offsets.add(range.start());
       }
-      for (; next < stretch.length(); next += distance) {
-        places.add(stretch.start() + next);
+      for (; next < range.length(); next += distance) {
+        offsets.add(range.start() + next);
       }
-      next -= stretch.length();
+      next -= range.length();
     }
-    return places;
+    return offsets;
   }
 
   public static boolean isFilledWith(byte value, ByteBuffer bytes) {

@@ -41,7 +41,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
 
   public ChecksumArea {
     checkArgument(
-        isPossible(arrayBytes, slots, valuesPerPage),
+        isValid(arrayBytes, slots, valuesPerPage),
         "invalid checksum area: %s bytes, %s slots, %s values in a page",
         arrayBytes,
         slots,
@@ -52,7 +52,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    * Returns whether the parameters describe a valid area. The array must have at least one block,
    * and at most about 1 PB.
    */
-  public static boolean isPossible(long arrayBytes, int slots, int valuesPerPage) {
+  public static boolean isValid(long arrayBytes, int slots, int valuesPerPage) {
     return slots >= 1
         && slots <= BitmapHeaderCodec.MAX_NODES
         && valuesPerPage >= 1
@@ -65,12 +65,12 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    * Returns the size in bytes of the largest array that fits into the given space together with its
    * checksums, or 0 if none fits.
    */
-  public static long largestArray(long roomBytes, int slots, int valuesPerPage) {
+  public static long maxArrayBytes(long availableBytes, int slots, int valuesPerPage) {
     long fits = 0;
-    long tooMany = Math.min(roomBytes / BLOCK_BYTES, MAX_PAGES * valuesPerPage) + 1;
+    long tooMany = Math.min(availableBytes / BLOCK_BYTES, MAX_PAGES * valuesPerPage) + 1;
     while (tooMany - fits > 1) {
       long blocks = (fits + tooMany) / 2;
-      if (new ChecksumArea(blocks * BLOCK_BYTES, slots, valuesPerPage).end() <= roomBytes) {
+      if (new ChecksumArea(blocks * BLOCK_BYTES, slots, valuesPerPage).end() <= availableBytes) {
         fits = blocks;
       } else {
         tooMany = blocks;
@@ -83,7 +83,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    * Returns the offset of the checksum label in an array of the given size, assuming that the array
    * has checksums.
    */
-  public static long labelAt(long arrayBytes) {
+  public static long labelOffset(long arrayBytes) {
     return Math.ceilDiv(arrayBytes, BLOCK_BYTES) * BLOCK_BYTES;
   }
 
@@ -107,16 +107,16 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   }
 
   /** Returns the offset of one block in a slot's bitmap of invalid checksum pages. */
-  public long marksAt(int slot, int index) {
+  public long markBlockOffset(int slot, int index) {
     checkElementIndex(slot, slots, "slot");
     checkElementIndex(index, markBlocks(), "block of marks");
-    return labelAt(arrayBytes) + (1 + (long) slot * markBlocks() + index) * BLOCK_BYTES;
+    return labelOffset(arrayBytes) + (1 + (long) slot * markBlocks() + index) * BLOCK_BYTES;
   }
 
   /** Returns the offset of a page. */
-  public long pageAt(int page) {
+  public long pageOffset(int page) {
     checkElementIndex(page, pages(), "page");
-    return labelAt(arrayBytes) + (1 + (long) slots * markBlocks() + page) * BLOCK_BYTES;
+    return labelOffset(arrayBytes) + (1 + (long) slots * markBlocks() + page) * BLOCK_BYTES;
   }
 
   /**
@@ -124,7 +124,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    * and the checksums together.
    */
   public long end() {
-    return pageAt(pages() - 1) + BLOCK_BYTES;
+    return pageOffset(pages() - 1) + BLOCK_BYTES;
   }
 
   /** Returns the page that holds the checksum of the given block. */
@@ -147,13 +147,13 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    * Returns the number of checksums in a page. The last page may have fewer checksums than the
    * other pages.
    */
-  public int valuesOf(int page) {
+  public int valueCount(int page) {
     return (int) Math.min(valuesPerPage, blocks() - (long) page * valuesPerPage);
   }
 
   /** Returns the array sectors that a page covers. */
   public SectorRange rangeOf(int page) {
     return SectorRange.coveringBytes(
-        (long) page * valuesPerPage * BLOCK_BYTES, (long) valuesOf(page) * BLOCK_BYTES);
+        (long) page * valuesPerPage * BLOCK_BYTES, (long) valueCount(page) * BLOCK_BYTES);
   }
 }

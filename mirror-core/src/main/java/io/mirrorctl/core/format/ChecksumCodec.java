@@ -58,24 +58,25 @@ public final class ChecksumCodec {
   }
 
   public static void encodeLabel(ByteBuffer into, UUID array, Label label) {
-    ByteBuffer b = LABEL.begin(into, BLOCK_BYTES, array);
+    ByteBuffer b = LABEL.initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_SIZE, label.area().arrayBytes());
     b.putInt(AT_SLOTS, label.area().slots());
     b.putInt(AT_VALUES, label.area().valuesPerPage());
     b.putInt(AT_FLAGS, label.verifiesAll() ? VERIFIES_ALL : 0);
-    MetadataBlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
 
   /**
    * Decodes the label of an array with the given size and number of slots. Returns empty if the
    * block is not a valid checksum label for the given array.
    *
-   * @param block the block at {@link ChecksumArea#labelAt}
+   * @param block the block at {@link ChecksumArea#labelOffset}
    */
-  public static Optional<Label> label(ByteBuffer block, UUID array, long arrayBytes, int slots) {
-    return valid(block, LABEL, array)
+  public static Optional<Label> decodeLabel(
+      ByteBuffer block, UUID array, long arrayBytes, int slots) {
+    return validate(block, LABEL, array)
         .filter(b -> b.getLong(AT_SIZE) == arrayBytes && b.getInt(AT_SLOTS) == slots)
-        .filter(b -> ChecksumArea.isPossible(arrayBytes, slots, b.getInt(AT_VALUES)))
+        .filter(b -> ChecksumArea.isValid(arrayBytes, slots, b.getInt(AT_VALUES)))
         .map(b ->
             new Label(
                 new ChecksumArea(arrayBytes, slots, b.getInt(AT_VALUES)),
@@ -89,34 +90,34 @@ public final class ChecksumCodec {
    *     covers
    */
   public static void encodeMarks(ByteBuffer into, UUID array, int slot, int index, BitSet marks) {
-    ByteBuffer b = MARKS.begin(into, BLOCK_BYTES, array);
+    ByteBuffer b = MARKS.initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_SLOT, slot);
     b.put(AT_CONTENT, marks.toByteArray());
-    MetadataBlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
 
   /**
    * Decodes one block of a slot's bitmap of invalid checksum pages. Returns empty if the data
    * belongs to another slot or index, or is not a valid block.
    */
-  public static Optional<BitSet> marks(ByteBuffer block, UUID array, int slot, int index) {
-    return valid(block, MARKS, array)
+  public static Optional<BitSet> decodeMarks(ByteBuffer block, UUID array, int slot, int index) {
+    return validate(block, MARKS, array)
         .filter(b -> b.getLong(AT_INDEX) == index && b.getLong(AT_SLOT) == slot)
         .map(b -> BitSet.valueOf(b.position(AT_CONTENT)));
   }
 
   public static void encodePage(ByteBuffer into, UUID array, int index, Page page) {
-    ByteBuffer b = PAGE.begin(into, BLOCK_BYTES, array);
+    ByteBuffer b = PAGE.initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_NUMBER, page.number());
     b.position(AT_CONTENT).asIntBuffer().put(page.values().toArray());
-    MetadataBlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
 
   /** Decodes a page. Returns empty if the block is not the page with the given index. */
-  public static Optional<Page> page(ByteBuffer block, UUID array, int index) {
-    return valid(block, PAGE, array)
+  public static Optional<Page> decodePage(ByteBuffer block, UUID array, int index) {
+    return validate(block, PAGE, array)
         .filter(b -> b.getLong(AT_INDEX) == index)
         .map(b -> {
           int[] values = new int[ChecksumArea.MAX_VALUES_PER_PAGE];
@@ -125,7 +126,7 @@ public final class ChecksumCodec {
         });
   }
 
-  private static Optional<ByteBuffer> valid(
+  private static Optional<ByteBuffer> validate(
       ByteBuffer block, MetadataBlockHeader kind, UUID array) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
     return kind.isValid(b, BLOCK_BYTES, array)

@@ -47,16 +47,16 @@ public record DamageRecord(
           BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.EMPTY, ImmutableMap.of(), 0);
 
   public DamageRecord {
-    damaged = bounded(damaged);
-    differing = bounded(differing);
-    uncertain = bounded(uncertain);
+    damaged = mergeToLimit(damaged);
+    differing = mergeToLimit(differing);
+    uncertain = mergeToLimit(uncertain);
     wrongBlocks =
         wrongBlocks.entrySet().stream()
             .skip(Math.max(0, wrongBlocks.size() - MAX_COUNTERS))
             .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue));
   }
 
-  private static BadBlockLog bounded(BadBlockLog sectors) {
+  private static BadBlockLog mergeToLimit(BadBlockLog sectors) {
     List<SectorRange> ranges = sectors.ranges();
     if (ranges.size() <= MAX_RANGES) {
       return sectors;
@@ -69,7 +69,7 @@ public record DamageRecord(
             .sorted(Comparator.comparingLong(SectorRange::length))
             .limit(ranges.size() - MAX_RANGES)
             .toList();
-    return sectors.with(BadBlockLog.of(smallestGaps));
+    return sectors.union(BadBlockLog.of(smallestGaps));
   }
 
   /** Returns a copy of this record with the given lists of sectors. */

@@ -53,7 +53,7 @@ public record DamageRecordArea(long startSector) {
    * @param used the sectors of the bitmap and the ownership records
    */
   public static Optional<DamageRecordArea> of(Superblock member, List<SectorRange> used) {
-    SectorRange log = OwnershipClaimArea.log(member);
+    SectorRange log = OwnershipClaimArea.badBlockLogRange(member);
     return ArrayNoteArea.of(member, used)
         .map(note -> new DamageRecordArea(note.startSector() - SECTORS))
         .filter(area -> area.startSector >= member.superOffset() + SuperblockRules.BLOCK_SECTORS)
@@ -96,7 +96,7 @@ public record DamageRecordArea(long startSector) {
 
   static ByteBuffer encode(UUID array, Stored stored) {
     DamageRecord record = stored.record();
-    ByteBuffer b = HEADER.begin(ByteBuffer.allocate(COPY_BYTES), COPY_BYTES, array);
+    ByteBuffer b = HEADER.initBlock(ByteBuffer.allocate(COPY_BYTES), COPY_BYTES, array);
     b.position(AT_SEQUENCE).putLong(stored.sequence()).putLong(record.checkPosition());
     record.lists().forEach(list -> b.putShort((short) list.ranges().size()));
     b.putShort((short) record.wrongBlocks().size());
@@ -109,7 +109,7 @@ public record DamageRecordArea(long startSector) {
           MdUuid.put(b, b.position(), member);
           b.position(b.position() + UUID_BYTES).putLong(blocks);
         });
-    MetadataBlockHeader.seal(b, b.position());
+    MetadataBlockHeader.putChecksum(b, b.position());
     return b.slice(0, Math.ceilDiv(b.position(), BLOCK_BYTES) * BLOCK_BYTES);
   }
 

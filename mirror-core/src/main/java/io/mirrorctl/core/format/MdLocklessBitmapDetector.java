@@ -18,7 +18,7 @@ public final class MdLocklessBitmapDetector {
   private MdLocklessBitmapDetector() {}
 
   /** Returns whether a lockless bitmap was found at the location of a member's bitmap. */
-  public static boolean isIn(BitmapHeaderReadResult read) {
+  public static boolean isLockless(BitmapHeaderReadResult read) {
     return read instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)
         && header.version() == VERSION;
   }

@@ -65,7 +65,7 @@ public record MemberLayout(
 
   /**
    * Plans the layout of a new member. For a new array, plan its smallest member and derive the
-   * other members with {@link #on}.
+   * other members with {@link #forDeviceSize}.
    *
    * @param deviceSectors the size of the device
    * @param sizeSectors the number of sectors that the array uses on each member; 0 for as many as
@@ -88,24 +88,24 @@ public record MemberLayout(
       return tooSmall(deviceSectors, dataOffset, sizeSectors);
     }
     if (kind == BitmapKind.NONE) {
-      return outcome(deviceSectors, dataOffset, sizeSectors, kind, 0, 0);
+      return buildLayout(deviceSectors, dataOffset, sizeSectors, kind, 0, 0);
     }
     long chunk = chunkBytes == 0 ? defaultChunkBytes(size) : chunkBytes;
     BitmapGeometry geometry = new BitmapGeometry(size, chunk);
     if (!geometry.isSupported()) {
-      return new Outcome.Refused(geometry.tooManyChunks());
+      return new Outcome.Refused(geometry.tooManyChunksMessage());
     }
     int slots = kind == BitmapKind.CLUSTERED ? nodes : 1;
-    long behindBitmap =
+    long sectorsAfterBitmap =
         kind == BitmapKind.INTERNAL ? BBLOG_SECTORS : OwnershipClaimArea.sectors(slots);
-    long needed = bitmapEnd(geometry, slots) + behindBitmap;
+    long needed = bitmapEnd(geometry, slots) + sectorsAfterBitmap;
     if (needed > dataOffset) {
       dataOffset = Math.ceilDiv(needed, MIB_SECTORS) * MIB_SECTORS;
     }
-    return outcome(deviceSectors, dataOffset, sizeSectors, kind, chunk, slots);
+    return buildLayout(deviceSectors, dataOffset, sizeSectors, kind, chunk, slots);
   }
 
-  private static Outcome outcome(
+  private static Outcome buildLayout(
       long deviceSectors,
       long dataOffset,
       long sizeSectors,
@@ -193,7 +193,7 @@ public record MemberLayout(
   }
 
   /** Returns the sectors at which the bad-block log may start on a member that has no bitmap. */
-  public static long[] logsWithoutBitmap() {
+  public static long[] logSectorsWithoutBitmap() {
     return LongStream.of(8, 128, 256).map(space -> SUPER_OFFSET + BITMAP_OFFSET + space).toArray();
   }
 
@@ -225,7 +225,7 @@ public record MemberLayout(
    *
    * @param otherDeviceSectors the size of the other device
    */
-  public Outcome on(long otherDeviceSectors) {
+  public Outcome forDeviceSize(long otherDeviceSectors) {
     long otherDataSize = otherDeviceSectors - dataOffset;
     return otherDataSize < size
         ? tooSmall(otherDeviceSectors, dataOffset, size)
@@ -250,7 +250,7 @@ public record MemberLayout(
     if (bblogSize > 0) {
       return new Outcome.Fits(this);
     }
-    long offset = BadBlockLogLayout.first(dataOffset, slots);
+    long offset = BadBlockLogLayout.firstOffset(dataOffset, slots);
     if (SUPER_OFFSET + offset < bitmapArea().orElseThrow().range().end()) {
       return new Outcome.Refused(
           "no room for a bad-block log between bitmap and data; use a larger bitmap chunk");

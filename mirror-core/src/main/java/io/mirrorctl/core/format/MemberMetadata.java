@@ -72,15 +72,15 @@ public record MemberMetadata(
     if (!s.has(SuperblockFeature.BAD_BLOCKS)) {
       return new BadBlockLogReadResult.Absent();
     }
-    Optional<SectorRange> place = badBlockLogRange(s, reader.deviceSectors());
-    if (place.isEmpty() || bitmap.overlaps(place.get(), s)) {
+    Optional<SectorRange> logRange = badBlockLogRange(s, reader.deviceSectors());
+    if (logRange.isEmpty() || bitmap.overlaps(logRange.get(), s)) {
       return new BadBlockLogReadResult.Corrupt(
           "bblog_offset and bblog_size",
           "1 to 8 sectors between superblock, bitmap and data",
           "%s and %s".formatted(s.bblogOffset(), s.bblogSize()));
     }
     ByteBuffer log =
-        reader.read(place.get().startBytes(), Math.toIntExact(place.get().lengthBytes()));
+        reader.read(logRange.get().startBytes(), Math.toIntExact(logRange.get().lengthBytes()));
     return BadBlockLog.decode(log, s.bblogShift(), reader.deviceSectors());
   }
 
@@ -112,8 +112,8 @@ public record MemberMetadata(
     }
     boolean bitmapKnown = bitmapKind == BitmapKind.NONE || bitmapArea.isPresent();
     return badBlockLogRange(s, deviceSectors)
-        .filter(
-            place -> bitmapKnown && bitmapArea.stream().noneMatch(a -> a.range().overlaps(place)));
+        .filter(logRange ->
+            bitmapKnown && bitmapArea.stream().noneMatch(a -> a.range().overlaps(logRange)));
   }
 
   /**

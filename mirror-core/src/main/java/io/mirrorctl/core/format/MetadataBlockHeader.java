@@ -32,7 +32,7 @@ final class MetadataBlockHeader {
    * Initializes a block of the given size at the buffer's position. Fills the block with zeroes and
    * writes every header field except the checksum.
    */
-  ByteBuffer begin(ByteBuffer into, int bytes, UUID array) {
+  ByteBuffer initBlock(ByteBuffer into, int bytes, UUID array) {
     ByteBuffer b = into.slice(into.position(), bytes).order(ByteOrder.LITTLE_ENDIAN);
     b.put(0, new byte[bytes]);
     b.put(0, magic);
@@ -45,7 +45,7 @@ final class MetadataBlockHeader {
    * Computes the checksum over the given number of bytes at the start of the block, and stores it
    * in the header.
    */
-  static void seal(ByteBuffer b, int bytes) {
+  static void putChecksum(ByteBuffer b, int bytes) {
     b.putInt(AT_CHECKSUM, checksum(b, bytes));
   }
 

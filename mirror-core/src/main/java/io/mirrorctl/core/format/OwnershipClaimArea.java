@@ -14,9 +14,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the ownership record on a member. It consists of one claim
- * block for each slot. The claim blocks are stored immediately before the data, in the gap after
- * the bitmap. Linux and mdadm do not use this gap.
+ * The location of the ownership record on a member. It consists of one claim block for each slot.
+ * The claim blocks are stored immediately before the data, in the gap after the bitmap. Linux and
+ * mdadm do not use this gap.
  *
  * @param startSector the device sector at which slot 0's block starts
  * @param slots the number of slots
@@ -53,7 +53,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
       return Optional.empty();
     }
     var area = new OwnershipClaimArea(start, bitmap.slots());
-    SectorRange log = log(member);
+    SectorRange log = badBlockLogRange(member);
     boolean free =
         !area.range().overlaps(bitmap.range()) && (log.isEmpty() || !area.range().overlaps(log));
     return free ? Optional.of(area) : Optional.empty();
@@ -63,7 +63,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
    * Returns the sectors of the bad-block log. Linux may write to these sectors regardless of the
    * superblock's feature bits.
    */
-  static SectorRange log(Superblock member) {
+  static SectorRange badBlockLogRange(Superblock member) {
     long start = Math.max(0, member.superOffset() + member.bblogOffset());
     return SectorRange.ofLength(start, Math.max(0, member.bblogSize()));
   }
@@ -74,7 +74,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
   }
 
   /** Returns whether a block can be written on the device without touching adjacent blocks. */
-  public static boolean fits(BlockDevice device) {
+  public static boolean supportsDevice(BlockDevice device) {
     return device.blockSizes().minimum() <= BLOCK_BYTES;
   }
 
@@ -93,9 +93,9 @@ public record OwnershipClaimArea(long startSector, int slots) {
   public ImmutableList<OwnershipClaimReadResult> read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     ImmutableList.Builder<OwnershipClaimReadResult> reads = ImmutableList.builder();
-    int atATime = READ_BYTES / BLOCK_BYTES;
-    for (int first = 0; first < slots; first += atATime) {
-      int count = Math.min(atATime, slots - first);
+    int blocksPerRead = READ_BYTES / BLOCK_BYTES;
+    for (int first = 0; first < slots; first += blocksPerRead) {
+      int count = Math.min(blocksPerRead, slots - first);
       ByteBuffer blocks = reader.read(offsetBytes(first), count * BLOCK_BYTES);
       for (int i = 0; i < count; i++) {
         int at = Math.min(blocks.limit(), i * BLOCK_BYTES);

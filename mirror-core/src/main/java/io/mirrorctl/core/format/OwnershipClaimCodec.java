@@ -59,10 +59,10 @@ public final class OwnershipClaimCodec {
     if (b.getInt(AT_CHECKSUM) != checksum) {
       return corrupt("checksum", "%08x".formatted(checksum), "%08x".formatted(b.getInt(20)));
     }
-    return checked(b, slot);
+    return decodeFields(b, slot);
   }
 
-  private static OwnershipClaimReadResult checked(ByteBuffer b, int slot) {
+  private static OwnershipClaimReadResult decodeFields(ByteBuffer b, int slot) {
     int state = b.getInt(AT_STATE);
     int interval = b.getInt(AT_INTERVAL);
     if (b.getInt(AT_SLOT) != slot) {
@@ -100,7 +100,7 @@ public final class OwnershipClaimCodec {
    * have at least {@link #BYTES} bytes remaining.
    */
   public static void encodeInto(ByteBuffer into, OwnershipRecord block) {
-    ByteBuffer b = HEADER.begin(into, into.remaining(), block.array());
+    ByteBuffer b = HEADER.initBlock(into, into.remaining(), block.array());
     MdUuid.put(b, AT_ENSEMBLE, block.owner().ensemble());
     b.putLong(AT_INCARNATION, block.owner().incarnation());
     b.putLong(AT_EPOCH, block.epoch());
@@ -112,7 +112,7 @@ public final class OwnershipClaimCodec {
     FixedWidthTextCodec.put(
         b, AT_CLUSTER, CLUSTER_BYTES, truncate(block.owner().cluster(), CLUSTER_BYTES));
     FixedWidthTextCodec.put(b, AT_NODE, NODE_BYTES, truncate(block.owner().node(), NODE_BYTES));
-    MetadataBlockHeader.seal(b, BYTES);
+    MetadataBlockHeader.putChecksum(b, BYTES);
   }
 
   /** Truncates a name to the given number of bytes. */

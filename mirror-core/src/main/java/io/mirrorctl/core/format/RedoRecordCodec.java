@@ -19,12 +19,12 @@ public final class RedoRecordCodec {
   private static final MetadataBlockHeader ENTRY = new MetadataBlockHeader("MirrorRedoWrite\n");
 
   private static final int AT_START = 40;
-  private static final int AT_PLACES = 48;
+  private static final int AT_SLOTS = 48;
   private static final int AT_MAX_BYTES = 52;
 
   private static final int AT_OFFSET = 40;
   private static final int AT_LENGTH = 48;
-  private static final int AT_PLACE = 52;
+  private static final int AT_SLOT = 52;
   private static final int AT_WRITTEN = 56;
   private static final int AT_HASH = 64;
   private static final int HASH_BYTES = 32;
@@ -36,71 +36,72 @@ public final class RedoRecordCodec {
    * records the area's location.
    */
   public static void encodeInto(ByteBuffer into, RedoArea area, UUID array) {
-    ByteBuffer b = LABEL.begin(into, RedoArea.BLOCK_BYTES, array);
+    ByteBuffer b = LABEL.initBlock(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_START, area.start());
-    b.putInt(AT_PLACES, area.places());
-    b.putInt(AT_MAX_BYTES, area.mostBytes());
-    MetadataBlockHeader.seal(b, BYTES);
+    b.putInt(AT_SLOTS, area.slots());
+    b.putInt(AT_MAX_BYTES, area.maxWriteBytes());
+    MetadataBlockHeader.putChecksum(b, BYTES);
   }
 
   /**
    * Decodes the redo area of an array from its label. Returns empty if the array has no redo area.
    *
-   * @param label the block at {@link RedoArea#labelAt}
+   * @param label the block at {@link RedoArea#labelOffsetFor}
    */
-  public static Optional<RedoArea> area(ByteBuffer label, UUID array, long arrayBytes) {
+  public static Optional<RedoArea> decodeArea(ByteBuffer label, UUID array, long arrayBytes) {
     ByteBuffer b = label.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (!LABEL.isValid(b, BYTES, array)) {
       return Optional.empty();
     }
     long start = b.getLong(AT_START);
-    int places = b.getInt(AT_PLACES);
-    int most = b.getInt(AT_MAX_BYTES);
-    boolean possible =
+    int slots = b.getInt(AT_SLOTS);
+    int maxWriteBytes = b.getInt(AT_MAX_BYTES);
+    boolean valid =
         start > 0
-            && places > 0
-            && most > 0
-            && most <= RedoArea.MAX_WRITE_BYTES
-            && most % RedoArea.BLOCK_BYTES == 0
-            && start == RedoArea.startIn(arrayBytes, places, most);
-    return possible ? Optional.of(new RedoArea(start, places, most)) : Optional.empty();
+            && slots > 0
+            && maxWriteBytes > 0
+            && maxWriteBytes <= RedoArea.MAX_WRITE_BYTES
+            && maxWriteBytes % RedoArea.BLOCK_BYTES == 0
+            && start == RedoArea.startOffsetFor(arrayBytes, slots, maxWriteBytes);
+    return valid ? Optional.of(new RedoArea(start, slots, maxWriteBytes)) : Optional.empty();
   }
 
   /**
    * Encodes a write's header block into the buffer, starting at the buffer's position. The header
    * block precedes the write's data.
    */
-  public static void encodeInto(ByteBuffer into, RedoEntry entry, int place, UUID array) {
-    ByteBuffer b = ENTRY.begin(into, RedoArea.BLOCK_BYTES, array);
+  public static void encodeInto(ByteBuffer into, RedoEntry entry, int slot, UUID array) {
+    ByteBuffer b = ENTRY.initBlock(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_OFFSET, entry.offset());
     b.putInt(AT_LENGTH, entry.length());
-    b.putInt(AT_PLACE, place);
+    b.putInt(AT_SLOT, slot);
     b.putLong(AT_WRITTEN, entry.writtenMillis());
     b.put(AT_HASH, entry.hash().asBytes());
-    MetadataBlockHeader.seal(b, BYTES);
+    MetadataBlockHeader.putChecksum(b, BYTES);
   }
 
   /**
    * Decodes the write that is recorded in a journal slot. Returns empty if the slot records no
    * write.
    *
-   * @param block the block at {@link RedoArea#place}
+   * @param block the block at {@link RedoArea#slotOffset}
    */
-  public static Optional<RedoEntry> entry(ByteBuffer block, int place, RedoArea area, UUID array) {
+  public static Optional<RedoEntry> decodeEntry(
+      ByteBuffer block, int slot, RedoArea area, UUID array) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (!ENTRY.isValid(b, BYTES, array)) {
       return Optional.empty();
     }
     long offset = b.getLong(AT_OFFSET);
     int length = b.getInt(AT_LENGTH);
-    boolean possible =
-        b.getInt(AT_PLACE) == place
+    boolean valid =
+        b.getInt(AT_SLOT) == slot
             && length > 0
-            && length <= area.mostBytes()
+            && length <= area.maxWriteBytes()
             && offset >= 0
             && offset <= area.start() - length
             && (offset | length) % BYTES == 0;
-    if (!possible) {
+    if (!valid) {
       return Optional.empty();
     }
     byte[] hash = new byte[HASH_BYTES];

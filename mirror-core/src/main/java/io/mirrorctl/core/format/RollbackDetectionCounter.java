@@ -43,7 +43,8 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Compares the counters of two disks, and returns whether this disk is in an older state than the other. A counter that is only one write behind does not count as older, because a crash can
+   * Compares the counters of two disks, and returns whether this disk is in an older state than the
+   * other. A counter that is only one write behind does not count as older, because a crash can
    * cause that lag.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {
@@ -93,11 +94,11 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
     }
     RollbackDetectionCounter found =
         new RollbackDetectionCounter(b.getLong(8), b.getLong(16), b.getLong(24));
-    boolean possible =
+    boolean valid =
         found.before >= 0
             && found.number > found.before
             && found.cleared >= 0
             && found.cleared <= found.before;
-    return possible ? found : NONE;
+    return valid ? found : NONE;
   }
 }

@@ -13,8 +13,8 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * The superblock of one member, in metadata version 1.2. It describes both the array
- * and the member itself.
+ * The superblock of one member, in metadata version 1.2. It describes both the array and the member
+ * itself.
  *
  * <p>The field names come from md_p.h, converted to camel case. The unit is the 512-byte sector.
  * Unsigned on-disk numbers are kept bit for bit in an int or long of the same width, so that every
@@ -128,8 +128,8 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that
-   * hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
+   * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that hold
+   * the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
    * superblock. If the flag has disappeared, Linux must therefore have written the superblock. Only
    * {@code utime} can reveal that Linux has written the superblock. The padding cannot hold the
    * flag, because Linux rejects a disk with nonzero padding. The event count cannot reveal a write
@@ -164,7 +164,11 @@ public record Superblock(
     checkWidth("devflags", devflags, 0xFF);
     checkWidth("bblogShift", bblogShift, 0xFF);
     checkWidth("bblogSize", bblogSize, 0xFFFF);
-    checkArgument(devRoles.length() <= MAX_DEV, "%s roles exceed the maximum of %s", devRoles.length(), MAX_DEV);
+    checkArgument(
+        devRoles.length() <= MAX_DEV,
+        "%s roles exceed the maximum of %s",
+        devRoles.length(),
+        MAX_DEV);
     for (int i = 0; i < devRoles.length(); i++) {
       checkWidth("role", devRoles.get(i), 0xFFFF);
     }
@@ -191,8 +195,8 @@ public record Superblock(
    * The superblock of a disk under rebuild cannot record which members {@linkplain #isLeaving are
    * being removed}.
    */
-  public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
-    return onDisks
+  public static Optional<Superblock> freshest(Stream<Superblock> superblocks) {
+    return superblocks
         .filter(Superblock::isActive)
         .max(
             Comparator.comparingLong(Superblock::events)
@@ -258,8 +262,9 @@ public record Superblock(
    * Returns whether this member has all data. The result depends on how far the member's event
    * count lags behind the freshest superblock. A member lags by one event if a node died in the
    * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. In that case, the member that is flagged as leaving must be this disk, and not a newer disk that reuses its device number. Reassigning the device number and then
-   * starting to remove the new disk would take more than two events.
+   * trying to remove it. In that case, the member that is flagged as leaving must be this disk, and
+   * not a newer disk that reuses its device number. Reassigning the device number and then starting
+   * to remove the new disk would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;

@@ -35,14 +35,14 @@ public final class SuperblockArrayName {
     return validationError(name, MAX_CLUSTER_BYTES);
   }
 
-  private static Optional<String> validationError(String name, int most) {
+  private static Optional<String> validationError(String name, int maxLength) {
     if (!ALLOWED.matcher(name).matches()) {
       return Optional.of(
           "\"%s\": a name may contain only letters, digits and _ . -, and must begin with a letter or digit"
               .formatted(name));
     }
-    return name.length() > most
-        ? Optional.of("\"%s\": a name may contain at most %d characters".formatted(name, most))
+    return name.length() > maxLength
+        ? Optional.of("\"%s\": a name may contain at most %d characters".formatted(name, maxLength))
         : Optional.empty();
   }
 
@@ -50,15 +50,15 @@ public final class SuperblockArrayName {
    * Returns the {@code HOST:NAME} form for an array that belongs to one host. The host name is
    * shortened to fit; see {@link HostName}.
    */
-  public static String onHost(String host, String name) {
-    return inSuperblock(HostName.shortenTo(MAX_BYTES - 1 - name.length(), host), name);
+  public static String withHostPrefix(String host, String name) {
+    return withPrefix(HostName.shortenTo(MAX_BYTES - 1 - name.length(), host), name);
   }
 
   /**
    * Returns the name with its prefix, as mdadm writes it into superblocks. The prefix is omitted if
    * it does not fit.
    */
-  public static String inSuperblock(String prefix, String name) {
+  public static String withPrefix(String prefix, String name) {
     String full = prefix + ":" + name;
     boolean fits = !prefix.isEmpty() && full.getBytes(StandardCharsets.UTF_8).length <= MAX_BYTES;
     return fits ? full : name;

@@ -102,14 +102,14 @@ public final class SuperblockCodec {
           "super_offset", Long.toString(foundAtSector), Long.toUnsignedString(superOffset));
     }
     Superblock superblock = parse(b, maxDev);
-    ImmutableList<String> objections =
+    ImmutableList<String> violations =
         ImmutableList.<String>builder()
             .addAll(nonZeroPadding(b))
-            .addAll(SuperblockRules.objections(superblock, deviceSectors))
+            .addAll(SuperblockRules.violations(superblock, deviceSectors))
             .build();
-    return objections.isEmpty()
+    return violations.isEmpty()
         ? new SuperblockReadResult.Valid(superblock)
-        : new SuperblockReadResult.Unsupported(superblock, String.join("; ", objections));
+        : new SuperblockReadResult.Unsupported(superblock, String.join("; ", violations));
   }
 
   private static SuperblockReadResult corrupt(String field, String expected, String found) {
@@ -117,14 +117,14 @@ public final class SuperblockCodec {
   }
 
   private static ImmutableList<String> nonZeroPadding(ByteBuffer b) {
-    var objections = ImmutableList.<String>builder();
+    var violations = ImmutableList.<String>builder();
     if (b.getInt(AT_PAD0) != 0) {
-      objections.add("pad0 is not zero, so the superblock was probably written by newer software");
+      violations.add("pad0 is not zero, so the superblock was probably written by newer software");
     }
     if (!BlankDiskScanner.isZero(b.slice(AT_PAD3, PAD3_BYTES))) {
-      objections.add("pad3 is not zero, so the superblock was probably written by newer software");
+      violations.add("pad3 is not zero, so the superblock was probably written by newer software");
     }
-    return objections.build();
+    return violations.build();
   }
 
   private static Superblock parse(ByteBuffer b, int maxDev) {

@@ -10,9 +10,9 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 
 /**
- * A utility that erases md superblocks from a disk, so that it is no longer recognized as a
- * member. It erases superblocks of all versions, including damaged ones. The data and the bitmap
- * are not changed.
+ * A utility that erases md superblocks from a disk, so that it is no longer recognized as a member.
+ * It erases superblocks of all versions, including damaged ones. The data and the bitmap are not
+ * changed.
  */
 public final class SuperblockErasure {
   private SuperblockErasure() {}
@@ -24,19 +24,19 @@ public final class SuperblockErasure {
    */
   public static ImmutableList<SectorRange> find(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
-    var places = new ArrayList<SectorRange>();
-    ImmutableList<SuperblockReadResult> reads = SuperblockLocator.everywhere(reader);
+    var locations = new ArrayList<SectorRange>();
+    ImmutableList<SuperblockReadResult> reads = SuperblockLocator.readAllLocations(reader);
     long[] sectors = SuperblockLocator.sectorsOfVersion1(reader.deviceSectors());
     for (int i = 0; i < sectors.length; i++) {
       if (!(reads.get(i) instanceof SuperblockReadResult.Absent)) {
-        places.add(block(sectors[i]));
+        locations.add(block(sectors[i]));
       }
     }
-    SuperblockLocator.findOld(reader).ifPresent(sector -> places.add(block(sector)));
+    SuperblockLocator.findVersion090(reader).ifPresent(sector -> locations.add(block(sector)));
     if (reads.getFirst() instanceof SuperblockReadResult.Valid(Superblock member)) {
-      places.removeIf(SectorRange.ofLength(member.dataOffset(), member.size())::overlaps);
+      locations.removeIf(SectorRange.ofLength(member.dataOffset(), member.size())::overlaps);
     }
-    return ImmutableList.copyOf(places);
+    return ImmutableList.copyOf(locations);
   }
 
   /** Returns the location of a version 1.2 superblock, regardless of what is stored there. */
@@ -52,15 +52,15 @@ public final class SuperblockErasure {
    * Durably overwrites a range with zeroes. Adjacent data in the same device block is read and
    * rewritten, so no other writer may modify that block in the meantime.
    */
-  public static void erase(BlockDevice device, SectorRange place) throws IOException {
+  public static void erase(BlockDevice device, SectorRange location) throws IOException {
     int minimum = device.blockSizes().minimum();
-    long end = Math.min(place.startBytes() + place.lengthBytes(), device.sizeBytes());
-    long from = place.startBytes() / minimum * minimum;
+    long end = Math.min(location.startBytes() + location.lengthBytes(), device.sizeBytes());
+    long from = location.startBytes() / minimum * minimum;
     long to = Math.ceilDiv(end, (long) minimum) * minimum;
     ByteBuffer blocks = AlignedBuffers.shared().acquire(Math.toIntExact(to - from));
     try {
       device.read(from, blocks);
-      for (long at = place.startBytes(); at < end; at++) {
+      for (long at = location.startBytes(); at < end; at++) {
         blocks.put((int) (at - from), (byte) 0);
       }
       device.write(from, blocks.flip(), WriteOption.ONLY_DURABLE);

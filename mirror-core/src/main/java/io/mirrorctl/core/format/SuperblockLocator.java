@@ -12,16 +12,16 @@ public final class SuperblockLocator {
   private SuperblockLocator() {}
 
   static SuperblockReadResult find(AlignedReader reader) throws IOException {
-    SuperblockReadResult read = at(reader, Superblock.SUPER_OFFSET);
+    SuperblockReadResult read = readAt(reader, Superblock.SUPER_OFFSET);
     if (!(read instanceof SuperblockReadResult.Absent)) {
       return read;
     }
-    for (SuperblockReadResult elsewhere : everywhere(reader)) {
+    for (SuperblockReadResult elsewhere : readAllLocations(reader)) {
       if (elsewhere instanceof SuperblockReadResult.Unsupported) {
         return elsewhere;
       }
     }
-    return findOld(reader)
+    return findVersion090(reader)
         .<SuperblockReadResult>map(sector ->
             new SuperblockReadResult.Absent(
                 "metadata version 0.90 at sector %s; only version 1.2 is supported"
@@ -33,11 +33,11 @@ public final class SuperblockLocator {
    * Reads every location at which a version 1 superblock may be stored. The location for version
    * 1.2 is read first.
    */
-  public static ImmutableList<SuperblockReadResult> everywhere(AlignedReader reader)
+  public static ImmutableList<SuperblockReadResult> readAllLocations(AlignedReader reader)
       throws IOException {
     var reads = ImmutableList.<SuperblockReadResult>builder();
     for (long sector : sectorsOfVersion1(reader.deviceSectors())) {
-      reads.add(at(reader, sector));
+      reads.add(readAt(reader, sector));
     }
     return reads.build();
   }
@@ -47,13 +47,13 @@ public final class SuperblockLocator {
    * the given size.
    */
   static long[] sectorsOfVersion1(long deviceSectors) {
-    long last = sectorOf10(deviceSectors);
+    long last = version10Sector(deviceSectors);
     return last < 0
         ? new long[] {Superblock.SUPER_OFFSET, 0}
         : new long[] {Superblock.SUPER_OFFSET, 0, last};
   }
 
-  private static SuperblockReadResult at(AlignedReader reader, long sector) throws IOException {
+  private static SuperblockReadResult readAt(AlignedReader reader, long sector) throws IOException {
     return SuperblockCodec.decode(
         reader.read(sector * SectorRange.SECTOR_BYTES, SuperblockCodec.BLOCK_BYTES),
         sector,
@@ -64,7 +64,7 @@ public final class SuperblockLocator {
    * Returns the sector at which version 1.0 stores its superblock, or a negative value if the
    * device is too small.
    */
-  static long sectorOf10(long deviceSectors) {
+  static long version10Sector(long deviceSectors) {
     return deviceSectors < 24 ? -1 : (deviceSectors - 16) & ~7L;
   }
 
@@ -72,17 +72,19 @@ public final class SuperblockLocator {
    * Returns the sector of a version 0.90 superblock, if there is one. A version 0.90 superblock has
    * the byte order of the host that wrote it.
    */
-  public static Optional<Long> findOld(AlignedReader reader) throws IOException {
+  public static Optional<Long> findVersion090(AlignedReader reader) throws IOException {
     long sector = (reader.deviceSectors() & ~127L) - 128;
     if (sector < 0) {
       return Optional.empty();
     }
     ByteBuffer b = reader.read(sector * SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
-    boolean found = isOld(b.order(ByteOrder.LITTLE_ENDIAN)) || isOld(b.order(ByteOrder.BIG_ENDIAN));
+    boolean found =
+        isVersion090(b.order(ByteOrder.LITTLE_ENDIAN))
+            || isVersion090(b.order(ByteOrder.BIG_ENDIAN));
     return found ? Optional.of(sector) : Optional.empty();
   }
 
-  private static boolean isOld(ByteBuffer b) {
+  private static boolean isVersion090(ByteBuffer b) {
     return b.getInt(0) == SuperblockCodec.MAGIC && b.getInt(4) == 0;
   }
 }

@@ -27,20 +27,20 @@ public final class SuperblockRules {
 
   private final Superblock s;
   private final long deviceSectors;
-  private final List<String> objections = new ArrayList<>();
+  private final List<String> violations = new ArrayList<>();
 
   private SuperblockRules(Superblock superblock, long deviceSectors) {
     this.s = superblock;
     this.deviceSectors = deviceSectors;
   }
 
-  static ImmutableList<String> objections(Superblock superblock, long deviceSectors) {
+  static ImmutableList<String> violations(Superblock superblock, long deviceSectors) {
     checkArgument(deviceSectors >= 0, "invalid device size of %s sectors", deviceSectors);
     var rules = new SuperblockRules(superblock, deviceSectors);
     rules.checkKind();
     rules.checkOffsets();
     rules.checkState();
-    return ImmutableList.copyOf(rules.objections);
+    return ImmutableList.copyOf(rules.violations);
   }
 
   private void checkKind() {
@@ -154,32 +154,33 @@ public final class SuperblockRules {
     for (int i = 0; i < s.devRoles().length(); i++) {
       int role = s.devRoles().get(i);
       if (role >= raidDisks && role < Superblock.ROLE_JOURNAL) {
-        objections.add("dev_roles[%s] is %s, but raid_disks is only %s".formatted(i, role, raidDisks));
+        violations.add(
+            "dev_roles[%s] is %s, but raid_disks is only %s".formatted(i, role, raidDisks));
         break;
       }
     }
     require(s.role() != Superblock.ROLE_JOURNAL, "the device is a write journal");
     require(s.events() >= 0, "events %s is out of range", Long.toUnsignedString(s.events()));
     require(
-        isPosition(s.resyncOffset()),
+        isValidOffset(s.resyncOffset()),
         "resync_offset %s exceeds size %s",
         Long.toUnsignedString(s.resyncOffset()),
         Long.toUnsignedString(s.size()));
     require(
-        !s.has(SuperblockFeature.RECOVERY_OFFSET) || isPosition(s.recoveryOffset()),
+        !s.has(SuperblockFeature.RECOVERY_OFFSET) || isValidOffset(s.recoveryOffset()),
         "recovery_offset %s exceeds size %s",
         Long.toUnsignedString(s.recoveryOffset()),
         Long.toUnsignedString(s.size()));
   }
 
-  private boolean isPosition(long sector) {
+  private boolean isValidOffset(long sector) {
     return sector == Superblock.MAX_SECTOR || Long.compareUnsigned(sector, s.size()) <= 0;
   }
 
   @FormatMethod
-  private void require(boolean holds, @FormatString String objection, Object... args) {
+  private void require(boolean holds, @FormatString String message, Object... args) {
     if (!holds) {
-      objections.add(objection.formatted(args));
+      violations.add(message.formatted(args));
     }
   }
 }

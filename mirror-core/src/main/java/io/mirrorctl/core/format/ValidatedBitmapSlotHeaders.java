@@ -26,7 +26,7 @@ record ValidatedBitmapSlotHeaders(
     long start = s.superOffset() + s.bitmapOffset();
     long limit = Math.min(reader.deviceSectors(), Math.max(0, s.dataOffset()));
     if (start < FIRST_SECTOR || start >= limit) {
-      return broken(
+      return withInvalidFirstSlot(
           s,
           new BitmapHeaderReadResult.Corrupt(
               "bitmap_offset",
@@ -35,11 +35,11 @@ record ValidatedBitmapSlotHeaders(
     }
     BitmapHeaderReadResult first = validate(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
     if (!(first instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
-      return broken(s, first);
+      return withInvalidFirstSlot(s, first);
     }
     var area = new BitmapArea(start, header.geometry(), header.slots());
     if (area.range().end() > limit) {
-      return broken(
+      return withInvalidFirstSlot(
           s,
           new BitmapHeaderReadResult.Corrupt(
               "nodes, chunksize",
@@ -62,7 +62,7 @@ record ValidatedBitmapSlotHeaders(
   /** Returns whether any known slot overlaps the given device sectors. */
   boolean overlaps(SectorRange sectors, Superblock s) {
     if (!reads.isEmpty()
-        && MdLocklessBitmapDetector.isIn(reads.getFirst())
+        && MdLocklessBitmapDetector.isLockless(reads.getFirst())
         && reads.getFirst()
             instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)) {
       return MdLocklessBitmapDetector.overlaps(sectors, s, header);
@@ -70,7 +70,8 @@ record ValidatedBitmapSlotHeaders(
     return area.isPresent() && area.get().range().overlaps(sectors);
   }
 
-  private static ValidatedBitmapSlotHeaders broken(Superblock s, BitmapHeaderReadResult first) {
+  private static ValidatedBitmapSlotHeaders withInvalidFirstSlot(
+      Superblock s, BitmapHeaderReadResult first) {
     boolean clustered =
         s.has(SuperblockFeature.CLUSTERED)
             || (first instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader h, String _)
@@ -96,10 +97,10 @@ record ValidatedBitmapSlotHeaders(
           "uuid", MdUuid.format(s.setUuid()), MdUuid.format(header.uuid()));
     }
     if (s.level() == 1 && !haveSameLayout(header.syncSize(), s.size(), header.chunksize())) {
-      return differs("sync_size", Long.toUnsignedString(s.size()), header.syncSize());
+      return mismatch("sync_size", Long.toUnsignedString(s.size()), header.syncSize());
     }
     if (header.version() == BitmapHeader.VERSION_INTERNAL && s.has(SuperblockFeature.CLUSTERED)) {
-      return differs("version", "5 on a clustered array", header.version());
+      return mismatch("version", "5 on a clustered array", header.version());
     }
     return read;
   }
@@ -111,16 +112,16 @@ record ValidatedBitmapSlotHeaders(
       return read;
     }
     if (header.version() != first.version()) {
-      return differs("version", first.version() + " as in slot 0", header.version());
+      return mismatch("version", first.version() + " as in slot 0", header.version());
     }
     if (header.chunksize() != first.chunksize()) {
-      return differs("chunksize", first.chunksize() + " as in slot 0", header.chunksize());
+      return mismatch("chunksize", first.chunksize() + " as in slot 0", header.chunksize());
     }
     if (!haveSameLayout(header.syncSize(), first.syncSize(), first.chunksize())) {
-      return differs("sync_size", first.syncSize() + " as in slot 0", header.syncSize());
+      return mismatch("sync_size", first.syncSize() + " as in slot 0", header.syncSize());
     }
     if (header.nodes() != first.nodes()) {
-      return differs("nodes", first.nodes() + " as in slot 0", header.nodes());
+      return mismatch("nodes", first.nodes() + " as in slot 0", header.nodes());
     }
     return read;
   }
@@ -131,15 +132,15 @@ record ValidatedBitmapSlotHeaders(
    * slots have not moved, a header with either size is accepted. An accepted header is valid only
    * for the chunks within the smaller size.
    */
-  private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
-    return sectors == others
+  private static boolean haveSameLayout(long sectors, long otherSectors, long chunkBytes) {
+    return sectors == otherSectors
         || (sectors > 0
-            && others > 0
+            && otherSectors > 0
             && new BitmapGeometry(sectors, chunkBytes).strideBytes()
-                == new BitmapGeometry(others, chunkBytes).strideBytes());
+                == new BitmapGeometry(otherSectors, chunkBytes).strideBytes());
   }
 
-  private static BitmapHeaderReadResult differs(String field, String expected, long found) {
+  private static BitmapHeaderReadResult mismatch(String field, String expected, long found) {
     return new BitmapHeaderReadResult.Corrupt(field, expected, Long.toString(found));
   }
 }

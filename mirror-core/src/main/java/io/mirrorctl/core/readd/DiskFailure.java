@@ -20,7 +20,7 @@ public record DiskFailure(DiskFailureCause cause, long before, long after) {
    * Returns whether a disk with the given event count is unchanged since this failure. If the count
    * does not match the failure, the disk has either been used since then or is an older copy.
    */
-  public boolean explains(long diskEvents) {
+  public boolean matchesEventCount(long diskEvents) {
     return diskEvents >= before - MAX_LAG && diskEvents <= after;
   }
 

@@ -28,7 +28,7 @@ public record DiskFailureHistory(
     String lastError,
     boolean refused,
     boolean returned) {
-  private static final int MAX_RETURNS = 5;
+  private static final int MAX_RE_ADDS = 5;
   private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
   private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
 
@@ -48,16 +48,16 @@ public record DiskFailureHistory(
    * Returns how long the disk must keep responding before a re-add. Each recent failure doubles the
    * required time.
    */
-  public Duration stableTime() {
+  public Duration requiredStableTime() {
     int doublings = cause() == DiskFailureCause.SHUTDOWN ? 0 : failureTimes.size() - 1;
-    return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RETURNS));
+    return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RE_ADDS));
   }
 
   /**
    * Applies a failure report. The report may arrive late, or may duplicate the report of another
    * node.
    */
-  DiskFailureHistory failed(DiskId reported, DiskFailure report, Instant now) {
+  DiskFailureHistory withFailureReport(DiskId reported, DiskFailure report, Instant now) {
     if (report.precedes(failure)) {
       return this;
     }
@@ -77,14 +77,14 @@ public record DiskFailureHistory(
    * Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
    */
   private boolean isFlapping() {
-    return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
+    return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RE_ADDS;
   }
 
   private ImmutableList<Long> timesIncluding(long now) {
     Stream<Long> recent =
         countedTimes().stream()
             .filter(time -> Math.abs(now - time) < FLAPPING_WINDOW.toSeconds())
-            .limit(MAX_RETURNS);
+            .limit(MAX_RE_ADDS);
     return Stream.concat(Stream.of(now), recent).collect(toImmutableList());
   }
 
@@ -102,7 +102,7 @@ public record DiskFailureHistory(
    * Records that the disk is in use again as of the given event count. The call has no effect if
    * the disk's recorded failure is more recent than that count.
    */
-  DiskFailureHistory inUse(DiskId current, long events) {
+  DiskFailureHistory withDiskInUse(DiskId current, long events) {
     boolean unchanged = cause() == DiskFailureCause.NONE && disk.number() == current.number();
     return unchanged || events < failure.after()
         ? this

@@ -19,8 +19,7 @@ import java.util.function.UnaryOperator;
 
 /**
  * The persistent record of why the disks of one array failed. A superblock shows only that a disk
- * is not in use. It does not show whether an operator wants the disk to stay out of the
- * array.
+ * is not in use. It does not show whether an operator wants the disk to stay out of the array.
  *
  * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
  * therefore safe: without the record, failed disks wait for an operator.
@@ -56,13 +55,13 @@ public record DiskFailureRecord(
   }
 
   /** Records a failure. Reports may be repeated, and may arrive in any order. */
-  public DiskFailureRecord failed(DiskId disk, DiskFailure report, Instant now) {
-    return with(entryOf(disk, report.before()).failed(disk, report, now));
+  public DiskFailureRecord withFailure(DiskId disk, DiskFailure report, Instant now) {
+    return with(entryOf(disk, report.before()).withFailureReport(disk, report, now));
   }
 
   /** Returns a copy which records that the disk is in use at the given event count. */
-  public DiskFailureRecord inUse(DiskId disk, long events) {
-    return with(entryOf(disk, events).inUse(disk, events));
+  public DiskFailureRecord withDiskInUse(DiskId disk, long events) {
+    return with(entryOf(disk, events).withDiskInUse(disk, events));
   }
 
   private DiskFailureHistory entryOf(DiskId disk, long events) {
@@ -76,7 +75,7 @@ public record DiskFailureRecord(
    * Fills in the identity of a disk that this record has so far known only by its device number.
    * Does nothing if the record has no placeholder entry for that number.
    */
-  public DiskFailureRecord identified(DiskId disk) {
+  public DiskFailureRecord withIdentity(DiskId disk) {
     Optional<DiskFailureHistory> placeholder = find(DiskId.unidentified(disk.number()).uuid());
     if (placeholder.isEmpty()) {
       return this;
@@ -165,22 +164,23 @@ public record DiskFailureRecord(
 
   private static DiskFailureRecord read(TextRecordReader lines) {
     DiskFailureRecord record = EMPTY.withEnabledNodes(numbers(lines, "node"));
-    while (lines.at("disk")) {
+    while (lines.nextKeyIs("disk")) {
       List<String> id = lines.words("disk", 2);
       var disk =
           new DiskId(UUID.fromString(id.get(0)), Integer.parseInt(id.get(1)), lines.value("name"));
       List<String> words = lines.words("failure", 3);
       var failure =
           new DiskFailure(
-              lines.named(words.get(0), DiskFailureCause.class),
+              lines.parseEnum(words.get(0), DiskFailureCause.class),
               Long.parseLong(words.get(1)),
               Long.parseLong(words.get(2)));
       var times = ImmutableList.copyOf(numbers(lines, "failed-at"));
       var ready = ImmutableSortedSet.copyOf(numbers(lines, "ready"));
-      boolean refused = lines.at("refused");
+      boolean refused = lines.nextKeyIs("refused");
       String key = refused ? "refused" : "error";
-      String error = lines.at(key) ? lines.value(key) : "";
-      boolean returned = lines.at("returned") && lines.flag(lines.value("returned"), "yes", "no");
+      String error = lines.nextKeyIs(key) ? lines.value(key) : "";
+      boolean returned =
+          lines.nextKeyIs("returned") && lines.parseFlag(lines.value("returned"), "yes", "no");
       record =
           record.with(
               new DiskFailureHistory(disk, failure, times, ready, error, refused, returned));

@@ -27,8 +27,8 @@ public interface DiskLocator {
   }
 
   /**
-   * Opens a disk for the array and passes it to the action. The disk is closed if the action
-   * throws an exception.
+   * Opens a disk for the array and passes it to the action. The disk is closed if the action throws
+   * an exception.
    */
   void open(String name, Action action) throws IOException;
 

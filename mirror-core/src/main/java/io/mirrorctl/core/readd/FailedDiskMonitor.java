@@ -9,14 +9,15 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A monitor that watches one disk after it has failed. Each failure has its own monitor. The
- * monitor tracks how long the disk has been readable since it came back, and the earliest time for the next re-add attempt. Probes run in the background, one at a time, so
- * that a hung disk does not delay other disks.
+ * monitor tracks how long the disk has been readable since it came back, and the earliest time for
+ * the next re-add attempt. Probes run in the background, one at a time, so that a hung disk does
+ * not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */
 public final class FailedDiskMonitor {
   /** The probe interval for a disk that is stable but cannot be re-added yet. */
-  private static final long RECHECK_MILLIS = 10_000;
+  private static final long RECHECK_INTERVAL_MILLIS = 10_000;
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
@@ -47,7 +48,7 @@ public final class FailedDiskMonitor {
     long now = env.millis();
     if (probe != null) {
       if (!probe.isDone()) {
-        if (now - probedAt > RECHECK_MILLIS) {
+        if (now - probedAt > RECHECK_INTERVAL_MILLIS) {
           reset();
         }
         return;
@@ -57,10 +58,10 @@ public final class FailedDiskMonitor {
       if (found.isEmpty()) {
         foundAt = probedAt;
       }
-      found = now - probedAt > RECHECK_MILLIS ? Optional.empty() : completed.join();
+      found = now - probedAt > RECHECK_INTERVAL_MILLIS ? Optional.empty() : completed.join();
       confirmedAt = probedAt;
     }
-    if (!isStableFor(stableTime) || now - probedAt >= RECHECK_MILLIS) {
+    if (!isStableFor(stableTime) || now - probedAt >= RECHECK_INTERVAL_MILLIS) {
       DiskId wanted = found.orElse(disk);
       probedAt = now;
       probe = CompletableFuture.supplyAsync(() -> locator.probe(wanted), env::ioWhenPossible);

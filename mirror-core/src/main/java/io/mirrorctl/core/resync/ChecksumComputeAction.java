@@ -24,9 +24,10 @@ final class ChecksumComputeAction implements SyncThread.Action {
 
   /**
    * How long this node computes checksums before it releases the cluster's resync permit (the
-   * exclusive right to copy data). Without this limit, other nodes would never get to compute their checksums, because checksum work cannot preempt the permit's holder.
+   * exclusive right to copy data). Without this limit, other nodes would never get to compute their
+   * checksums, because checksum work cannot preempt the permit's holder.
    */
-  private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
+  private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
    * The pause after an error, and between two passes over a shared array. On a shared array, every
@@ -41,9 +42,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
   private static final long MIN_RANGE_BYTES = 64 << 10;
 
   private final Scrubbing scrubbing;
-  private final BackgroundChecksumUpdater work;
+  private final BackgroundChecksumUpdater updater;
   private final boolean isShared;
-  private final SyncSpeedLimiter pace;
+  private final SyncSpeedLimiter limiter;
   private final SyncThread thread;
   private final Env env;
   private volatile long position;
@@ -51,9 +52,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
 
   ChecksumComputeAction(MirrorArray array, boolean isShared, SyncThread thread, Env env) {
     this.scrubbing = array.scrubbing();
-    this.work = array.checksums().work();
+    this.updater = array.checksums().work();
     this.isShared = isShared;
-    this.pace = new SyncSpeedLimiter(env, array::clientRequests);
+    this.limiter = new SyncSpeedLimiter(env, array::clientRequests);
     this.thread = thread;
     this.env = env;
     this.pausedUntil = env.ticker().read();
@@ -62,12 +63,12 @@ final class ChecksumComputeAction implements SyncThread.Action {
   @Override
   public SyncProgress progress(boolean paused) {
     return new SyncProgress(
-        NAME, position, scrubbing.sizeSectors(), pace.bytesPerSecond(), paused, 0);
+        NAME, position, scrubbing.sizeSectors(), limiter.bytesPerSecond(), paused, 0);
   }
 
   /** Returns whether there are checksums to compute now. Does not block. */
   boolean isDue() {
-    return env.ticker().read() - pausedUntil >= 0 && work.unfilled(0, 1).isPresent();
+    return env.ticker().read() - pausedUntil >= 0 && updater.nextRangeToCompute(0, 1).isPresent();
   }
 
   /** Suspends the computation for a while. */
@@ -77,9 +78,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
 
   /** Computes checksums until it reaches the end of the array or has to make way for other work. */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    ResyncWindowAnnouncer windows = thread.windows(permit, this::ahead);
+    ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, this::lookAhead);
     try {
-      if (fill(permit, windows)) {
+      if (computeChecksums(permit, windows)) {
         position = 0;
         if (isShared) {
           pause();
@@ -88,33 +89,33 @@ final class ChecksumComputeAction implements SyncThread.Action {
     } finally {
       // A shared array discards a partly computed checksum page, so the next run resumes at the
       // start of the page.
-      position = work.startOfPage(position);
+      position = updater.startOfPage(position);
       windows.leave();
     }
   }
 
-  private boolean fill(ClusterPort.Permit permit, ResyncWindowAnnouncer windows)
+  private boolean computeChecksums(ClusterPort.Permit permit, ResyncWindowAnnouncer windows)
       throws IOException, InterruptedException {
-    long began = env.ticker().read();
-    long first = work.unfilled(position, 1).map(SectorRange::start).orElse(position);
-    for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
+    long startNanos = env.ticker().read();
+    long first = updater.nextRangeToCompute(position, 1).map(SectorRange::start).orElse(position);
+    for (List<SectorRange> next = nextBatch(); !next.isEmpty(); next = nextBatch()) {
       List<SectorRange> batch = windows.enter(next);
       var _ = ParallelRangeRunner.runAll(batch, scrubbing::fill, env);
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
-      work.checkpoint();
+      updater.checkpoint();
       SyncSpeed limits = thread.speed();
       long bytes =
           batch.stream().mapToLong(range -> Math.max(MIN_RANGE_BYTES, range.lengthBytes())).sum();
-      long rest = pace.pauseNanosAfter(bytes, limits);
-      boolean goesOn =
-          thread.throttle(windows.prepareToPause(rest, position), limits, false, permit);
-      boolean isOver =
+      long pauseNanos = limiter.pauseNanosAfter(bytes, limits);
+      boolean shouldContinue =
+          thread.throttle(windows.prepareToPause(pauseNanos, position), limits, false, permit);
+      boolean turnExpired =
           isShared
-              && env.ticker().read() - began > TURN_NANOS
-              && work.startOfPage(position) > first;
-      if (!goesOn
-          || isOver
-          || thread.isOtherWaiting()
+              && env.ticker().read() - startNanos > MAX_TURN_NANOS
+              && updater.startOfPage(position) > first;
+      if (!shouldContinue
+          || turnExpired
+          || thread.isOtherWorkWaiting()
           || permit.isWanted()
           || thread.mustYieldForPause()) {
         return false;
@@ -124,15 +125,15 @@ final class ChecksumComputeAction implements SyncThread.Action {
   }
 
   /** Returns the next batch of adjacent ranges whose checksums are missing. */
-  private List<SectorRange> batch() {
+  private List<SectorRange> nextBatch() {
     List<SectorRange> batch = new ArrayList<>();
     long at = position;
-    while (batch.size() < SyncThread.PARALLEL) {
-      Optional<SectorRange> unfilled = work.unfilled(at, 1);
-      if (unfilled.isEmpty() || (!batch.isEmpty() && unfilled.get().start() != at)) {
+    while (batch.size() < SyncThread.PARALLELISM) {
+      Optional<SectorRange> missing = updater.nextRangeToCompute(at, 1);
+      if (missing.isEmpty() || (!batch.isEmpty() && missing.get().start() != at)) {
         break;
       }
-      SectorRange next = scrubbing.next(unfilled.get().start()).intersection(unfilled.get());
+      SectorRange next = scrubbing.next(missing.get().start()).intersection(missing.get());
       if (next.isEmpty()) {
         break;
       }
@@ -142,8 +143,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
     return batch;
   }
 
-  private Optional<SectorRange> ahead(long from, long sectors) {
-    return work.unfilled(from, sectors)
+  private Optional<SectorRange> lookAhead(long from, long sectors) {
+    return updater
+        .nextRangeToCompute(from, sectors)
         .flatMap(range ->
             scrubbing
                 .ahead(range.start(), Math.min(sectors, range.length()))

@@ -15,7 +15,7 @@ final class ParallelRangeRunner {
 
   /** A task that processes one range. */
   interface RangeTask<T> {
-    T on(SectorRange range) throws IOException;
+    T run(SectorRange range) throws IOException;
   }
 
   /**
@@ -26,23 +26,23 @@ final class ParallelRangeRunner {
       throws IOException {
     List<CompletableFuture<T>> running = new ArrayList<>();
     for (SectorRange range : ranges) {
-      running.add(Await.start(env.ioOrHere(), () -> task.on(range)));
+      running.add(Await.start(env.ioOrHere(), () -> task.run(range)));
     }
     List<T> results = new ArrayList<>();
-    CompletionException first = null;
+    CompletionException firstFailure = null;
     for (CompletableFuture<T> each : running) {
       try {
         results.add(each.join());
       } catch (CompletionException e) {
-        first = first == null ? e : first;
+        firstFailure = firstFailure == null ? e : firstFailure;
       }
     }
-    if (first == null) {
+    if (firstFailure == null) {
       return results;
     }
-    if (first.getCause() instanceof IOException cause) {
+    if (firstFailure.getCause() instanceof IOException cause) {
       throw cause;
     }
-    throw first;
+    throw firstFailure;
   }
 }

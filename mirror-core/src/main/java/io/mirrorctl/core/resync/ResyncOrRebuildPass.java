@@ -16,35 +16,35 @@ import java.util.concurrent.TimeUnit;
 
 /** One pass of a resync or rebuild. */
 final class ResyncOrRebuildPass implements SyncThread.Action {
-  private static final long CHECKPOINT_NANOS = TimeUnit.SECONDS.toNanos(10);
+  private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(10);
   private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
   private static final int CHECKPOINTS_PER_PASS = 16;
 
   private final FullResyncPass pass;
   private final ClusterPort.Permit permit;
   private final ResyncWindowAnnouncer windows;
-  private final SyncSpeedLimiter pace;
+  private final SyncSpeedLimiter limiter;
   private final SyncThread thread;
   private final Env env;
-  private final long total;
+  private final long totalSectors;
   private volatile long position;
   private long batchBytes;
-  private DeviceException unreadable;
-  private int skipped;
+  private DeviceException firstReadError;
+  private int skippedChunks;
 
   ResyncOrRebuildPass(
       FullResyncPass pass,
       ClusterPort.Permit permit,
-      SyncSpeedLimiter pace,
+      SyncSpeedLimiter limiter,
       SyncThread thread,
       Env env) {
     this.pass = pass;
     this.permit = permit;
-    this.windows = thread.windows(permit, pass::ahead);
-    this.pace = pace;
+    this.windows = thread.newWindowAnnouncer(permit, pass::lookAhead);
+    this.limiter = limiter;
     this.thread = thread;
     this.env = env;
-    this.total = pass.remainingSectors(0);
+    this.totalSectors = pass.remainingSectors(0);
   }
 
   String name() {
@@ -53,8 +53,9 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
 
   @Override
   public SyncProgress progress(boolean paused) {
-    long left = Math.min(total, pass.remainingSectors(position));
-    return new SyncProgress(name(), total - left, total, pace.bytesPerSecond(), paused, 0);
+    long left = Math.min(totalSectors, pass.remainingSectors(position));
+    return new SyncProgress(
+        name(), totalSectors - left, totalSectors, limiter.bytesPerSecond(), paused, 0);
   }
 
   /**
@@ -65,42 +66,47 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
    *     been copied
    */
   boolean run() throws IOException, InterruptedException {
-    boolean open = true;
+    boolean needsAbort = true;
     try {
       long checkpoint = 0;
       long checkpointAt = env.ticker().read();
-      for (List<SectorRange> batch = batch(0); !batch.isEmpty(); batch = batch(position)) {
+      for (List<SectorRange> batch = nextBatch(0); !batch.isEmpty(); batch = nextBatch(position)) {
         if (!copy(batch)) {
           return false;
         }
         SyncSpeed limits = thread.speed();
-        long rest = windows.prepareToPause(pace.pauseNanosAfter(batchBytes, limits), position);
-        boolean goOn = thread.throttle(rest, limits, false, permit) && !thread.mustYieldForPause();
+        long pauseNanos =
+            windows.prepareToPause(limiter.pauseNanosAfter(batchBytes, limits), position);
+        boolean shouldContinue =
+            thread.throttle(pauseNanos, limits, false, permit) && !thread.mustYieldForPause();
         long now = env.ticker().read();
-        boolean far = position - checkpoint > total / CHECKPOINTS_PER_PASS;
-        boolean givesWay = permit.isWanted();
-        boolean due = !goOn || givesWay || now - checkpointAt > (far ? SECOND : CHECKPOINT_NANOS);
+        boolean farFromCheckpoint = position - checkpoint > totalSectors / CHECKPOINTS_PER_PASS;
+        boolean mustYield = permit.isWanted();
+        boolean due =
+            !shouldContinue
+                || mustYield
+                || now - checkpointAt > (farFromCheckpoint ? SECOND : CHECKPOINT_INTERVAL_NANOS);
         if (due && !pass.isAtEnd(position)) {
           pass.checkpoint(position);
           checkpoint = position;
           checkpointAt = now;
         }
-        if (!goOn || !pass.isCurrent() || givesWay) {
+        if (!shouldContinue || !pass.isCurrent() || mustYield) {
           return false;
         }
       }
       windows.leave();
       while (pass.copyChecksums()) {
-        boolean goOn =
+        boolean shouldContinue =
             thread.throttle(0, thread.speed(), false, permit) && !thread.mustYieldForPause();
-        if (!goOn || !pass.isCurrent() || permit.isWanted()) {
+        if (!shouldContinue || !pass.isCurrent() || permit.isWanted()) {
           return false;
         }
       }
-      open = false;
+      needsAbort = false;
       return finish();
     } finally {
-      if (open) {
+      if (needsAbort) {
         pass.abort();
       }
       windows.leave();
@@ -109,19 +115,19 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
 
   private boolean finish() throws IOException {
     boolean done = pass.finish();
-    if (unreadable != null) {
+    if (firstReadError != null) {
       throw new DeviceException(
           IoFailure.MEDIUM,
           "%d chunks could not be read; the first error was: %s"
-              .formatted(skipped, unreadable.getMessage()),
-          unreadable);
+              .formatted(skippedChunks, firstReadError.getMessage()),
+          firstReadError);
     }
     return done;
   }
 
   private boolean copy(List<SectorRange> ranges) throws IOException {
     List<SectorRange> batch = windows.enter(ranges);
-    batchBytes = SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES;
+    batchBytes = SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES;
     try {
       boolean done =
           ParallelRangeRunner.runAll(batch, pass::copy, env).stream().allMatch(each -> each);
@@ -135,20 +141,20 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
         pass.failRebuild(e);
         throw e;
       }
-      unreadable = unreadable == null ? e : unreadable;
-      skipped++;
+      firstReadError = firstReadError == null ? e : firstReadError;
+      skippedChunks++;
       position = pass.skipChunk();
       return pass.isCurrent();
     }
   }
 
   /** Returns the next batch of ranges to copy. The ranges are adjacent and lie within one chunk. */
-  private List<SectorRange> batch(long from) {
+  private List<SectorRange> nextBatch(long from) {
     List<SectorRange> batch = new ArrayList<>();
     Optional<SectorRange> next = pass.next(from);
     while (next.isPresent() && (batch.isEmpty() || batch.getLast().end() == next.get().start())) {
       batch.add(next.get());
-      if (batch.size() == SyncThread.PARALLEL || pass.endsChunk(next.get())) {
+      if (batch.size() == SyncThread.PARALLELISM || pass.endsChunk(next.get())) {
         break;
       }
       next = pass.next(next.get().end());

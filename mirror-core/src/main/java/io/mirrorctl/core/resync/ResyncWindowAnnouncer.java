@@ -34,7 +34,7 @@ sealed interface ResyncWindowAnnouncer {
      * Returns the first contiguous range at or after {@code from}. The range's length is limited to
      * roughly {@code sectors}.
      */
-    Optional<SectorRange> ahead(long from, long sectors);
+    Optional<SectorRange> nextRange(long from, long sectors);
   }
 
   /**
@@ -75,7 +75,7 @@ sealed interface ResyncWindowAnnouncer {
   }
 
   /** The announcer for an array that is shared with other nodes. */
-  final class Announced implements ResyncWindowAnnouncer {
+  final class Clustered implements ResyncWindowAnnouncer {
     /**
      * The minimum length of a throttling pause. Shorter pauses are skipped, because each pause
      * costs an extra announcement.
@@ -83,9 +83,9 @@ sealed interface ResyncWindowAnnouncer {
     static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
     private final Permit permit;
-    private final Lookahead course;
+    private final Lookahead lookahead;
     private final Env env;
-    private final ResyncWindowSizer size = new ResyncWindowSizer();
+    private final ResyncWindowSizer sizer = new ResyncWindowSizer();
 
     /**
      * The resync windows in the most recent announcement to other nodes. That announcement may
@@ -100,7 +100,7 @@ sealed interface ResyncWindowAnnouncer {
     private Optional<Window> current = Optional.empty();
 
     private long enteredAt;
-    private long copied;
+    private long copiedSectors;
 
     /** Whether each resync window follows the previous one without a pause. */
     private boolean consecutive = true;
@@ -109,50 +109,51 @@ sealed interface ResyncWindowAnnouncer {
      * The announcement in flight, whose result is its duration in nanoseconds; null if there is
      * none.
      */
-    private CompletableFuture<Long> announcing;
+    private CompletableFuture<Long> pendingAnnouncement;
 
-    Announced(Permit permit, Lookahead course, Env env) {
+    Clustered(Permit permit, Lookahead lookahead, Env env) {
       this.permit = permit;
-      this.course = course;
+      this.lookahead = lookahead;
       this.env = env;
     }
 
     @Override
     public List<SectorRange> enter(List<SectorRange> batch) throws IOException {
       SectorRange first = batch.getFirst();
-      if (!isCurrent(first) || env.ticker().read() - enteredAt > ResyncWindowSizer.BOUND_NANOS) {
-        move(batch);
+      if (!isInCurrentWindow(first)
+          || env.ticker().read() - enteredAt > ResyncWindowSizer.MAX_WRITE_DELAY_NANOS) {
+        advanceWindow(batch);
       }
       Window window = current.orElseThrow();
       List<SectorRange> inside = batch.stream().takeWhile(window::holds).toList();
-      copied += SyncThread.sectors(inside);
+      copiedSectors += SyncThread.totalSectors(inside);
       return inside;
     }
 
-    private boolean isCurrent(SectorRange range) {
+    private boolean isInCurrentWindow(SectorRange range) {
       return current.filter(window -> window.holds(range)).isPresent();
     }
 
-    private void move(List<SectorRange> batch) throws IOException {
+    private void advanceWindow(List<SectorRange> batch) throws IOException {
       SectorRange first = batch.getFirst();
-      boolean follows = current.isPresent();
-      boolean late = isCurrent(first);
+      boolean hadWindow = current.isPresent();
+      boolean overdue = isInCurrentWindow(first);
       endCurrent();
       awaitAnnounced();
-      Optional<Window> ahead =
-          acknowledged.stream().filter(window -> !late && window.holds(first)).findFirst();
-      if (ahead.isPresent()) {
-        current = ahead;
+      Optional<Window> preannounced =
+          acknowledged.stream().filter(window -> !overdue && window.holds(first)).findFirst();
+      if (preannounced.isPresent()) {
+        current = preannounced;
       } else {
         Window next =
-            plan(first.start())
+            planWindow(first.start())
                 .filter(window -> window.holds(first))
                 .orElseGet(() -> Window.of(new SectorRange(first.start(), batch.getLast().end())));
         announce(List.of(next));
         awaitAnnounced();
         current = Optional.of(next);
       }
-      consecutive |= follows;
+      consecutive |= hadWindow;
       enteredAt = env.ticker().read();
       announceAhead();
     }
@@ -162,20 +163,20 @@ sealed interface ResyncWindowAnnouncer {
       Window window = current.orElseThrow();
       List<Window> windows = new ArrayList<>(List.of(window));
       if (consecutive) {
-        plan(window.range().end()).ifPresent(windows::add);
+        planWindow(window.range().end()).ifPresent(windows::add);
       }
       if (!windows.equals(announced)) {
         announce(windows);
       }
     }
 
-    private Optional<Window> plan(long from) {
+    private Optional<Window> planWindow(long from) {
       List<SectorRange> parts = new ArrayList<>();
       long at = from;
       long end = Long.MAX_VALUE;
-      long left = Math.min(size.sectors(), permit.windowSectors());
+      long left = Math.min(sizer.sectors(), permit.windowSectors());
       while (left > 0 && at < end) {
-        Optional<SectorRange> next = course.ahead(at, left);
+        Optional<SectorRange> next = lookahead.nextRange(at, left);
         if (next.isEmpty() || next.get().start() >= end) {
           break;
         }
@@ -194,38 +195,38 @@ sealed interface ResyncWindowAnnouncer {
     private void announce(List<Window> windows) {
       announced = List.copyOf(windows);
       acknowledged = List.of();
-      announcing =
+      pendingAnnouncement =
           Await.start(
               env.ioOrHere(),
               () -> {
-                long begun = env.ticker().read();
+                long startNanos = env.ticker().read();
                 permit.announce(windows);
-                return env.ticker().read() - begun;
+                return env.ticker().read() - startNanos;
               });
     }
 
     private void awaitAnnounced() throws IOException {
-      CompletableFuture<Long> last = announcing;
-      announcing = null;
+      CompletableFuture<Long> last = pendingAnnouncement;
+      pendingAnnouncement = null;
       if (last == null) {
         return;
       }
-      size.announced(Await.joined(last));
+      sizer.recordAnnouncement(Await.join(last));
       acknowledged = announced;
     }
 
     private void endCurrent() {
       if (current.isPresent()) {
-        size.copied(copied, env.ticker().read() - enteredAt);
+        sizer.recordCopy(copiedSectors, env.ticker().read() - enteredAt);
       }
       current = Optional.empty();
-      copied = 0;
+      copiedSectors = 0;
     }
 
     @Override
     public long prepareToPause(long nanos, long position) throws IOException {
       if (nanos < MIN_PAUSE_NANOS
-          || course.ahead(position, 1).filter(this::isCurrent).isPresent()) {
+          || lookahead.nextRange(position, 1).filter(this::isInCurrentWindow).isPresent()) {
         return 0; // The rate limiter adds the skipped time to a later pause.
       }
       leave();

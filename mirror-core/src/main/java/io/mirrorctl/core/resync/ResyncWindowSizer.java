@@ -5,14 +5,15 @@ import java.util.concurrent.TimeUnit;
 /**
  * A controller that chooses the size of resync windows, the ranges in which other nodes suspend
  * their writes during a copy. The goal is that a window delays a write by at most {@link
- * #BOUND_NANOS}. The resync announces each window to the other nodes in advance, when it starts to
- * copy the previous one. An announced window blocks other nodes' writes until the resync moves past
- * it. In the worst case, a write waits for as long as it takes to announce one window and to copy
- * two.
+ * #MAX_WRITE_DELAY_NANOS}. The resync announces each window to the other nodes in advance, when it
+ * starts to copy the previous one. An announced window blocks other nodes' writes until the resync
+ * moves past it. In the worst case, a write waits for as long as it takes to announce one window
+ * and to copy two.
  *
- * <p>The controller allows at least a quarter of {@code BOUND_NANOS} for copying each window. With
- * smaller windows, the resync could spend nearly all of its time announcing them. If announcing a
- * window takes more than half of {@code BOUND_NANOS}, a write can be delayed beyond that bound.
+ * <p>The controller allows at least a quarter of {@code MAX_WRITE_DELAY_NANOS} for copying each
+ * window. With smaller windows, the resync could spend nearly all of its time announcing them. If
+ * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, a write can be delayed
+ * beyond that bound.
  *
  * <p>Threading: confined to one thread.
  */
@@ -21,27 +22,28 @@ final class ResyncWindowSizer {
    * The longest time for which a resync window may delay another node's write, provided that speeds
    * are steady.
    */
-  static final long BOUND_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  static final long MAX_WRITE_DELAY_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   static final long INITIAL_SECTORS = (4L << 20) / 512;
   static final long MIN_SECTORS = (64L << 10) / 512;
 
   private long sectors = INITIAL_SECTORS;
-  private long announcing;
+  private long announceNanos;
 
   long sectors() {
     return sectors;
   }
 
   /** Records how many nanoseconds it took to announce a resync window to the other nodes. */
-  void announced(long nanos) {
-    announcing = announcing == 0 ? nanos : (announcing + nanos) / 2;
+  void recordAnnouncement(long nanos) {
+    announceNanos = announceNanos == 0 ? nanos : (announceNanos + nanos) / 2;
   }
 
   /** Records how many sectors of a window were copied, and in how many nanoseconds. */
-  void copied(long copied, long nanos) {
-    long time = Math.max(BOUND_NANOS / 4, (BOUND_NANOS - announcing) / 2);
-    double fitting = (double) copied * time / Math.max(1, nanos);
-    sectors = Math.max(MIN_SECTORS, (long) Math.min(fitting, 2.0 * sectors));
+  void recordCopy(long copiedSectors, long nanos) {
+    long copyBudgetNanos =
+        Math.max(MAX_WRITE_DELAY_NANOS / 4, (MAX_WRITE_DELAY_NANOS - announceNanos) / 2);
+    double targetSectors = (double) copiedSectors * copyBudgetNanos / Math.max(1, nanos);
+    sectors = Math.max(MIN_SECTORS, (long) Math.min(targetSectors, 2.0 * sectors));
   }
 }

@@ -19,17 +19,17 @@ import java.util.concurrent.atomic.AtomicLong;
 
 /** One check or repair of the whole array. */
 final class ScrubAction implements SyncThread.Action {
-  private static final long CHECKPOINT_NANOS = TimeUnit.SECONDS.toNanos(30);
+  private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private final Scrubbing scrubbing;
   private final DamageLog damage;
   private final boolean isResumable;
   private final BackgroundChecksumUpdater checksums;
   private final Scrubbing.Correction correction;
-  private final SyncSpeedLimiter pace;
+  private final SyncSpeedLimiter limiter;
   private final SyncThread thread;
   private final Env env;
-  private final List<Mismatch> found = new ArrayList<>();
+  private final List<Mismatch> foundMismatches = new ArrayList<>();
   private volatile long position;
   private final AtomicLong mismatchSectors = new AtomicLong();
   private long checksumErrorSectors;
@@ -40,13 +40,13 @@ final class ScrubAction implements SyncThread.Action {
    * The position of the first unrepaired mismatch. The saved scrub position never advances past
    * this mismatch, so that a resumed check reports it again.
    */
-  private long firstDifference = Long.MAX_VALUE;
+  private long firstUnrepairedSector = Long.MAX_VALUE;
 
   ScrubAction(
       MirrorArray array,
       Scrubbing.Correction correction,
       OptionalLong resumeAt,
-      SyncSpeedLimiter pace,
+      SyncSpeedLimiter limiter,
       SyncThread thread,
       Env env) {
     this.damage = array.damage();
@@ -56,7 +56,7 @@ final class ScrubAction implements SyncThread.Action {
     this.scrubbing = array.scrubbing();
     this.checksums = array.checksums().work();
     this.correction = correction;
-    this.pace = pace;
+    this.limiter = limiter;
     this.thread = thread;
     this.env = env;
   }
@@ -71,7 +71,7 @@ final class ScrubAction implements SyncThread.Action {
         name(),
         position,
         scrubbing.sizeSectors(),
-        pace.bytesPerSecond(),
+        limiter.bytesPerSecond(),
         paused,
         mismatchSectors.get());
   }
@@ -81,7 +81,7 @@ final class ScrubAction implements SyncThread.Action {
    * has to be run again.
    */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    ResyncWindowAnnouncer windows = thread.windows(permit, scrubbing::ahead);
+    ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, scrubbing::ahead);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -92,32 +92,33 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Passes the scrub position to the damage log, which saves it within seconds or when
-   * the array stops.
+   * Passes the scrub position to the damage log, which saves it within seconds or when the array
+   * stops.
    */
   private void checkpoint() {
     lastCheckpoint = env.ticker().read();
     if (isResumable) {
       damage.checkPosition(
-          position < scrubbing.sizeSectors() ? Math.min(position, firstDifference) : 0);
+          position < scrubbing.sizeSectors() ? Math.min(position, firstUnrepairedSector) : 0);
     }
   }
 
   private Optional<ScrubReport> check(ClusterPort.Permit permit, ResyncWindowAnnouncer windows)
       throws IOException, InterruptedException {
-    for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
+    for (List<SectorRange> next = nextBatch(); !next.isEmpty(); next = nextBatch()) {
       List<SectorRange> batch = windows.enter(next);
       ParallelRangeRunner.runAll(batch, range -> scrubbing.check(range, correction), env)
-          .forEach(mismatches -> mismatches.forEach(this::add));
+          .forEach(mismatches -> mismatches.forEach(this::recordMismatch));
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();
-      if (env.ticker().read() - lastCheckpoint >= CHECKPOINT_NANOS) {
+      if (env.ticker().read() - lastCheckpoint >= CHECKPOINT_INTERVAL_NANOS) {
         checkpoint();
       }
       SyncSpeed limits = thread.speed();
-      long rest =
-          pace.pauseNanosAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
-      if (!thread.throttle(windows.prepareToPause(rest, position), limits, true, permit)) {
+      long pauseNanos =
+          limiter.pauseNanosAfter(
+              SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES, limits);
+      if (!thread.throttle(windows.prepareToPause(pauseNanos, position), limits, true, permit)) {
         return Optional.of(report(false));
       }
       if (thread.isCopyWaiting() || permit.isWanted() || thread.mustYieldForPause()) {
@@ -133,26 +134,26 @@ final class ScrubAction implements SyncThread.Action {
         complete,
         position,
         mismatchSectors.get(),
-        ImmutableList.copyOf(found),
+        ImmutableList.copyOf(foundMismatches),
         checksumErrorSectors,
         provenSectors);
   }
 
-  private List<SectorRange> batch() {
+  private List<SectorRange> nextBatch() {
     List<SectorRange> batch = new ArrayList<>();
     SectorRange next = scrubbing.next(position);
-    while (!next.isEmpty() && batch.size() < SyncThread.PARALLEL) {
+    while (!next.isEmpty() && batch.size() < SyncThread.PARALLELISM) {
       batch.add(next);
       next = scrubbing.next(next.end());
     }
     return batch;
   }
 
-  private void add(Mismatch mismatch) {
+  private void recordMismatch(Mismatch mismatch) {
     boolean isRepaired =
         correction instanceof Scrubbing.Correction.Mend && !mismatch.wrong().isEmpty();
     if (!isRepaired && !mismatch.isUnresolved()) {
-      firstDifference = Math.min(firstDifference, position);
+      firstUnrepairedSector = Math.min(firstUnrepairedSector, position);
     }
     long sectors = mismatch.range().length();
     mismatchSectors.addAndGet(mismatch.differs() ? sectors : 0);
@@ -161,12 +162,14 @@ final class ScrubAction implements SyncThread.Action {
     } else if (!mismatch.wrong().isEmpty()) {
       provenSectors += sectors;
     }
-    Optional<Mismatch> both =
-        found.isEmpty() ? Optional.empty() : found.getLast().joinedWith(mismatch);
-    if (both.isPresent()) {
-      found.set(found.size() - 1, both.get());
-    } else if (found.size() < ScrubReport.MOST_RANGES) {
-      found.add(mismatch);
+    Optional<Mismatch> merged =
+        foundMismatches.isEmpty()
+            ? Optional.empty()
+            : foundMismatches.getLast().joinedWith(mismatch);
+    if (merged.isPresent()) {
+      foundMismatches.set(foundMismatches.size() - 1, merged.get());
+    } else if (foundMismatches.size() < ScrubReport.MOST_RANGES) {
+      foundMismatches.add(mismatch);
     }
   }
 }

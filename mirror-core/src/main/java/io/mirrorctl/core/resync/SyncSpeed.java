@@ -21,8 +21,8 @@ public record SyncSpeed(long minBytesPerSecond, long maxBytesPerSecond) {
   }
 
   /** Returns the applicable limit in bytes per second, or 0 for no limit. */
-  long limit(boolean besideClients) {
-    if (!besideClients) {
+  long limit(boolean clientsActive) {
+    if (!clientsActive) {
       return maxBytesPerSecond;
     }
     return maxBytesPerSecond == 0

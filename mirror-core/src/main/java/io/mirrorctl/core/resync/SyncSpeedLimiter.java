@@ -23,7 +23,7 @@ final class SyncSpeedLimiter {
   private final LongSupplier clientRequests;
   private long lastRequests;
   private SyncSpeed lastLimits = SyncSpeed.DEFAULT;
-  private long due;
+  private long resumeAt;
   private long windowStart;
   private long windowBytes;
   private double recentBytes;
@@ -39,8 +39,8 @@ final class SyncSpeedLimiter {
     this.env = env;
     this.clientRequests = clientRequests;
     this.lastRequests = clientRequests.getAsLong();
-    this.due = env.ticker().read();
-    this.windowStart = due;
+    this.resumeAt = env.ticker().read();
+    this.windowStart = resumeAt;
   }
 
   /** Returns how many nanoseconds to pause after transferring the given number of bytes. */
@@ -49,18 +49,20 @@ final class SyncSpeedLimiter {
     measure(now, bytes);
     if (!limits.equals(lastLimits)) {
       lastLimits = limits;
-      due = Math.min(due, now); // A pause that the old limits required ends when the limits change.
+      resumeAt =
+          Math.min(
+              resumeAt, now); // A pause that the old limits required ends when the limits change.
     }
     long requests = clientRequests.getAsLong();
     boolean busy = requests != lastRequests;
     lastRequests = requests;
     long limit = limits.limit(busy);
     if (limit == 0) {
-      due = now;
+      resumeAt = now;
       return 0;
     }
-    due = Math.max(due, now - SECOND) + (long) ((double) bytes / limit * SECOND);
-    return Math.max(0, due - now);
+    resumeAt = Math.max(resumeAt, now - SECOND) + (long) ((double) bytes / limit * SECOND);
+    return Math.max(0, resumeAt - now);
   }
 
   long bytesPerSecond() {
@@ -74,9 +76,9 @@ final class SyncSpeedLimiter {
       bytesPerSecond = (long) ((double) windowBytes * SECOND / elapsed);
     }
     if (elapsed >= SECOND) {
-      double kept = AVERAGING_NANOS / (AVERAGING_NANOS + elapsed);
-      recentBytes = kept * recentBytes + windowBytes;
-      recentNanos = kept * recentNanos + elapsed;
+      double decay = AVERAGING_NANOS / (AVERAGING_NANOS + elapsed);
+      recentBytes = decay * recentBytes + windowBytes;
+      recentNanos = decay * recentNanos + elapsed;
       bytesPerSecond = (long) (recentBytes * SECOND / recentNanos);
       windowStart = now;
       windowBytes = 0;

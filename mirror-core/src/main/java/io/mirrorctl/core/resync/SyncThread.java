@@ -22,8 +22,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * The background thread that keeps the members of one array identical. It copies data whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it
- * is otherwise idle. Actions run one at a time, within the speed limits.
+ * The background thread that keeps the members of one array identical. It copies data whenever a
+ * resync or rebuild is needed, scrubs on request, and computes missing checksums when it is
+ * otherwise idle. Actions run one at a time, within the speed limits.
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
@@ -31,7 +32,7 @@ public final class SyncThread implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(SyncThread.class.getName());
 
   /** A failed pass is retried after this time, or when the members change. */
-  private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
+  private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
    * How often the sync thread, while it is throttled, checks whether a repair on any node is
@@ -40,15 +41,15 @@ public final class SyncThread implements AutoCloseable {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
   /** Work that cannot start yet is checked again after this time, or when the thread is woken. */
-  private static final long RECHECK_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long RECHECK_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final MirrorArray array;
   private final ClusterPort cluster;
   private final Env env;
-  private final ChecksumComputeAction fill;
+  private final ChecksumComputeAction checksumAction;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
-  private final CountDownLatch ended = new CountDownLatch(1);
+  private final CountDownLatch terminated = new CountDownLatch(1);
   private SyncSpeed speed = SyncSpeed.DEFAULT;
   private boolean paused;
   private boolean stopping;
@@ -61,12 +62,12 @@ public final class SyncThread implements AutoCloseable {
   private boolean backingOff;
 
   private long retryAt;
-  private ScrubRequest requested;
+  private ScrubRequest pendingScrub;
   private boolean scrubCancelled;
-  private Action running;
+  private Action currentAction;
 
   /** The sync thread if it is currently waiting for the cluster's resync permit; otherwise null. */
-  private Thread waiting;
+  private Thread permitWaiter;
 
   /** An action that the thread runs. */
   interface Action {
@@ -79,23 +80,23 @@ public final class SyncThread implements AutoCloseable {
     this.array = array;
     this.cluster = cluster;
     this.env = env;
-    this.fill = new ChecksumComputeAction(array, cluster.isShared(), this, env);
+    this.checksumAction = new ChecksumComputeAction(array, cluster.isShared(), this, env);
   }
 
   /** Starts the thread. Does nothing for an array that was assembled read-only. */
   public void start() {
     if (array.isReadOnly()) {
-      ended.countDown();
+      terminated.countDown();
       return;
     }
     array.sync().onWork(this::wake);
-    array.checksums().work().onWork(() -> update(() -> {}));
+    array.checksums().work().onWork(() -> updateAndSignal(() -> {}));
     env.io().execute(this::run);
   }
 
   /** Returns the progress of the current action, or empty if no action is running. */
   public Optional<SyncProgress> progress() {
-    return locked(() -> Optional.ofNullable(running).map(action -> action.progress(paused)));
+    return locked(() -> Optional.ofNullable(currentAction).map(action -> action.progress(paused)));
   }
 
   /**
@@ -104,9 +105,10 @@ public final class SyncThread implements AutoCloseable {
    */
   public boolean isIdle() {
     return locked(() ->
-        running == null
-            && requested == null
-            && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue())));
+        currentAction == null
+            && pendingScrub == null
+            && (array.isReadOnly()
+                || (!array.sync().awaitsSpare() && hasNothingToCopy() && !checksumAction.isDue())));
   }
 
   /**
@@ -115,12 +117,12 @@ public final class SyncThread implements AutoCloseable {
    */
   public boolean isSettled() {
     return locked(() ->
-        (running == null || running == fill)
-            && requested == null
-            && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone())));
+        (currentAction == null || currentAction == checksumAction)
+            && pendingScrub == null
+            && (array.isReadOnly() || (!array.sync().awaitsSpare() && hasNothingToCopy())));
   }
 
-  private boolean isDone() {
+  private boolean hasNothingToCopy() {
     return array.sync().isIdle();
   }
 
@@ -129,15 +131,15 @@ public final class SyncThread implements AutoCloseable {
   }
 
   public void speed(SyncSpeed next) {
-    update(() -> speed = next);
+    updateAndSignal(() -> speed = next);
   }
 
   public void pause() {
-    update(() -> paused = true);
+    updateAndSignal(() -> paused = true);
   }
 
   public void resume() {
-    update(() -> paused = false);
+    updateAndSignal(() -> paused = false);
   }
 
   public boolean isPaused() {
@@ -153,7 +155,7 @@ public final class SyncThread implements AutoCloseable {
    *     or times out.
    */
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
-    return request(correction, OptionalLong.empty());
+    return requestScrub(correction, OptionalLong.empty());
   }
 
   /**
@@ -163,24 +165,24 @@ public final class SyncThread implements AutoCloseable {
    */
   public CompletableFuture<ScrubReport> scrubFrom(long sector, Scrubbing.Correction correction)
       throws IOException {
-    return request(correction, OptionalLong.of(sector));
+    return requestScrub(correction, OptionalLong.of(sector));
   }
 
-  private CompletableFuture<ScrubReport> request(
+  private CompletableFuture<ScrubReport> requestScrub(
       Scrubbing.Correction correction, OptionalLong resumeAt) throws IOException {
     array.scrubbing().validate(correction);
-    SyncSpeedLimiter pace = new SyncSpeedLimiter(env, array::clientRequests);
-    ScrubAction action = new ScrubAction(array, correction, resumeAt, pace, this, env);
+    SyncSpeedLimiter limiter = new SyncSpeedLimiter(env, array::clientRequests);
+    ScrubAction action = new ScrubAction(array, correction, resumeAt, limiter, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());
     lock.lock();
     try {
-      if (stopping || ended.getCount() == 0) {
+      if (stopping || terminated.getCount() == 0) {
         throw new IOException(array.name() + " is read-only or being stopped");
       }
-      if (requested != null) {
+      if (pendingScrub != null) {
         throw new IOException("a check or repair of " + array.name() + " is already in progress");
       }
-      requested = request;
+      pendingScrub = request;
       scrubCancelled = false;
       changed.signalAll();
     } finally {
@@ -192,27 +194,27 @@ public final class SyncThread implements AutoCloseable {
 
   /** Ends a scrub whose future the caller has cancelled or timed out. */
   private void cancelIfPending(ScrubRequest request) {
-    update(() -> scrubCancelled |= request.equals(requested));
+    updateAndSignal(() -> scrubCancelled |= request.equals(pendingScrub));
   }
 
   /** Ends the current check or repair. Does nothing if there is none. */
   public void cancelScrub() {
-    update(() -> scrubCancelled = requested != null);
+    updateAndSignal(() -> scrubCancelled = pendingScrub != null);
   }
 
   /** Stops the current action at a safe point, saves its progress, and stops the thread. */
   @Override
   public void close() {
-    update(() -> {
+    updateAndSignal(() -> {
       stopping = true;
-      if (waiting != null) {
-        waiting.interrupt();
+      if (permitWaiter != null) {
+        permitWaiter.interrupt();
       }
     });
     boolean interrupted = false;
     while (true) {
       try {
-        ended.await();
+        terminated.await();
         break;
       } catch (InterruptedException e) {
         interrupted = true;
@@ -224,10 +226,10 @@ public final class SyncThread implements AutoCloseable {
   }
 
   private void wake() {
-    update(() -> woken = true);
+    updateAndSignal(() -> woken = true);
   }
 
-  private void update(Runnable change) {
+  private void updateAndSignal(Runnable change) {
     lock.lock();
     try {
       change.run();
@@ -237,10 +239,10 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  private <T> T locked(Supplier<T> question) {
+  private <T> T locked(Supplier<T> query) {
     lock.lock();
     try {
-      return question.get();
+      return query.get();
     } finally {
       lock.unlock();
     }
@@ -250,29 +252,29 @@ public final class SyncThread implements AutoCloseable {
     try {
       while (awaitWork()) {
         try {
-          work();
+          runNextAction();
         } catch (RuntimeException | Error e) {
           // Keep running, because a shortage of memory or threads is temporary.
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
-          failRequested(new IOException("the check or repair failed: " + e, e));
-          backOffFor(RETRY_NANOS);
-          fill.pause();
+          failPendingScrub(new IOException("the check or repair failed: " + e, e));
+          backOffFor(RETRY_DELAY_NANOS);
+          checksumAction.pause();
         }
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      failRequested(new IOException(array.name() + " was stopped"));
-      ended.countDown();
+      failPendingScrub(new IOException(array.name() + " was stopped"));
+      terminated.countDown();
     }
   }
 
-  private void failRequested(IOException cause) {
+  private void failPendingScrub(IOException cause) {
     lock.lock();
     try {
-      if (requested != null) {
-        requested.result().completeExceptionally(cause);
-        requested = null;
+      if (pendingScrub != null) {
+        pendingScrub.result().completeExceptionally(cause);
+        pendingScrub = null;
       }
     } finally {
       lock.unlock();
@@ -284,12 +286,12 @@ public final class SyncThread implements AutoCloseable {
     lock.lock();
     try {
       while (!stopping) {
-        if (!paused && (isCopyDue() || requested != null || isFillDue())) {
+        if (!paused && (isCopyDue() || pendingScrub != null || areChecksumsDue())) {
           return true;
         }
-        long rest = retryAt - env.ticker().read();
-        if (backingOff && !paused && rest > 0) {
-          env.await(lock, changed, rest);
+        long remainingNanos = retryAt - env.ticker().read();
+        if (backingOff && !paused && remainingNanos > 0) {
+          env.await(lock, changed, remainingNanos);
         } else {
           changed.await();
         }
@@ -310,29 +312,29 @@ public final class SyncThread implements AutoCloseable {
     if (tooEarly || array.sync().isHeld()) {
       return false;
     }
-    return woken || !isDone();
+    return woken || !hasNothingToCopy();
   }
 
-  private boolean isFillDue() {
-    return !array.sync().isHeld() && isDone() && fill.isDue();
+  private boolean areChecksumsDue() {
+    return !array.sync().isHeld() && hasNothingToCopy() && checksumAction.isDue();
   }
 
   /** Returns whether the computation of checksums has to yield to other work. */
-  boolean isOtherWaiting() {
-    return locked(() -> requested != null || array.sync().isHeld() || !isDone());
+  boolean isOtherWorkWaiting() {
+    return locked(() -> pendingScrub != null || array.sync().isHeld() || !hasNothingToCopy());
   }
 
   /** Returns whether a scrub has to yield to a copy. */
   boolean isCopyWaiting() {
-    return locked(() -> isCopyDue() && !isDone());
+    return locked(() -> isCopyDue() && !hasNothingToCopy());
   }
 
-  private void work() throws InterruptedException {
+  private void runNextAction() throws InterruptedException {
     ScrubRequest request;
     boolean copyDue;
     lock.lock();
     try {
-      request = requested;
+      request = pendingScrub;
       copyDue = isCopyDue();
       if (copyDue) {
         woken = false;
@@ -341,40 +343,40 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
-    boolean onlyFills = request == null && isDone();
-    if (onlyFills && !isFillDue()) {
+    boolean checksumsOnly = request == null && hasNothingToCopy();
+    if (checksumsOnly && !areChecksumsDue()) {
       return;
     }
-    ClusterPort.Permit turn;
+    ClusterPort.Permit acquired;
     try {
-      turn = permit(onlyFills);
+      acquired = acquirePermit(checksumsOnly);
     } catch (IOException e) {
-      failed("sync", e);
+      logAndBackOff("sync", e);
       // Fail the scrub request, because a pending request would be retried immediately.
       if (request != null) {
         fail(request, e);
       }
       return;
     }
-    try (ClusterPort.Permit permit = turn) {
+    try (ClusterPort.Permit permit = acquired) {
       array.checksums().work().beginTurn();
       // Other nodes do not wait for a node that holds the permit for computing checksums, so a copy
       // must obtain a resync permit instead.
-      copyDue &= !onlyFills;
+      copyDue &= !checksumsOnly;
       Optional<FullResyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(
             new ResyncOrRebuildPass(
                 pass.get(), permit, new SyncSpeedLimiter(env, array::clientRequests), this, env));
-      } else if (copyDue && !isDone()) {
-        backOffFor(RECHECK_NANOS);
+      } else if (copyDue && !hasNothingToCopy()) {
+        backOffFor(RECHECK_DELAY_NANOS);
       } else if (request != null) {
         scrub(request, permit);
-      } else if (isFillDue()) {
-        fill(permit);
+      } else if (areChecksumsDue()) {
+        computeChecksums(permit);
       }
     } catch (IOException e) {
-      failed("sync", e);
+      logAndBackOff("sync", e);
     }
   }
 
@@ -382,12 +384,13 @@ public final class SyncThread implements AutoCloseable {
    * Computes missing checksums. This method reports no events to listeners, because it runs over
    * and over on a shared array.
    */
-  private void fill(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    update(() -> running = fill);
+  private void computeChecksums(ClusterPort.Permit permit)
+      throws IOException, InterruptedException {
+    updateAndSignal(() -> currentAction = checksumAction);
     try (Closeable _ = array.checksums().work()::endTurn) {
-      fill.run(permit);
+      checksumAction.run(permit);
     } finally {
-      update(() -> running = null);
+      updateAndSignal(() -> currentAction = null);
     }
   }
 
@@ -395,24 +398,25 @@ public final class SyncThread implements AutoCloseable {
    * Waits until no other node runs a conflicting action, and returns the permit to run this node's
    * action. {@link #close} interrupts the wait.
    */
-  private ClusterPort.Permit permit(boolean onlyFills) throws IOException, InterruptedException {
+  private ClusterPort.Permit acquirePermit(boolean checksumsOnly)
+      throws IOException, InterruptedException {
     lock.lock();
     try {
       if (stopping) {
         throw new InterruptedException("stopped");
       }
-      waiting = Thread.currentThread();
+      permitWaiter = Thread.currentThread();
     } finally {
       lock.unlock();
     }
     try {
-      return onlyFills
+      return checksumsOnly
           ? cluster.beginFill()
-          : isDone() ? cluster.beginCheck() : cluster.beginResync();
+          : hasNothingToCopy() ? cluster.beginCheck() : cluster.beginResync();
     } finally {
       lock.lock();
       try {
-        waiting = null;
+        permitWaiter = null;
         var _ = Thread.interrupted(); // The main loop detects any request to stop.
       } finally {
         lock.unlock();
@@ -421,21 +425,21 @@ public final class SyncThread implements AutoCloseable {
   }
 
   private void copy(ResyncOrRebuildPass action) throws InterruptedException {
-    begin(action, action.name());
+    beginAction(action, action.name());
     String outcome = "interrupted";
     try (Closeable _ = array.checksums().work()::endTurn) {
       outcome = action.run() ? "done" : "interrupted";
     } catch (IOException e) {
       outcome = "failed: " + e.getMessage();
-      failed(action.name(), e);
+      logAndBackOff(action.name(), e);
     } finally {
-      end(action.name(), outcome);
+      endAction(action.name(), outcome);
     }
   }
 
   private void scrub(ScrubRequest request, ClusterPort.Permit permit) throws InterruptedException {
     ScrubAction action = request.action();
-    begin(action, action.name());
+    beginAction(action, action.name());
     String outcome = "interrupted";
     try {
       Optional<ScrubReport> report;
@@ -444,47 +448,47 @@ public final class SyncThread implements AutoCloseable {
       }
       if (report.isPresent()) {
         outcome = report.get().complete() ? "done" : "interrupted";
-        finished();
+        clearPendingScrub();
         request.result().complete(report.get());
       }
     } catch (IOException e) {
       outcome = "failed: " + e.getMessage();
       fail(request, e);
     } finally {
-      end(action.name(), outcome);
+      endAction(action.name(), outcome);
     }
   }
 
   private void fail(ScrubRequest request, IOException cause) {
-    finished();
+    clearPendingScrub();
     request.result().completeExceptionally(cause);
   }
 
-  private void finished() {
-    update(() -> {
-      requested = null;
+  private void clearPendingScrub() {
+    updateAndSignal(() -> {
+      pendingScrub = null;
       scrubCancelled = false;
     });
   }
 
-  private void begin(Action action, String name) {
-    update(() -> running = action);
+  private void beginAction(Action action, String name) {
+    updateAndSignal(() -> currentAction = action);
     array.happened(new ArrayEvent.SyncStarted(name));
   }
 
-  private void end(String name, String outcome) {
-    update(() -> running = null);
+  private void endAction(String name, String outcome) {
+    updateAndSignal(() -> currentAction = null);
     array.happened(new ArrayEvent.SyncFinished(name, outcome));
   }
 
-  private void failed(String what, IOException cause) {
+  private void logAndBackOff(String what, IOException cause) {
     LOG.log(Level.WARNING, "{0} of {1} failed: {2}", what, array.name(), cause.getMessage());
-    fill.pause();
-    backOffFor(RETRY_NANOS);
+    checksumAction.pause();
+    backOffFor(RETRY_DELAY_NANOS);
   }
 
   private void backOffFor(long nanos) {
-    update(() -> {
+    updateAndSignal(() -> {
       backingOff = true;
       retryAt = env.ticker().read() + nanos;
     });
@@ -537,16 +541,17 @@ public final class SyncThread implements AutoCloseable {
    * Returns the announcer through which an action informs other nodes of its resync windows. For an
    * array that is not shared, the announcer does nothing.
    */
-  ResyncWindowAnnouncer windows(ClusterPort.Permit permit, ResyncWindowAnnouncer.Lookahead course) {
+  ResyncWindowAnnouncer newWindowAnnouncer(
+      ClusterPort.Permit permit, ResyncWindowAnnouncer.Lookahead lookahead) {
     return cluster.isShared()
-        ? new ResyncWindowAnnouncer.Announced(permit, course, env)
+        ? new ResyncWindowAnnouncer.Clustered(permit, lookahead, env)
         : new ResyncWindowAnnouncer.None();
   }
 
   /** The number of ranges that are copied or compared in parallel. */
-  static final int PARALLEL = 4;
+  static final int PARALLELISM = 4;
 
-  static long sectors(List<SectorRange> ranges) {
+  static long totalSectors(List<SectorRange> ranges) {
     return ranges.stream().mapToLong(SectorRange::length).sum();
   }
 }

@@ -34,7 +34,7 @@ class ArrayCreationTest {
   private static boolean overwrite(List<SimDisk> disks, int failing) throws IOException {
     var writes = new AtomicInteger();
     for (SimDisk disk : disks) {
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.kind() == SimOperation.Kind.WRITE && writes.getAndIncrement() == failing) {
           throw new DeviceException(IoFailure.MEDIUM, "planted");
         }

@@ -26,7 +26,7 @@ public final class ArrayInternals {
   }
 
   public DiskWatchdog watch() {
-    return array.watch;
+    return array.watchdog;
   }
 
   public MemberSetManager members() {
@@ -34,11 +34,11 @@ public final class ArrayInternals {
   }
 
   public UnresponsiveDiskPolicy silent() {
-    return array.silent;
+    return array.unresponsivePolicy;
   }
 
   public ReadMemberSelector readers() {
-    return array.readers;
+    return array.readSelector;
   }
 
   public MemberIoQuiesceGate gate() {
@@ -46,11 +46,11 @@ public final class ArrayInternals {
   }
 
   public ResyncThreadCoordinator syncGate() {
-    return array.syncGate;
+    return array.resyncCoordinator;
   }
 
   public RangeLock ranges() {
-    return array.ranges;
+    return array.rangeLock;
   }
 
   public SuspendedWriteRanges suspended() {
@@ -62,7 +62,7 @@ public final class ArrayInternals {
   }
 
   public DiskIdentityMonitor expected() {
-    return array.expected;
+    return array.identityMonitor;
   }
 
   public ArrayChecksumManager checksums() {

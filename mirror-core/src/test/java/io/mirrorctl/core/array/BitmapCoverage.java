@@ -25,12 +25,12 @@ public final class BitmapCoverage {
   static void check(List<SimDisk> disks) throws IOException {
     AssemblyPlan plan = plan(disks);
     List<CandidateDisk> inSync =
-        plan.placed().stream()
-            .filter(AssemblyPlan.Placed::isInSync)
-            .map(AssemblyPlan.Placed::candidate)
+        plan.placements().stream()
+            .filter(AssemblyPlan.Placement::isInSync)
+            .map(AssemblyPlan.Placement::candidate)
             .toList();
     for (CandidateDisk one : inSync) {
-      for (AssemblyPlan.Placed other : plan.placed()) {
+      for (AssemblyPlan.Placement other : plan.placements()) {
         if (other.isInSync() || mayComeBackByBitmap(other, inSync)) {
           checkDifferencesAreDirty(one, other.candidate(), inSync);
         }
@@ -47,8 +47,8 @@ public final class BitmapCoverage {
     return AssemblyPlan.of(candidates, ArrayOptions.DEFAULT.withRun(true).withForce(true), true);
   }
 
-  private static boolean mayComeBackByBitmap(AssemblyPlan.Placed place, List<CandidateDisk> inSync)
-      throws IOException {
+  private static boolean mayComeBackByBitmap(
+      AssemblyPlan.Placement place, List<CandidateDisk> inSync) throws IOException {
     long cleared = 0;
     for (CandidateDisk candidate : inSync) {
       for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {

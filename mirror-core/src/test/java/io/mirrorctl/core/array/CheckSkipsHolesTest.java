@@ -49,7 +49,7 @@ class CheckSkipsHolesTest {
   }
 
   @Test
-  void whatOneMemberAloneHoldsIsFound() throws IOException {
+  void dataOnOnlyOneMemberIsReportedAsAMismatch() throws IOException {
     createArray(BitmapKind.INTERNAL, disks);
     long first = 3 * UNIT;
     long last = UNIT - 512;

@@ -95,9 +95,9 @@ public final class ChecksumBench {
   public static void fill(MirrorArray array) throws IOException {
     BackgroundChecksumUpdater work = array.checksums().work();
     work.beginTurn();
-    for (Optional<SectorRange> next = work.unfilled(0, 1);
+    for (Optional<SectorRange> next = work.nextRangeToCompute(0, 1);
         next.isPresent();
-        next = work.unfilled(next.get().end(), 1)) {
+        next = work.nextRangeToCompute(next.get().end(), 1)) {
       var _ = array.scrubbing().fill(next.get());
     }
     work.endTurn();

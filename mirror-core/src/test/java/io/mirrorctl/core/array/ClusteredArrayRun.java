@@ -169,7 +169,7 @@ final class ClusteredArrayRun {
   }
 
   private void read(TestNode node, int first, int count) throws IOException {
-    int[] least = oracle.beforeRead(first, count);
+    int[] least = oracle.minReadVersions(first, count);
     byte[] data;
     try {
       data = node.read(first * 512L, count * 512);
@@ -196,7 +196,7 @@ final class ClusteredArrayRun {
       } catch (IOException e) {
         assertExcused(node, e);
         if (membersFail) {
-          oracle.torn(sector);
+          oracle.onTornWrite(sector);
         }
       }
       awaitSilence(node);
@@ -398,7 +398,7 @@ final class ClusteredArrayRun {
     }
     for (TestNode node : cluster.nodes()) {
       assertThat(node.isDead()).as("%s", node).isFalse();
-      oracle.checkAfterProgramDied(node.read(0, oracle.sectors() * 512));
+      oracle.checkAfterCrash(node.read(0, oracle.sectors() * 512));
     }
     ClusteredArrayRig.assertEqual(disks);
     ClusteredArrayRig.assertClean(cluster, disks);

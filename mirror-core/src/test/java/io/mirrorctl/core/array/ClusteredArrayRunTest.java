@@ -16,7 +16,7 @@ class ClusteredArrayRunTest {
 
   /** A15. Corresponds to mdadm's test 01r1fail. */
   @Test
-  void nothingIsLostAndNoReadGoesBackWhateverNodesAndMembersDo() {
+  void noWriteIsLostAndReadsAreMonotonicUnderNodeAndMemberFaults() {
     runAll(Seeds.of(150));
   }
 

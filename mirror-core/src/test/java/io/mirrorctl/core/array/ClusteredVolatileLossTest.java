@@ -49,7 +49,7 @@ class ClusteredVolatileLossTest {
   }
 
   @Test
-  void aChangeThatFindsTheOnlyDiskRestartedIsMadeAllTheSame() throws Exception {
+  void aChangeSucceedsEvenIfTheOnlyDiskWasRestarted() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -64,7 +64,7 @@ class ClusteredVolatileLossTest {
   }
 
   @Test
-  void aLossThatOnlyAChangeOfAnotherNodeShowsIsMadeGoodBehindIt() throws Exception {
+  void aWriteLossDetectedDuringAnotherNodesChangeIsRepairedAfterwards() throws Exception {
     List<SimDisk> disks = clustered(3);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();

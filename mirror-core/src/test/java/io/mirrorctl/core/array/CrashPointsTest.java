@@ -29,22 +29,21 @@ class CrashPointsTest {
 
   @Tag("slow")
   @Test
-  void everyPromiseIsKeptAfterAPowerCutAtAnyPointOfTwoOperations() throws IOException {
+  void invariantsHoldAfterAPowerCutAtAnyPointOfTwoOperations() throws IOException {
     searchAll(BitmapKind.INTERNAL, 2);
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void everyPromiseIsKeptWhateverTheBitmap(BitmapKind kind) throws IOException {
+  void invariantsHoldWithEveryKindOfBitmap(BitmapKind kind) throws IOException {
     searchAll(kind, 1);
   }
 
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource
-  void everyPromiseIsKeptAfterAPowerCutAtAnyPointOfThreeOperations(BitmapKind kind)
-      throws IOException {
+  void invariantsHoldAfterAPowerCutAtAnyPointOfThreeOperations(BitmapKind kind) throws IOException {
     searchAll(kind, 3);
   }
 
@@ -61,7 +60,7 @@ class CrashPointsTest {
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource
-  void everyPromiseIsKeptWhileDisksComeAndGo(BitmapKind kind) throws IOException {
+  void invariantsHoldDuringMemberChanges(BitmapKind kind) throws IOException {
     search(
         kind,
         """
@@ -87,12 +86,12 @@ class CrashPointsTest {
 
   /** The members already record that a disk is a replacement, but that disk does not. */
   @Test
-  void anArrayThatLostPowerAsAReplacementBeganStartsByItself() throws IOException {
+  void anArrayStartsAutomaticallyAfterAPowerCutAtTheStartOfAReplacement() throws IOException {
     search(BitmapKind.CLUSTERED, "REPLACE_0");
   }
 
   @Test
-  void everyPromiseIsKeptAfterAPowerCutInAnUpdate() throws IOException {
+  void invariantsHoldAfterAPowerCutDuringAnUpdate() throws IOException {
     search(
         BitmapKind.INTERNAL,
         """
@@ -160,7 +159,7 @@ class CrashPointsTest {
 
   @Tag("slow")
   @Test
-  void aFlushLeftOutBeforeABitIsClearedIsFound() throws IOException {
+  void aMissingFlushBeforeABitIsClearedIsDetected() throws IOException {
     assertFound(
         "differ in chunk 0", CrashPointsTest::withoutFlush, Operation.WRITE_0, Operation.REST);
   }
@@ -183,7 +182,7 @@ class CrashPointsTest {
 
   @Tag("slow")
   @Test
-  void aSuperblockThatTheFirstMemberHasLaterThanTheSecondIsFound() throws IOException {
+  void aSuperblockThatIsNotDurableOnTheFirstMemberIsDetected() throws IOException {
     assertFound(
         "members in sync",
         onlyOn("disk0", notDurable(CrashPointsTest::isSuperblock)),
@@ -203,7 +202,7 @@ class CrashPointsTest {
 
   @Tag("slow")
   @Test
-  void aBitThatIsClearedWhileAMemberIsTakenBackIsFound() throws IOException {
+  void aBitClearedDuringAReAddIsDetected() throws IOException {
     AtomicBoolean filling = new AtomicBoolean();
     assertFound(
         "differ in chunk 0",

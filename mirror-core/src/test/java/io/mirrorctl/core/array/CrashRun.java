@@ -152,7 +152,7 @@ final class CrashRun {
                 false),
             Env.system())
         .write();
-    disks.forEach(disk -> disk.hook(_ -> countDown()));
+    disks.forEach(disk -> disk.setHook(_ -> countDown()));
     List<SimDisk> handles = List.copyOf(disks);
     Thread death = start(this::die);
     boolean early = random.nextInt(8) == 0; // Crash while the array is being assembled.
@@ -257,14 +257,14 @@ final class CrashRun {
       int first = FIRST + random.nextInt(COUNT / CLIENTS) * CLIENTS;
       switch (random.nextInt(12)) {
         case 0 -> {
-          int[] before = oracle.beforeFlush();
+          int[] before = oracle.versionsToFlush();
           mirror.flush();
-          oracle.flushed(before);
+          oracle.onFlushed(before);
         }
         case 1 -> change(mirror, first + number, true, random);
         case 2, 3, 4, 5 -> {
           int count = 1 + random.nextInt(8);
-          int[] least = oracle.beforeRead(first, count);
+          int[] least = oracle.minReadVersions(first, count);
           ByteBuffer data = ByteBuffer.allocate(count * 512);
           device(mirror, random).read(first * 512L, data);
           oracle.checkRead(first, data.array(), least);
@@ -284,7 +284,7 @@ final class CrashRun {
       device(mirror, random).write(first * 512L, oracle.issue(first, 8, false), WriteOption.NONE);
       oracle.acknowledge(first, 8, false);
     } else {
-      int[] least = oracle.beforeRead(first, 8);
+      int[] least = oracle.minReadVersions(first, 8);
       ByteBuffer data = ByteBuffer.allocate(8 * 512);
       device(mirror, random).read(first * 512L, data);
       oracle.checkRead(first, data.array(), least);
@@ -362,11 +362,11 @@ final class CrashRun {
       if (end == End.POWER) {
         disk.powerCut(random);
       } else {
-        disk.crashProgram(random);
+        disk.crashProcess(random);
       }
     }
     operationsLeft.set(Integer.MAX_VALUE);
-    disks.forEach(disk -> disk.hook(_ -> {}));
+    disks.forEach(disk -> disk.setHook(_ -> {}));
     dead.countDown();
     disks.replaceAll(SimDisk::reopen);
   }
@@ -387,7 +387,7 @@ final class CrashRun {
     if (end == End.PROGRAM && inSync.contains(disk)) {
       byte[] lost = ArrayRig.data(disk);
       for (SimDisk other : others) {
-        oracle.memberLost(lost, ArrayRig.data(other));
+        oracle.onMemberLost(lost, ArrayRig.data(other));
       }
     }
     disk.close();
@@ -418,7 +418,7 @@ final class CrashRun {
       if (end == End.POWER) {
         oracle.checkAfterPowerCut(data);
       } else {
-        oracle.checkAfterProgramDied(data);
+        oracle.checkAfterCrash(data);
       }
       for (SimDisk disk : disks) {
         if (ArrayRig.state(mirror, disk) instanceof MemberState.Faulty) {

@@ -39,14 +39,14 @@ class CrashTest {
   /** R24: a flush does not reach every member. */
   @ParameterizedTest
   @EnumSource
-  void everyPromiseIsKeptAfterACrashAtAnyMoment(CrashRun.End end) {
+  void invariantsHoldAfterACrashAtAnyMoment(CrashRun.End end) {
     runAll(Seeds.of(150), end);
   }
 
   /** I13 and I14, with concurrent client threads. */
   @ParameterizedTest
   @EnumSource
-  void noGoodDataAreCalledWrongBeforeOrAfterACrash(CrashRun.End end) {
+  void validDataIsNeverReportedAsCorruptBeforeOrAfterACrash(CrashRun.End end) {
     Seeds.of(16)
         .forEach(seed ->
             new CrashRun(seed, end, BitmapKind.INTERNAL, UnaryOperator.identity())
@@ -57,7 +57,7 @@ class CrashTest {
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource
-  void everyPromiseIsKeptAfterThousandsOfCrashes(CrashRun.End end) {
+  void invariantsHoldAfterThousandsOfCrashes(CrashRun.End end) {
     runAll(LongStream.range(1000, 21_000), end);
   }
 
@@ -100,14 +100,14 @@ class CrashTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void anOlderStateWithoutATraceIsNoticed(CrashRun.End end) {
+  void theOracleDetectsARolledBackDiskWithoutATrace(CrashRun.End end) {
     assertThat(complaintOfOlderDisk(end, _ -> RollbackDetectionCounter.NONE)).isPresent();
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void aCopyFromTheOlderStateIsNoticed(CrashRun.End end) {
+  void theOracleDetectsACopyFromARolledBackDisk(CrashRun.End end) {
     assertThat(
             complaintOfOlderDisk(
                 end,
@@ -134,7 +134,7 @@ class CrashTest {
   /** R24. */
   @Tag("slow")
   @Test
-  void aFlushThatIsLeftOutIsNoticed() {
+  void aMissingFlushIsDetected() {
     assertThat(
             complaint(
                 BitmapKind.INTERNAL, 100, disk -> new FlushDroppingDisk(disk, false, _ -> true)))
@@ -155,7 +155,7 @@ class CrashTest {
 
   @Tag("slow")
   @Test
-  void aDurableWriteThatIsNotIsNoticed() {
+  void aDurableWriteThatIsNotPersistedIsDetected() {
     assertThat(
             complaint(
                 BitmapKind.INTERNAL,

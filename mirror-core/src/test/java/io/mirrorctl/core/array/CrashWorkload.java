@@ -61,7 +61,7 @@ final class CrashWorkload {
   private final List<SimDisk> disks;
   private final List<BlockDevice> members = new ArrayList<>();
   private final SectorOracle oracle = new SectorOracle(CrashBench.SECTORS);
-  private final DiskLog log = new DiskLog(oracle::promised);
+  private final DiskLog log = new DiskLog(oracle::durableVersions);
   private final UnaryOperator<BlockDevice> planted;
   private MirrorArray array;
   private String failed;
@@ -187,9 +187,9 @@ final class CrashWorkload {
   }
 
   private void flush() throws IOException {
-    int[] acknowledged = oracle.beforeFlush();
+    int[] acknowledged = oracle.versionsToFlush();
     array.device().flush();
-    oracle.flushed(acknowledged);
+    oracle.onFlushed(acknowledged);
   }
 
   /**
@@ -201,7 +201,7 @@ final class CrashWorkload {
     CrashPoints points =
         new CrashPoints(
             before, (left, promised) -> powerBack.check(left, oracle, promised, !everFailed));
-    points.judge(log.entries(), lastBegan, oracle.promised());
+    points.judge(log.entries(), lastBegan, oracle.durableVersions());
     return points.cuts();
   }
 }

@@ -44,8 +44,8 @@ class EveryOperationFaultTest {
     "NO_SPACE, 1, INTERNAL, 0",
     "TIMEOUT, 3, NONE, 0"
   })
-  void soItIsWithAnyFailureAndBitmap(IoFailure failure, int times, BitmapKind kind, int target)
-      throws Exception {
+  void noDataIsLostWithAnyKindOfFailureAndBitmap(
+      IoFailure failure, int times, BitmapKind kind, int target) throws Exception {
     failEverywhere(failure, times, kind, target);
   }
 
@@ -68,7 +68,7 @@ class EveryOperationFaultTest {
     AtomicInteger count = new AtomicInteger();
     disks
         .get(target)
-        .hook(request -> {
+        .setHook(request -> {
           int number = count.incrementAndGet();
           if (number >= operation && number < operation + times) {
             throw new DeviceException(failure, "operation %d: %s".formatted(number, request));
@@ -81,7 +81,7 @@ class EveryOperationFaultTest {
       throw new AssertionError("operation %d of disk %d failed".formatted(operation, target), e);
     }
     boolean hit = count.get() >= operation;
-    disks.get(target).hook(_ -> {});
+    disks.get(target).setHook(_ -> {});
     disks = ArrayRig.reopen(disks);
     checkData(disks, oracle, operation);
     return hit;
@@ -139,14 +139,14 @@ class EveryOperationFaultTest {
   }
 
   private static void flush(LocalMirror mirror, SectorOracle oracle) throws IOException {
-    int[] before = oracle.beforeFlush();
+    int[] before = oracle.versionsToFlush();
     mirror.flush();
-    oracle.flushed(before);
+    oracle.onFlushed(before);
   }
 
   private static void read(BlockDevice device, SectorOracle oracle, int first, int count)
       throws IOException {
-    int[] least = oracle.beforeRead(first, count);
+    int[] least = oracle.minReadVersions(first, count);
     ByteBuffer data = ByteBuffer.allocate(count * 512);
     device.read(first * 512L, data);
     oracle.checkRead(first, data.array(), least);
@@ -156,7 +156,7 @@ class EveryOperationFaultTest {
       throws IOException {
     try (LocalMirror mirror = ArrayRig.assemble(OPTIONS, disks)) {
       byte[] data = ArrayRig.read(mirror, 0, oracle.sectors() * 512);
-      oracle.checkAfterProgramDied(data);
+      oracle.checkAfterCrash(data);
       for (SimDisk disk : disks) {
         if (ArrayRig.state(mirror, disk) instanceof MemberState.Faulty) {
           mirror.array().members().reAdd(disk.name());

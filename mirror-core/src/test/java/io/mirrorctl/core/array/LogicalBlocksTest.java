@@ -38,7 +38,7 @@ class LogicalBlocksTest {
 
   @ParameterizedTest
   @ValueSource(ints = {0, 512, 4096})
-  void whatIsRecordedStaysAndNewMembersGetIt(int bytes) throws Exception {
+  void theRecordedBlockSizeIsPreservedAndNewMembersInheritIt(int bytes) throws Exception {
     List<SimDisk> disks = arrayOf(bytes);
     SimDisk added = new SimDisk("added", DISK_BYTES);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
@@ -55,7 +55,7 @@ class LogicalBlocksTest {
   }
 
   @Test
-  void aMemberThatDoesNotRecordItDoesNotTakeItFromTheArray() throws Exception {
+  void theBlockSizeIsPreservedIfOneMemberDoesNotRecordIt() throws Exception {
     List<SimDisk> disks = arrayOf(4096);
     rewrite(disks.getFirst(), s -> s.logicalBlockSize(0));
     ArrayRig.assemble(disks).close();
@@ -77,7 +77,7 @@ class LogicalBlocksTest {
   }
 
   @Test
-  void theirSizeChangesWhenTheArrayIsStopped() throws Exception {
+  void aBlockSizeChangeTakesEffectWhenTheArrayStops() throws Exception {
     List<SimDisk> disks = arrayOf(512);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       mirror.array().changeLogicalBlockSizeAtStop(4096);
@@ -97,7 +97,7 @@ class LogicalBlocksTest {
   }
 
   @Test
-  void aNewArrayHasThoseItWasMadeWith() throws Exception {
+  void aNewArrayHasTheRequestedBlockSize() throws Exception {
     List<SimDisk> disks =
         List.of(new SimDisk("a", DISK_BYTES - 1024), new SimDisk("b", DISK_BYTES));
     ArrayCreation.plan(creation(disks, 4096), Env.system()).write();
@@ -142,7 +142,7 @@ class LogicalBlocksTest {
   }
 
   @Test
-  void aDiskWithLargerSectorsIsTakenWhereBlocksAreAsLarge() throws Exception {
+  void aDiskWithLargerSectorsIsAcceptedIfTheyMatchTheBlockSize() throws Exception {
     SimDisk large = new SimDisk("large", DISK_BYTES, 4096);
     List<SimDisk> disks = arrayOf(4096);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
@@ -155,7 +155,7 @@ class LogicalBlocksTest {
   }
 
   @Test
-  void aClusteredArrayWithSmallerBlocksHasNoMemberWithLargerSectors() throws Exception {
+  void aClusteredArrayRejectsAMemberWhoseSectorsExceedItsBlockSize() throws Exception {
     List<SimDisk> disks = disks(1);
     disks.add(new SimDisk("large", DISK_BYTES, 4096));
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);

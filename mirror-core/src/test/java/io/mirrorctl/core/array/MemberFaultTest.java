@@ -86,7 +86,7 @@ class MemberFaultTest {
   }
 
   @Test
-  void bothMembersMayBeBadAtDifferentPlacesOfOneRead() throws Exception {
+  void aReadSucceedsIfBothMembersHaveDifferentBadSectors() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4 * MIB);
@@ -109,7 +109,7 @@ class MemberFaultTest {
    * reached a member.
    */
   @Test
-  void anUpdateIsWorkedOutOnceWhateverMembersDo() throws Exception {
+  void anUpdateIsComputedOnceEvenIfAMemberFails() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4096);
@@ -170,7 +170,7 @@ class MemberFaultTest {
   }
 
   @Test
-  void whatNoMemberCanReadIsAnErrorForTheClientAndNobodyIsFailed() throws Exception {
+  void aReadErrorOnAllMembersReachesTheClientAndFailsNoMember() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, MIB);
@@ -221,7 +221,7 @@ class MemberFaultTest {
   }
 
   @Test
-  void aWriteThatNoMemberTakesIsTheClientsErrorAndItsChunkIsMadeEqualAgain() throws Exception {
+  void aWriteErrorOnAllMembersReachesTheClientAndItsChunkIsResynced() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -311,7 +311,7 @@ class MemberFaultTest {
   }
 
   @Test
-  void aBitmapThatNoMemberTakesFailsTheWriteBeforeAnyDataIsWritten() throws Exception {
+  void aBitmapWriteErrorOnAllMembersFailsTheWriteBeforeAnyDataIsWritten() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       for (SimDisk disk : disks) {
@@ -357,7 +357,7 @@ class MemberFaultTest {
   // ---- superblocks
 
   @Test
-  void aChangeThatFailsHalfWayIsTakenBackWithHigherEvents() throws Exception {
+  void aPartlyFailedChangeIsRolledBackWithAHigherEventCount() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk added = new SimDisk("added", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = assemble(disks)) {
@@ -387,7 +387,7 @@ class MemberFaultTest {
       AtomicInteger interrupts = new AtomicInteger();
       var client = new AtomicReference<Thread>();
       for (SimDisk disk : disks) {
-        disk.hook(_ -> {
+        disk.setHook(_ -> {
           Thread caller = client.get();
           if (caller != null && interrupts.incrementAndGet() % 3 == 1) {
             caller.interrupt();
@@ -409,7 +409,7 @@ class MemberFaultTest {
       }
       assertThat(interrupts.get()).isGreaterThan(4);
       inSync(mirror, disks.get(0), disks.get(1));
-      disks.forEach(disk -> disk.hook(_ -> {}));
+      disks.forEach(disk -> disk.setHook(_ -> {}));
       assertThat(read(mirror, 0, 8192)).startsWith(bytes(2, 4096)).endsWith(bytes(3, 4096));
     }
   }
@@ -427,7 +427,7 @@ class MemberFaultTest {
   }
 
   @Test
-  void aThreadThatIsInterruptedAllTheTimeHarmsNobody() throws Exception {
+  void constantInterruptsFailNoMember() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       AtomicBoolean done = new AtomicBoolean();
@@ -502,7 +502,7 @@ class MemberFaultTest {
       SimDisk added = new SimDisk("disk2", ArrayRig.DISK_BYTES);
       assertThatThrownBy(() -> mirror.array().members().add(added, false))
           .isInstanceOf(IOException.class);
-      disks.forEach(disk -> disk.crashProgram(new Random(1)));
+      disks.forEach(disk -> disk.crashProcess(new Random(1)));
     } catch (IOException e) {
       // The process has died.
     }

@@ -28,7 +28,7 @@ class MirrorArrayTest {
 
   @ParameterizedTest
   @EnumSource(value = BitmapKind.class)
-  void whatIsWrittenIsOnAllMembersAndReadBackAfterARestart(BitmapKind kind) throws Exception {
+  void writesReachAllMembersAndSurviveARestart(BitmapKind kind) throws Exception {
     List<SimDisk> disks = disks(3);
     createArray(kind, disks);
     ArrayOptions options = ArrayOptions.DEFAULT.withForce(kind == BitmapKind.CLUSTERED);
@@ -48,7 +48,7 @@ class MirrorArrayTest {
   }
 
   @Test
-  void aNewArrayThatIsNotAssumedCleanIsMadeEqual() throws Exception {
+  void aNewArrayIsResyncedUnlessAssumedClean() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.INTERNAL, false, disks, List.of());
     long data = superblock(disks.get(0)).dataOffset() * 512;

@@ -71,7 +71,7 @@ class MirrorRegressionTest {
     private final AtomicInteger count = new AtomicInteger();
 
     Held(SimDisk disk, SectorRange range) {
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.changes(range) && count.getAndIncrement() == 0) {
           reached.countDown();
           await(go);
@@ -248,7 +248,7 @@ class MirrorRegressionTest {
 
   /** R4: losing or gaining a member moves reads between members that differ. */
   @Test
-  void theLossOfAMemberMovesOnlyWhatWasReadFromIt() throws Exception {
+  void aMemberFailureRedirectsOnlyTheReadsOfThatMember() throws Exception {
     List<SimDisk> disks = newDisks(3);
     try (LocalMirror mirror = assemble(disks)) {
       int[] before = readers(mirror, disks);
@@ -304,7 +304,7 @@ class MirrorRegressionTest {
       first.get();
       second.get();
       assertThat(read(mirror, 0, 6144)).startsWith(bytes(1, 2048)).endsWith(bytes(2, 4096));
-      disks.get(2).hook(_ -> {});
+      disks.get(2).setHook(_ -> {});
       if (state(mirror, disks.get(1)) instanceof MemberState.Faulty) {
         mirror.array().members().reAdd("disk1");
       }

@@ -36,7 +36,7 @@ public final class NodeDisk implements VolatileCacheDevice {
   private volatile long sizeBytes;
   private volatile boolean remote;
   private volatile boolean hurried;
-  private volatile @Nullable Admission admission;
+  private volatile @Nullable ConnectionCheck admission;
 
   /**
    * Creates a path.
@@ -79,7 +79,7 @@ public final class NodeDisk implements VolatileCacheDevice {
   }
 
   @Override
-  public void setAdmission(Admission next) {
+  public void setConnectionCheck(ConnectionCheck next) {
     admission = next;
   }
 

@@ -57,7 +57,8 @@ final class PowerCutRecoveryChecker {
   void check(List<DiskImage> images, SectorOracle oracle, int[] promised, boolean whole)
       throws IOException {
     outcomes++;
-    HashCode due = Hashing.murmur3_128().hashString(oracle.accepted(promised) + " " + whole, UTF_8);
+    HashCode due =
+        Hashing.murmur3_128().hashString(oracle.describeAccepted(promised) + " " + whole, UTF_8);
     List<HashCode> prints = images.stream().map(DiskImage::fingerprint).toList();
     if (!seen.add(Hashing.combineOrdered(Iterables.concat(prints, List.of(due))))) {
       return;
@@ -69,14 +70,14 @@ final class PowerCutRecoveryChecker {
             disks,
             ArrayOptions.DEFAULT.withRun(true).withForce(true),
             ClusterPort.singleNode(),
-            DiskWatchdog.withoutLimit());
+            DiskWatchdog.withoutTimeout());
     assertThat(assembly.isBitmapLost()).as("the bitmap cannot be used").isFalse();
     if (kind != BitmapKind.NONE) {
       BitmapCoverage.check(disks);
     }
     List<String> inSync =
-        assembly.plan().placed().stream()
-            .filter(AssemblyPlan.Placed::isInSync)
+        assembly.plan().placements().stream()
+            .filter(AssemblyPlan.Placement::isInSync)
             .map(place -> place.candidate().disk())
             .toList();
     if (whole && disks.size() == 2) { // A third disk may have partially replaced a member.

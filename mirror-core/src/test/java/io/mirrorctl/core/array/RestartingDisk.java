@@ -23,7 +23,7 @@ public final class RestartingDisk implements VolatileCacheDevice {
   private final String name;
   private SimDisk disk;
   private boolean lost;
-  private @Nullable Admission admission;
+  private @Nullable ConnectionCheck admission;
   private @Nullable IOException refusal;
 
   public RestartingDisk(SimDisk disk) {
@@ -33,7 +33,7 @@ public final class RestartingDisk implements VolatileCacheDevice {
 
   /** Restarts the server with the given disk. */
   public void serves(SimDisk next) {
-    Admission by;
+    ConnectionCheck by;
     synchronized (this) {
       disk = next;
       refusal = new IOException("it is not checked yet");
@@ -51,7 +51,7 @@ public final class RestartingDisk implements VolatileCacheDevice {
   }
 
   @Override
-  public synchronized void setAdmission(Admission next) {
+  public synchronized void setConnectionCheck(ConnectionCheck next) {
     admission = next;
   }
 

@@ -32,7 +32,7 @@ class ResumedCheckTest {
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       var _ =
           once(
-              disks.getFirst()::hook,
+              disks.getFirst()::setHook,
               operation -> operation.offset() == data,
               mirror.sync()::cancelScrub);
       assertThat(mirror.sync().scrubFrom(0, new Correction.Off()).join().complete()).isFalse();

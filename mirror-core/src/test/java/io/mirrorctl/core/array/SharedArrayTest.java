@@ -45,7 +45,7 @@ class SharedArrayTest {
    * must not be replayed later.
    */
   @Test
-  void theSuperblocksNoLongerSayThatAtomicWritesAreKept() throws Exception {
+  void joiningClearsTheRedoFlagInTheSuperblocks() throws Exception {
     List<SimDisk> disks = clustered(2);
     for (SimDisk disk : disks) {
       ArrayRig.rewrite(disk, superblock -> superblock.keepsRedo(true));
@@ -59,7 +59,7 @@ class SharedArrayTest {
   }
 
   @Test
-  void whatOneNodeWroteAnotherReads() throws Exception {
+  void aWriteIsVisibleOnAnotherNode() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -142,7 +142,7 @@ class SharedArrayTest {
 
   /** R3: no node reads the failed member after the write that failed it has returned. */
   @Test
-  void aReadNeverGoesBackWhenAMemberFails() throws Exception {
+  void readsStayMonotonicWhenAMemberFails() throws Exception {
     for (int round = 0; round < 20; round++) {
       List<SimDisk> disks = clustered(3);
       try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -236,7 +236,7 @@ class SharedArrayTest {
    * the drained window. Without the first alone, this test still passes.
    */
   @Test
-  void aDegradedWriteInFlightIsOverBeforeTheMemberComesBack() throws Exception {
+  void aDegradedWriteInFlightCompletesBeforeTheMemberIsReAdded() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -259,7 +259,7 @@ class SharedArrayTest {
 
   /** R19: the bitmap that a member had when it was excluded is meaningless. */
   @Test
-  void aMemberThatComesBackHasTheSlotsOfAllNodes() throws Exception {
+  void aReAddedMemberHasTheSlotsOfAllNodes() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();

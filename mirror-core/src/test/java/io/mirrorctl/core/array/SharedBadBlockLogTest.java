@@ -33,7 +33,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedBadBlockLogTest {
   @Test
-  void aDiskThatWasAwayStillHasWhatWasBadOnTheOtherUnlessItsChunkWasWritten() throws Exception {
+  void aReAddedDiskSuppliesTheOtherDisksBadBlocksUnlessTheirChunkWasWritten() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     spoil(disks.get(0), 5L * CHUNK, PIECE);
@@ -85,7 +85,7 @@ class SharedBadBlockLogTest {
   }
 
   @Test
-  void aWriteThatWouldSplitARangeOfAFullLogHoldsNoNodeUp() throws Exception {
+  void aWriteThatWouldSplitARangeOfAFullLogChangesNoMetadata() throws Exception {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
     List<SectorRange> all = new ArrayList<>();
@@ -133,7 +133,7 @@ class SharedBadBlockLogTest {
 
   /** The power may fail before the superblock that points to the new log is written. */
   @Test
-  void theLogBeforeStaysWhole() throws Exception {
+  void writingANewLogLeavesThePreviousOneIntact() throws Exception {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
     spoil(bad, 0, 4L << 20);
@@ -158,7 +158,7 @@ class SharedBadBlockLogTest {
    * data.
    */
   @Test
-  void whatTheOthersLostInTheSameChangeIsNotLogged() throws Exception {
+  void aBadRangeIsNotLoggedIfTheOtherMembersFailInTheSameChange() throws Exception {
     List<SimDisk> disks = withLogs(2);
     long offset = 3L << 20;
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -181,7 +181,7 @@ class SharedBadBlockLogTest {
 
   /** The in-flight writes of a node that was declared dead may arrive late. */
   @Test
-  void whatCameLateOverALogIsWrittenAnewWithTheSuperblocks() throws Exception {
+  void aLogOverwrittenByALateWriteIsRewrittenWithTheSuperblocks() throws Exception {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
     spoil(bad, 0, PIECE);
@@ -206,7 +206,7 @@ class SharedBadBlockLogTest {
   }
 
   @Test
-  void aDiskThatComesBackStillLacksWhatIsInItsLog() throws Exception {
+  void aReAddedDiskKeepsItsBadBlockLog() throws Exception {
     List<SimDisk> disks = withLogs(2);
     for (int unit = 0; unit < 4; unit++) {
       long offset = (long) unit << 20;
@@ -233,7 +233,7 @@ class SharedBadBlockLogTest {
 
   /** Without a cluster, the log behaves as in Linux: a sector that is written is good again. */
   @Test
-  void theLogStaysWhenTheArrayLosesItsBitmapAndNoOtherOneTakesItsPlace() throws Exception {
+  void theLogSurvivesBitmapRemovalAndPreventsBitmapReplacement() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {
@@ -256,7 +256,7 @@ class SharedBadBlockLogTest {
   }
 
   @Test
-  void withoutALogTheDiskIsFailedAsByLinux() throws Exception {
+  void withoutALogAWriteErrorFailsTheDiskAsInLinux() throws Exception {
     List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     spoil(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {

@@ -59,7 +59,7 @@ class SharedBadBlocksTest {
 
   /** Covers both the read units that this disk serves and other units. */
   @Test
-  void whatADiskDoesNotTakeNoNodeReadsFromIt() throws Exception {
+  void noNodeReadsARangeFromADiskThatFailedToWriteIt() throws Exception {
     for (int unit = 0; unit < 6; unit++) {
       List<SimDisk> disks = withLogs(2);
       SimDisk bad = disks.get(0);
@@ -136,7 +136,7 @@ class SharedBadBlocksTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void whereverItsWriterDiesAllReadTheSame(boolean powerGoes) throws Exception {
+  void allNodesReadTheSameDataAfterTheWriterDiesAtAnyStep(boolean powerGoes) throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = withLogs(2);
@@ -182,7 +182,7 @@ class SharedBadBlocksTest {
   }
 
   @Test
-  void aRepairTakesOutWhatTheDiskKeepsAgainAndAllNodesReadItThere() throws Exception {
+  void aRepairClearsBadBlocksThatAreWritableAgainOnAllNodes() throws Exception {
     List<SimDisk> disks = withLogs(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -221,7 +221,7 @@ class SharedBadBlocksTest {
   }
 
   @Test
-  void aPlaceThatIsBadOnAllIsAnErrorForItsClientAndFailsNobody() throws Exception {
+  void aRangeThatIsBadOnAllDisksFailsTheWriteButNoMember() throws Exception {
     List<SimDisk> disks = withLogs(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -248,7 +248,7 @@ class SharedBadBlocksTest {
    * again, it would fail forever.
    */
   @Test
-  void copyingComesToItsEndWhereNoDiskTakesTheData() throws Exception {
+  void aResyncCompletesEvenIfARangeIsUnwritableOnAllDisks() throws Exception {
     for (int unit = 0; unit < 4; unit++) {
       List<SimDisk> disks = withLogs(2);
       long offset = (long) unit << 20;
@@ -272,7 +272,7 @@ class SharedBadBlocksTest {
    * together with the next sector.
    */
   @Test
-  void wholePiecesAreBad() throws Exception {
+  void badRangesAreRoundedToWholePieces() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), PIECE, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -283,7 +283,7 @@ class SharedBadBlocksTest {
 
   /** If two disks each accept part of a write, the parts must cover the whole write. */
   @Test
-  void eachOfTwoDisksMayHaveABadPlaceInOneWrite() throws Exception {
+  void aWriteSucceedsIfTwoDisksHaveDifferentBadRanges() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     spoil(disks.get(1), 5 * PIECE, PIECE);
@@ -300,7 +300,7 @@ class SharedBadBlocksTest {
 
   /** One range of the remaining disk is unreadable, and the other ranges are saved. */
   @Test
-  void aNewDiskIsFilledButForWhatNobodyHasAndTheOperatorSaysWhatCountsThere() throws Exception {
+  void aRebuildLogsLostRangesAsBadUntilTheOperatorRepairsThem() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -330,7 +330,7 @@ class SharedBadBlocksTest {
 
   /** The range would have to be known as bad before the disk holds any data. */
   @Test
-  void aDiskThatIsBeingFilledIsFailedAndOneThatIsAddedHasALogToo() throws Exception {
+  void aWriteErrorFailsAnAddedDiskDuringItsRebuildButIsLoggedAfterwards() throws Exception {
     List<SimDisk> disks = withLogs(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -392,7 +392,7 @@ class SharedBadBlocksTest {
 
   /** The data was on no other disk, and may have been lost with this disk. */
   @Test
-  void aWriteIsNotAcknowledgedThatOnlyALostDiskHad() throws Exception {
+  void aWriteThatReachedOnlyAFailedDiskIsNotAcknowledged() throws Exception {
     List<SimDisk> disks = withLogs(3);
     spoil(disks.get(0), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {
@@ -407,7 +407,7 @@ class SharedBadBlocksTest {
 
   /** The flush would guarantee data that only this disk has received. */
   @Test
-  void aFlushTellsThatTheOnlyDiskThatHadAPlaceMayHaveLostIt() throws Exception {
+  void aFlushFailsIfTheOnlyCopyOfARangeMayHaveBeenLost() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     List<RestartingDisk> served = disks.stream().map(RestartingDisk::new).toList();
@@ -423,7 +423,7 @@ class SharedBadBlocksTest {
 
   /** A permanently bad range does not prevent the adjacent sectors from being checked. */
   @Test
-  void aRepairComparesWhatLiesBesideABadPlace() throws Exception {
+  void aRepairComparesTheSectorsNextToABadRange() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -442,7 +442,7 @@ class SharedBadBlocksTest {
   }
 
   @Test
-  void aNodeThatHasSuchAnArrayForItselfDoesTheSame() throws Exception {
+  void aStandaloneNodeAlsoLogsTheBadBlocksOfAClusteredArray() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(1), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {

@@ -63,7 +63,7 @@ class SharedCrashTest {
    * without it.
    */
   @Test
-  void whatWasReadBeforeADeathIsReadAfterIt() throws Exception {
+  void aTakeoverPreservesDataThatWasAlreadyRead() throws Exception {
     for (int without = 0; without < 2; without++) {
       for (int unit = 0; unit < 6; unit++) {
         List<SimDisk> disks = clustered(2);
@@ -113,7 +113,7 @@ class SharedCrashTest {
    * slots, one is overwritten before it was read. T3: one of the chunks is the first.
    */
   @Test
-  void oneNodeThatAssemblesCopiesWhatAllTheDeadLeft() throws Exception {
+  void theAssemblingNodeResyncsTheDirtyChunksOfAllDeadNodes() throws Exception {
     for (int without = 0; without < 2; without++) {
       List<SimDisk> disks = clustered(2);
       InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
@@ -137,7 +137,7 @@ class SharedCrashTest {
 
   /** T3: bit 0 is mistaken for "none". T10: only chunk 0 is dirty, and nothing is resynced. */
   @Test
-  void alsoTheFirstChunkAloneIsTakenOver() throws Exception {
+  void aSlotWithOnlyChunkZeroDirtyIsTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();
@@ -187,7 +187,7 @@ class SharedCrashTest {
 
   /** R17: this also holds if all nodes die during a takeover. */
   @Test
-  void aTakeoverThatNobodyEndedIsDoneByTheNextNode() throws Exception {
+  void theNextNodeCompletesAnInterruptedTakeover() throws Exception {
     for (int operations = 1; operations <= 30; operations++) {
       List<SimDisk> disks = clustered(2);
       InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
@@ -294,7 +294,7 @@ class SharedCrashTest {
 
   /** Otherwise the node that takes over its slot misses those bits. */
   @Test
-  void aMemberThatANodeGaveUpAndThatStaysAllTheSameGetsTheBitsSetMeanwhile() throws Exception {
+  void aMemberThatStaysInSyncAfterALocalFailureGetsTheBitsThatItMissed() throws Exception {
     List<SimDisk> disks = clustered(3);
     try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();

@@ -82,7 +82,7 @@ class SharedLostSectorsTest {
   }
 
   private static BadBlockLog both(SimDisk disk) throws IOException {
-    return at(disk, FIRST, SECTOR).with(at(disk, SECOND, SECTOR));
+    return at(disk, FIRST, SECTOR).union(at(disk, SECOND, SECTOR));
   }
 
   private static void assertHasAllBut(TestNode node, Long... lost) throws IOException {
@@ -100,7 +100,7 @@ class SharedLostSectorsTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void allThatCanBeReadIsCopiedAndAllNodesKnowTheRestAlsoAfterARestart(boolean madeWithLogs)
+  void readableDataIsCopiedAndAllNodesKnowTheLostSectorsEvenAfterARestart(boolean madeWithLogs)
       throws Exception {
     degrade(madeWithLogs ? SharedBadBlocksTest.withLogs(2) : ClusteredArrayRig.clustered(2));
     fill(fresh);
@@ -132,7 +132,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aDiskThatWasAwayGetsWhatWasRestoredMeanwhile() throws Exception {
+  void aReAddedDiskGetsTheSectorsRestoredWhileItWasFaulty() throws Exception {
     rescue();
     one.array().members().fail(fresh.name());
     one.write(FIRST, 7, SECTOR);
@@ -144,7 +144,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aLogThatIsEmptyGoesAndADiskThatRefusesAWriteIsFailedAgain() throws Exception {
+  void anEmptyLogIsRemovedAndWriteErrorsFailTheDiskAgain() throws Exception {
     rescue();
     one.write(0, 8, CHUNK);
     two.write(SECOND, 8, CHUNK);
@@ -156,7 +156,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aDiskWithLostSectorsFillsTheNextOneAndPassesOnNoLogWithoutThem() throws Exception {
+  void aRebuiltDiskInheritsTheLostSectorsButASpareGetsNoLog() throws Exception {
     rescue();
     one.fail(0);
     one.array().members().remove(sick.name());
@@ -174,7 +174,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aDiskWithLargerSectorsLacksWholeOnes() throws Exception {
+  void lostRangesAreRoundedToTheSectorSizeOfTheNewDisk() throws Exception {
     rescue();
     one.fail(0);
     one.array().members().remove(sick.name());
@@ -187,7 +187,7 @@ class SharedLostSectorsTest {
     two = cluster.join();
     SimDisk large = cluster.bring(new SimDisk("large", ArrayRig.DISK_BYTES, 4096));
     fill(large);
-    assertThat(logged(large)).isEqualTo(at(large, 0, 4096).with(at(large, SECOND, 4096)));
+    assertThat(logged(large)).isEqualTo(at(large, 0, 4096).union(at(large, SECOND, 4096)));
     two.write(0, 8, 4096);
     two.fail(0);
     assertThat(two.read(0, 4096)).isEqualTo(bytes(8, 4096));
@@ -195,7 +195,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aCheckGoesOnAndARepairBringsBackWhatCanBeReadAgain() throws Exception {
+  void aCheckSkipsLostSectorsAndARepairRecoversThoseThatAreReadableAgain() throws Exception {
     rescue();
     var report = two.sync().scrub(new Scrubbing.Correction.Off());
     assertThat(report.get(TestTimeout.SECONDS, TimeUnit.SECONDS).mismatches()).isEmpty();
@@ -209,7 +209,7 @@ class SharedLostSectorsTest {
   }
 
   @Test
-  void aTakeoverMakesTheRestOfAChunkEqual() throws Exception {
+  void aTakeoverResyncsTheRestOfAChunkWithLostSectors() throws Exception {
     rescue();
     one.write(0, 7, SECTOR);
     one.die("killed");
@@ -223,7 +223,8 @@ class SharedLostSectorsTest {
   /** A read of the sector must never return whatever the new disk happened to hold. */
   @ParameterizedTest
   @ValueSource(strings = {"held itself", "held 1", "committed", "settled 1", "resumed 1"})
-  void anotherNodeGoesOnIfTheCopyingOneDiesWhileItLogs(String step) throws Exception {
+  void anotherNodeContinuesTheRebuildIfANodeDiesWhileLoggingLostSectors(String step)
+      throws Exception {
     degrade(ClusteredArrayRig.clustered(2));
     two.sync().close();
     one.add(fresh);
@@ -244,7 +245,7 @@ class SharedLostSectorsTest {
    * new data.
    */
   @Test
-  void aPowerCutDuringAWriteOverALostSectorShowsNoOtherData() throws Exception {
+  void aPowerCutDuringAWriteLeavesALostSectorEitherLostOrWritten() throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       rescue();

@@ -19,7 +19,7 @@ public final class StuckDisk implements AutoCloseable {
    */
   public StuckDisk(SimDisk disk, Predicate<SimOperation> which) {
     this.disk = disk;
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (which.test(operation)) {
         stuck.incrementAndGet();
         try {
@@ -44,7 +44,7 @@ public final class StuckDisk implements AutoCloseable {
 
   /** Releases the blocked operations. Later operations run normally. */
   public void answer() {
-    disk.hook(_ -> {});
+    disk.setHook(_ -> {});
     end.countDown();
   }
 

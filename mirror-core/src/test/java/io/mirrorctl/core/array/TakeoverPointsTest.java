@@ -60,13 +60,13 @@ class TakeoverPointsTest {
 
   @Tag("slow")
   @Test
-  void everyPromiseIsKeptWhenBothLosePower() throws Exception {
+  void invariantsHoldWhenBothNodesLosePower() throws Exception {
     cutPowerEverywhere(1);
   }
 
   @Tag("slow")
   @Test
-  void everyPromiseIsKeptWhenBothLosePowerWhileBothWrite() throws Exception {
+  void invariantsHoldWhenBothNodesLosePowerWhileWriting() throws Exception {
     PowerCutRecoveryChecker powerBack = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
     long cuts = TakeoverRun.cutPowerWhileBothWrite(TakeoverRun.created(), powerBack);
     System.out.printf(
@@ -82,7 +82,7 @@ class TakeoverPointsTest {
 
   @Tag("nightly")
   @Test
-  void everyPromiseIsKeptWhenBothLosePowerAfterAnyTwoOperations() throws Exception {
+  void invariantsHoldWhenBothNodesLosePowerAfterAnyTwoOperations() throws Exception {
     cutPowerEverywhere(2);
   }
 
@@ -104,7 +104,7 @@ class TakeoverPointsTest {
 
   @Tag("slow")
   @Test
-  void bitsThatNobodyTakesOverAreFound() throws Exception {
+  void aTakeoverThatIgnoresTheDeadNodesBitsIsDetected() throws Exception {
     List<DiskImage> created = TakeoverRun.created();
     assertThatThrownBy(() ->
             TakeoverRun.killAtEveryPoint(

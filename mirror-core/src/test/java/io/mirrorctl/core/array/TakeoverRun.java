@@ -47,7 +47,7 @@ final class TakeoverRun {
   private final List<SimDisk> disks = new ArrayList<>();
   private final List<DisconnectingDisk> ways = new ArrayList<>();
   private final SectorOracle oracle = new SectorOracle(CrashBench.SECTORS);
-  private final DiskLog log = new DiskLog(oracle::promised);
+  private final DiskLog log = new DiskLog(oracle::durableVersions);
   private final InProcessTestCluster cluster;
   private final TestNode dying;
   private final TestNode other;
@@ -222,7 +222,7 @@ final class TakeoverRun {
     BitmapCoverage.check(disks);
     cluster.bury(dying);
     byte[] data = CrashBench.read(other.array());
-    oracle.checkAfterProgramDied(data);
+    oracle.checkAfterCrash(data);
     for (int disk = 0; disk < disks.size(); disk++) {
       if (other.state(disk) instanceof MemberState.Faulty) {
         other.reAdd(disk);
@@ -259,7 +259,7 @@ final class TakeoverRun {
             images,
             (left, promised) -> powerBack.check(left, run.oracle, promised, run.failed < 0));
     try {
-      points.judge(run.log.entries(), run.lastBegan, run.oracle.promised());
+      points.judge(run.log.entries(), run.lastBegan, run.oracle.durableVersions());
     } catch (AssertionError | Exception e) {
       throw new AssertionError("after %s: %s".formatted(operations, e.getMessage()), e);
     }
@@ -275,7 +275,7 @@ final class TakeoverRun {
             List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
             UnaryOperator.identity());
     int begun = run.log.step();
-    int[] promised = run.oracle.promised();
+    int[] promised = run.oracle.durableVersions();
     run.write(run.dying, 0);
     run.write(run.other, 1);
     Map<Boolean, List<DiskLog.Entry>> log =

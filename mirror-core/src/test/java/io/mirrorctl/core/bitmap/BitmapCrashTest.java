@@ -43,7 +43,7 @@ class BitmapCrashTest {
   }
 
   @Test
-  void theModelSeesEverythingThatMatters() {
+  void theModelCoversEveryRelevantEvent() {
     Multiset<String> happened = HashMultiset.create();
     for (long seed = 0; seed < RUNS; seed++) {
       ModelArray array = new ModelArray(seed);

@@ -141,7 +141,7 @@ class BitmapInterleavingsTest {
       var write =
           new BitmapWaiter() {
             @Override
-            public void marked(Batch next) {
+            public void onMarked(Batch next) {
               durableAtBeginning = onDisk;
               unflushed |= 3;
               DeterministicScheduler.point();
@@ -151,11 +151,11 @@ class BitmapInterleavingsTest {
             }
 
             @Override
-            public void unmarked() {
+            public void onMarkFailed() {
               throw new AssertionError("no page fails here");
             }
           };
-      if (bitmap.startFirstWrite(BOTH, batch, write)) {
+      if (bitmap.tryStartWriteAsync(BOTH, batch, write)) {
         batch.submit();
       } else {
         write(bitmap, BOTH, 3);
@@ -186,12 +186,12 @@ class BitmapInterleavingsTest {
   }
 
   @Test
-  void aBitThatCountsBeforeItsPageIsWrittenIsFound() {
+  void aBitTreatedAsDurableBeforeItsPageIsWrittenIsDetected() {
     var early =
         Patch.of(
             BitmapSlotBits.class,
-            "makeStable(known, word, known[word] & bits[word]);",
-            "makeStable(known, word, bits[word]);");
+            "setStableWord(known, word, known[word] & bits[word]);",
+            "setStableWord(known, word, bits[word]);");
     assertThatThrownBy(() -> ScheduleExplorer.of(ASequenceAndTheSweep.class, early).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }

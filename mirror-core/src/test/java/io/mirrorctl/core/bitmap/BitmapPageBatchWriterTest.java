@@ -130,7 +130,7 @@ class BitmapPageBatchWriterTest {
           }
 
           @Override
-          public void pageWritten(int page, ByteBuffer image) {}
+          public void onPageWritten(int page, ByteBuffer image) {}
         };
     var lock = new ReentrantLock();
     var commit = new BitmapPageBatchWriter(lock, 1, disk, Env.system(), source);
@@ -269,7 +269,7 @@ class BitmapPageBatchWriterTest {
   @Test
   void aFullCounterBlocksWritersUntilOneEnds() throws Exception {
     SectorRange range = SectorRange.ofLength(5 * 8, 8);
-    for (int i = 0; i < ChunkCounterPage.COUNT - 2; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT_MASK - 2; i++) {
       bitmap.startWrite(range);
     }
     Writer one = new Writer(new SectorRange(4 * 8, 6 * 8)).waits();
@@ -280,7 +280,7 @@ class BitmapPageBatchWriterTest {
     bitmap.endWrite(range, true);
     one.assertFinished();
     bitmap.endWrite(one.range, true);
-    for (int i = 0; i < ChunkCounterPage.COUNT - 3; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT_MASK - 3; i++) {
       bitmap.endWrite(range, true);
     }
     bitmap.flushClean();
@@ -290,7 +290,7 @@ class BitmapPageBatchWriterTest {
   @Test
   void aWriterInterruptedInTheQueueOfAFullCounterLeavesTheChunksBeforeUncounted() throws Exception {
     SectorRange range = SectorRange.ofLength(5 * 8, 8);
-    for (int i = 0; i < ChunkCounterPage.COUNT - 2; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT_MASK - 2; i++) {
       bitmap.startWrite(range);
     }
     Writer writer = new Writer(new SectorRange(4 * 8, 7 * 8)).waits();

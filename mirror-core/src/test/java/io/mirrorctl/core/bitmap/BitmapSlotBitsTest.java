@@ -33,10 +33,10 @@ class BitmapSlotBitsTest {
 
   @Test
   void aPageHolds30720ChunksBehindTheHeaderAndTheOthers32768() {
-    assertThat(new BitmapSlotBits(30720).pages()).isEqualTo(1);
-    assertThat(new BitmapSlotBits(30721).pages()).isEqualTo(2);
-    assertThat(new BitmapSlotBits(30720 + 32768).pages()).isEqualTo(2);
-    assertThat(new BitmapSlotBits(30720 + 32768 + 1).pages()).isEqualTo(3);
+    assertThat(new BitmapSlotBits(30720).pageCount()).isEqualTo(1);
+    assertThat(new BitmapSlotBits(30721).pageCount()).isEqualTo(2);
+    assertThat(new BitmapSlotBits(30720 + 32768).pageCount()).isEqualTo(2);
+    assertThat(new BitmapSlotBits(30720 + 32768 + 1).pageCount()).isEqualTo(3);
     assertThat(BitmapSlotBits.pageOf(30719)).isEqualTo(0);
     assertThat(BitmapSlotBits.pageOf(30720)).isEqualTo(1);
 
@@ -61,13 +61,13 @@ class BitmapSlotBitsTest {
   }
 
   @Test
-  void aBitIsStableFromTheLandingOfItsImageToTheMakingOfOneWithoutIt() {
+  void aBitIsStableFromItsPageWriteUntilThePageIsEncodedWithoutIt() {
     BitmapSlotBits bits = new BitmapSlotBits(70);
     bits.set(3);
     assertThat(bits.areStable(3, 3)).isFalse();
     ByteBuffer with = encode(bits, 0);
     bits.set(4);
-    bits.pageWritten(0, with);
+    bits.onPageWritten(0, with);
     assertThat(bits.areStable(3, 3)).isTrue();
     assertThat(bits.areStable(4, 4)).isFalse();
     assertThat(bits.areStable(3, 4)).isFalse();
@@ -78,11 +78,11 @@ class BitmapSlotBitsTest {
   }
 
   @Test
-  void aBitSetWhileAnImageWithoutItIsOutIsNotStableWhenThatLands() {
+  void aBitSetDuringAPageWriteIsNotStableWhenThatWriteCompletes() {
     BitmapSlotBits bits = new BitmapSlotBits(70);
     ByteBuffer without = encode(bits, 0);
     bits.set(3);
-    bits.pageWritten(0, without);
+    bits.onPageWritten(0, without);
     assertThat(bits.areStable(3, 3)).isFalse();
   }
 
@@ -93,10 +93,10 @@ class BitmapSlotBitsTest {
     bits.set(70);
     bits.set(130);
     ByteBuffer old = encode(bits, 0);
-    bits.pageWritten(0, old);
+    bits.onPageWritten(0, old);
     bits.resize(66);
     assertThat(bits.count()).isEqualTo(1);
-    bits.pageWritten(0, old);
+    bits.onPageWritten(0, old);
     bits.resize(200);
     assertThat(bits.get(60)).isTrue();
     assertThat(bits.areStable(60, 60)).isTrue();

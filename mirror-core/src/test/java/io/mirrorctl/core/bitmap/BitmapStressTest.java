@@ -36,7 +36,7 @@ class BitmapStressTest {
 
   @Test
   @Tag("nightly")
-  void noBitIsMissingUnderManyWritersForLong() throws Exception {
+  void noBitIsMissingUnderManyWritersInALongRun() throws Exception {
     stress(200_000);
   }
 

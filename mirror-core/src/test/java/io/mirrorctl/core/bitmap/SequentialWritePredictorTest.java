@@ -73,7 +73,7 @@ class SequentialWritePredictorTest {
   }
 
   @Test
-  void nothingIsSetAheadWhereAChunkIsMoreThanAResyncCopiesAtOnce() throws IOException {
+  void nothingIsSetAheadIfAChunkExceedsTheLookaheadLimit() throws IOException {
     open(128 * MIB);
     writeAll(0, 10);
     assertThat(bitmap.dirtyChunks()).isEqualTo(10);

@@ -58,7 +58,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteIsTriedOnlyIntoChunksWhoseBitsAreOnDisk() throws IOException {
+  void tryStartWriteSucceedsOnlyIfTheBitsAreDurable() throws IOException {
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
     assertThat(bitmap.dirtyChunks()).isZero();
     write(5);
@@ -76,7 +76,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteIsTriedWithoutTheLock() throws IOException {
+  void tryStartWriteDoesNotTakeTheLock() throws IOException {
     write(5);
     bitmap.copyTo((page, image) -> {
       var tried = CompletableFuture.supplyAsync(() -> bitmap.tryStartWrite(chunk(5)));
@@ -87,7 +87,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteIsNotTriedIfATraceHasToBeLeftBefore() throws IOException {
+  void tryStartWriteFailsIfTheTraceMustAdvanceFirst() throws IOException {
     write(5);
     bitmap.follow(RollbackDetectionCounter.NONE, 1);
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
@@ -104,7 +104,7 @@ class WriteIntentBitmapTest {
    * not be mistaken for the current member.
    */
   @Test
-  void eachSweepLeavesATraceWhileAWriteIsInFlight() throws IOException {
+  void eachSweepAdvancesTheTraceWhileAWriteIsInFlight() throws IOException {
     bitmap.follow(RollbackDetectionCounter.NONE, 1);
     bitmap.startWrite(chunk(5));
     bitmap.sweep();
@@ -115,7 +115,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteIsNotTriedIntoAFullCounter() throws IOException {
+  void tryStartWriteFailsIfTheCounterIsFull() throws IOException {
     for (int i = 0; i < 16381; i++) {
       bitmap.startWrite(chunk(5));
     }
@@ -125,7 +125,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void anEmptyRangeIsNoWrite() throws IOException {
+  void anEmptyRangeDoesNotCountAsAWrite() throws IOException {
     bitmap.startWrite(SectorRange.ofLength(8, 0));
     bitmap.endWrite(SectorRange.ofLength(8, 0), false);
     bitmap.markNeeded(SectorRange.ofLength(8, 0));
@@ -287,7 +287,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aBitThatIsSetAgainBeforeItsClearedImageGoesOutCostsNoWrite() throws IOException {
+  void aBitThatIsSetAgainBeforeItsClearingIsWrittenCostsNoWrite() throws IOException {
     write(5);
     bitmap.sweep();
     bitmap.sweep();
@@ -345,7 +345,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aFailedCopyLeavesTheChunkNeeded() throws IOException {
+  void aChunkStillNeedsResyncAfterAFailedCopy() throws IOException {
     bitmap.markNeeded(chunk(5));
     assertThat(bitmap.startSync(5)).isTrue();
     assertThat(bitmap.startSync(5)).isTrue();
@@ -354,7 +354,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteThatFailsDuringTheCopyLeavesTheChunkNeeded() throws IOException {
+  void aChunkStillNeedsResyncIfAWriteFailsDuringTheCopy() throws IOException {
     bitmap.markNeeded(chunk(5));
     bitmap.startWrite(chunk(5));
     assertThat(bitmap.startSync(5)).isTrue();
@@ -366,7 +366,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aChunkThatNobodyCopiesIsNotStartedAndNotEnded() throws IOException {
+  void startSyncAndEndSyncIgnoreAChunkThatNeedsNoResync() throws IOException {
     assertThat(bitmap.startSync(5)).isFalse();
     bitmap.endSync(5, false);
     write(6);
@@ -404,7 +404,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aLoadedSlotIsDirtyNeededAndAddsToWhatIsThere() throws IOException {
+  void loadedBitsAreMergedAndMarkedForResync() throws IOException {
     write(7);
     byte[] other = new byte[(int) GEOMETRY.strideBytes()];
     other[256] = (byte) 0x81;
@@ -501,7 +501,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void flushCleanClearsAllThatIsIdleAtOnce() throws IOException {
+  void flushCleanClearsAllIdleChunksImmediately() throws IOException {
     write(1);
     write(30725);
     bitmap.startWrite(chunk(2));

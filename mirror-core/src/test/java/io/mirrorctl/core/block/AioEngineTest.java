@@ -35,12 +35,12 @@ class AioEngineTest extends TransferContract {
   }
 
   @Test
-  void buffersThatTheKernelWouldNotTakeAreDeclined() {
+  void buffersThatTheKernelWouldRejectAreDeclined() {
     assertThat(device().start(batch(), 0, ByteBuffer.allocate(BLOCK), write())).isFalse();
   }
 
   @Test
-  void aFullBatchTakesNoMore() throws Exception {
+  void aFullBatchRejectsFurtherRequests() throws Exception {
     int started = 0;
     while (batch().hasRoom()) {
       assertThat(device().start(batch(), 0, filled(BLOCK, 1), read())).isTrue();
@@ -137,7 +137,7 @@ class AioEngineTest extends TransferContract {
       awaitDone(1);
       assertThat(back).isEqualTo(filled(BLOCK, 5));
 
-      Batch patient = submissions().batchThatMayWait();
+      Batch patient = submissions().blockingBatch();
       for (int i = 0; i < 64; i++) {
         assertThat(other.start(patient, (long) i * BLOCK, filled(BLOCK, i), write())).isTrue();
       }
@@ -164,7 +164,7 @@ class AioEngineTest extends TransferContract {
       FileDevice other = otherFirst ? first : second;
       frozen.write(0, filled(BLOCK * BLOCKS, 1));
       other.write(0, filled(BLOCK * BLOCKS, 1));
-      Batch patient = submissions().batchThatMayWait();
+      Batch patient = submissions().blockingBatch();
       var held = new LinkedBlockingQueue<Transfer.Outcome>();
       HostCommands.run("fsfreeze", "--freeze", mountPoint.toString());
       Thread submitter;
@@ -202,7 +202,7 @@ class AioEngineTest extends TransferContract {
         FileDevice frozen = file(mounted.path())) {
       frozen.write(0, filled(BLOCK, 1));
       slow.freeze();
-      Batch patient = submissions().batchThatMayWait();
+      Batch patient = submissions().blockingBatch();
       assertThat(slow.device.start(patient, 0, filled(BLOCK, 7), write())).isTrue();
       assertThat(device().start(patient, 0, filled(BLOCK, 7), write())).isTrue();
       assertThat(patient.submitAndDeliverSome(TestTimeout.AFTER.toNanos())).isTrue();
@@ -398,13 +398,13 @@ class AioEngineTest extends TransferContract {
   void deferredWorkRunsOnceAfterTheLastCompletion() throws Exception {
     var told = new ArrayList<String>();
     Runnable afterwards = () -> told.add("afterwards");
-    IoCompletionGroup.of(() -> {
-      IoCompletionGroup.afterwards(afterwards);
+    IoCompletionGroup.deliver(() -> {
+      IoCompletionGroup.defer(afterwards);
       told.add("first");
-      IoCompletionGroup.afterwards(afterwards);
+      IoCompletionGroup.defer(afterwards);
       told.add("second");
     });
-    IoCompletionGroup.afterwards(afterwards);
+    IoCompletionGroup.defer(afterwards);
     assertThat(told).containsExactly("first", "second", "afterwards", "afterwards");
   }
 
@@ -413,7 +413,7 @@ class AioEngineTest extends TransferContract {
    * initialize.
    */
   @Test
-  void withoutAThreadThereIsNone() {
+  void startingTheEngineThrowsADeviceExceptionIfNoThreadIsAvailable() {
     Env system = Env.system();
     Executor full =
         _ -> {

@@ -15,7 +15,8 @@ class AlignedBuffersTest {
 
   @Test
   void everySizeIsDirectAlignedAndExact() {
-    for (int bytes : new int[] {1, 511, 4096, 4097, 65536, (1 << 20) + 1, AlignedBuffers.LARGEST}) {
+    for (int bytes :
+        new int[] {1, 511, 4096, 4097, 65536, (1 << 20) + 1, AlignedBuffers.MAX_BUFFER_BYTES}) {
       ByteBuffer buffer = buffers.acquire(bytes);
       assertThat(buffer.isDirect()).isTrue();
       assertThat(buffer.alignmentOffset(0, AlignedBuffers.ALIGNMENT)).isZero();
@@ -28,7 +29,7 @@ class AlignedBuffersTest {
   void sizesOutsideTheRangeAreRefused() {
     assertThatIllegalArgumentException().isThrownBy(() -> buffers.acquire(0));
     assertThatIllegalArgumentException()
-        .isThrownBy(() -> buffers.acquire(AlignedBuffers.LARGEST + 1));
+        .isThrownBy(() -> buffers.acquire(AlignedBuffers.MAX_BUFFER_BYTES + 1));
   }
 
   @Test
@@ -124,7 +125,7 @@ class AlignedBuffersTest {
   }
 
   @Test
-  void aBufferGivenBackTwiceIsABug() {
+  void releasingABufferTwiceIsABug() {
     ByteBuffer buffer = buffers.acquire(4096);
     buffers.release(buffer);
     assertThatThrownBy(() -> buffers.release(buffer))
@@ -143,7 +144,7 @@ class AlignedBuffersTest {
   }
 
   @Test
-  void noTwoUsersHaveOneBuffer() throws Exception {
+  void noBufferIsAllocatedToTwoUsers() throws Exception {
     BlockDeviceContract.inParallel(
         4,
         thread -> {

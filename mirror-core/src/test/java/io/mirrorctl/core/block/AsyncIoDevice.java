@@ -59,7 +59,7 @@ public final class AsyncIoDevice extends ForwardingDevice {
   private boolean isDone(
       long offset, ByteBuffer buffer, Transfer transfer, CompletableFuture<Transfer.Outcome> end)
       throws IOException {
-    Optional<Batch> batch = AioEngine.ofThread();
+    Optional<Batch> batch = AioEngine.threadBatch();
     if (batch.isEmpty()
         || Thread.currentThread().isInterrupted()
         || !device.start(batch.get(), offset, buffer, transfer)) {

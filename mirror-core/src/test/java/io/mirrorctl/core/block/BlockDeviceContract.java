@@ -67,7 +67,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void whatIsWrittenIsReadBack() throws Exception {
+  void writtenDataIsReadBack() throws Exception {
     byte[] data = randomBytes(1, 8 * unit);
     write(3L * unit, data);
     same(read(3L * unit, data.length), data);
@@ -76,7 +76,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void theFirstAndTheLastBlockAreTheDevices() throws Exception {
+  void theFirstAndLastBlocksAreAccessible() throws Exception {
     byte[] data = randomBytes(2, unit);
     write(0, data);
     write(device.sizeBytes() - unit, data);
@@ -116,7 +116,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void aRequestOfTheGreatestSizeIsServed() throws Exception {
+  void aRequestOfTheMaximumSizeIsServed() throws Exception {
     int bytes = device.blockSizes().maximum();
     byte[] data = randomBytes(4, Math.min(bytes, BYTES - unit));
     write(unit, data);
@@ -124,7 +124,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void aRequestBeyondTheGreatestSizeIsRefused() {
+  void aRequestAboveTheMaximumSizeIsRejected() {
     assumeTrue(device.blockSizes().maximum() < 1 << 30);
     ByteBuffer tooLong = ByteBuffer.allocate(device.blockSizes().maximum() + unit);
     refused(IoFailure.INVALID, () -> device.read(0, tooLong));
@@ -184,7 +184,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void zeroesAreWrittenInEveryWay() throws Exception {
+  void zeroingWorksWithEveryOption() throws Exception {
     List<Set<WriteOption>> ways =
         List.of(
             WriteOption.NONE,
@@ -203,7 +203,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void fastZeroesAreZeroesOrARefusalThatChangesNothing() throws Exception {
+  void fastZeroingSucceedsOrIsRejectedWithoutEffect() throws Exception {
     byte[] data = randomBytes(8, 64 * unit);
     for (boolean keep : new boolean[] {false, true}) {
       write(0, data);
@@ -222,7 +222,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void aDiscardLeavesTheNeighboursAloneAndZeroesIfItSaysSo() throws Exception {
+  void aDiscardPreservesAdjacentDataAndZeroesIfAdvertised() throws Exception {
     byte[] data = randomBytes(9, 1 << 20);
     write(0, data);
     long from = 5L * unit;
@@ -243,7 +243,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void extentsAdjoinAndWhatIsCalledZeroReadsAsZeroes() throws Exception {
+  void extentsAreContiguousAndZeroExtentsReadAsZeroes() throws Exception {
     for (long at = 0; at < BYTES; at += 8 << 20) {
       write(at + (1 << 20), randomBytes(at, 1 << 20));
     }
@@ -377,7 +377,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void closingUnderLoadLetsRequestsEndAndRefusesTheNext() throws Exception {
+  void closingUnderLoadCompletesRequestsInFlightAndRejectsNewOnes() throws Exception {
     CountDownLatch started = new CountDownLatch(4);
     try (var executor = Executors.newFixedThreadPool(4)) {
       List<Future<IoFailure>> ends = new ArrayList<>();

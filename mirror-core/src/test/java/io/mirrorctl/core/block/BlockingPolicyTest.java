@@ -17,7 +17,7 @@ class BlockingPolicyTest {
   }
 
   @Test
-  void aDiskThatCannotRefuseToWaitIsKnownAfterItsFirstAnswer() {
+  void aDiskWithoutNonBlockingIoIsDetectedFromItsFirstResult() {
     BlockingPolicy disk = of(0x6000);
     assertThat(disk.blockerOf(WRITE)).isEqualTo(AioBatch.NON_BLOCKING);
     disk.recordNonBlockingResult(WRITE, 4096);

@@ -15,7 +15,7 @@ class CompletionCoalescerTest {
   private int inVain(int rounds, int requests, int coming) {
     int waits = 0;
     for (int i = 0; i < rounds; i++) {
-      int wanted = together.wanted(requests);
+      int wanted = together.completionsToAwait(requests);
       if (wanted > coming) {
         waits++;
       }
@@ -26,10 +26,10 @@ class CompletionCoalescerTest {
 
   @Test
   void manyCompletionsAreAwaitedTogether() {
-    assertThat(together.wanted(1)).isEqualTo(1);
-    assertThat(together.wanted(2)).isEqualTo(2);
-    assertThat(together.wanted(32)).isEqualTo(8);
-    assertThat(together.wanted(1000)).isEqualTo(8);
+    assertThat(together.completionsToAwait(1)).isEqualTo(1);
+    assertThat(together.completionsToAwait(2)).isEqualTo(2);
+    assertThat(together.completionsToAwait(32)).isEqualTo(8);
+    assertThat(together.completionsToAwait(1000)).isEqualTo(8);
   }
 
   @Test
@@ -38,10 +38,10 @@ class CompletionCoalescerTest {
   }
 
   @Test
-  void whatCameInTimeIsWaitedForAgain() {
+  void coalescingResumesOnceCompletionsArriveInTime() {
     int _ = inVain(100_000, 40, 2);
     int _ = inVain(20_000, 32, 8);
-    together.recordResult(together.wanted(32), 8);
-    assertThat(together.wanted(32)).isEqualTo(8);
+    together.recordResult(together.completionsToAwait(32), 8);
+    assertThat(together.completionsToAwait(32)).isEqualTo(8);
   }
 }

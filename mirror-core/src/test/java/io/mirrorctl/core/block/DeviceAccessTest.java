@@ -42,7 +42,7 @@ class DeviceAccessTest {
   // Within a process
 
   @Test
-  void anExclusiveUserKeepsAllOthersOutUntilItCloses() throws Exception {
+  void anExclusiveUserExcludesAllOthersUntilItCloses() throws Exception {
     try (var _ = open(EXCLUSIVE)) {
       refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
       refused(IoFailure.BUSY, () -> open(NORTH));
@@ -56,7 +56,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void aClusterSharesWithItselfAndWithNobodyElse() throws Exception {
+  void onlyNodesOfTheSameClusterShareADisk() throws Exception {
     try (var _ = open(NORTH)) {
       try (var _ = open(NORTH)) {
         refused(IoFailure.BUSY, () -> open(SOUTH));
@@ -170,7 +170,7 @@ class DeviceAccessTest {
   // QEMU
 
   @Test
-  void aQemuThatWritesKeepsUsOut() throws Exception {
+  void aDiskThatQemuHasOpenForWritingIsRefused() throws Exception {
     HostPrerequisites.requirePrograms("qemu-io");
     Process qemu =
         new ProcessBuilder("qemu-io", "-f", "raw", file.toString())
@@ -188,7 +188,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void weKeepAQemuOutThatWantsToWrite() throws Exception {
+  void qemuCannotOpenAClaimedDiskForWriting() throws Exception {
     for (DeviceAccess access : new DeviceAccess[] {EXCLUSIVE, NORTH}) {
       try (var _ = open(access)) {
         var result =
@@ -215,7 +215,7 @@ class DeviceAccessTest {
 
   /** Behaves like QEMU when it reads an image that must not change. */
   @Test
-  void aQemuThatReadsKeepsAnExclusiveUserOut() throws Exception {
+  void aQemuReaderPreventsExclusiveAccess() throws Exception {
     int qemu = Libc.open(file, Libc.O_RDONLY);
     try {
       assertThat(Libc.setLock(qemu, Libc.LOCK_READ, 201, 1)).isZero();
@@ -276,7 +276,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void nodesOfAClusterThatOpenADiskAtOnceDoNotRefuseEachOther() throws Exception {
+  void nodesOfAClusterCanOpenADiskConcurrently() throws Exception {
     try (var loop = LoopDevice.over(file, 512)) {
       for (int round = 0; round < 20; round++) {
         CyclicBarrier together = new CyclicBarrier(6);
@@ -307,7 +307,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void whatLinuxHasStartedIsToBeStoppedThereAndKeptFromIt() {
+  void theAdviceForAKernelArrayIsToStopItAndDisableAutoAssembly() {
     assertThat(DeviceUserFinder.releaseAdvice(List.of("md127")))
         .contains("mdadm --stop /dev/md127", "ARRAY <ignore> UUID=");
     assertThat(DeviceUserFinder.releaseAdvice(List.of("dm-0"))).startsWith("release it first");

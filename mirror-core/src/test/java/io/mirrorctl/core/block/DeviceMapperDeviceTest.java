@@ -37,15 +37,15 @@ class DeviceMapperDeviceTest {
 
   @Test
   void theTableHasTypesAndArguments() {
-    assertThat(DeviceMapperDevice.targets(answer())).isEmpty();
-    assertThat(DeviceMapperDevice.targets(answer(THIN))).containsExactly(THIN);
-    assertThat(DeviceMapperDevice.targets(answer(LINEAR, THIN, LINEAR)))
+    assertThat(DeviceMapperDevice.parseTargets(answer())).isEmpty();
+    assertThat(DeviceMapperDevice.parseTargets(answer(THIN))).containsExactly(THIN);
+    assertThat(DeviceMapperDevice.parseTargets(answer(LINEAR, THIN, LINEAR)))
         .containsExactly(LINEAR, THIN, LINEAR);
   }
 
   @Test
   void aTruncatedTableIsIgnored() {
-    assertThat(DeviceMapperDevice.targets(answer(THIN).putInt(28, 1 << 8))).isEmpty();
+    assertThat(DeviceMapperDevice.parseTargets(answer(THIN).putInt(28, 1 << 8))).isEmpty();
   }
 
   @Test
@@ -63,7 +63,8 @@ class DeviceMapperDeviceTest {
           }
           int bytes = draw.between(0, answer.capacity());
           ByteBuffer cut = answer.slice(0, bytes).order(ByteOrder.nativeOrder());
-          assertThat(DeviceMapperDevice.targets(cut)).hasSizeLessThanOrEqualTo(bytes / SPEC_BYTES);
+          assertThat(DeviceMapperDevice.parseTargets(cut))
+              .hasSizeLessThanOrEqualTo(bytes / SPEC_BYTES);
         });
   }
 

@@ -29,7 +29,7 @@ class DevicePathVerifierTest {
 
   private void shell(String command) throws IOException {
     HostCommands.run(
-        "sh", "-c", "cd %s && %s".formatted(ShellQuoter.of(directory.toString()), command));
+        "sh", "-c", "cd %s && %s".formatted(ShellQuoter.quote(directory.toString()), command));
   }
 
   private void followAdvice(FileDevice disk) throws IOException {

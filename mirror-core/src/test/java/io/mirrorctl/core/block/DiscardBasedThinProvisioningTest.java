@@ -86,7 +86,7 @@ class DiscardBasedThinProvisioningTest {
   }
 
   @Test
-  void aDiskThatMayReadAsAnythingIsNotTrimmed() throws IOException {
+  void aDiskWithUndefinedContentAfterATrimIsNotTrimmed() throws IOException {
     byte[] data = fill();
     var disk =
         new DiscardBasedThinProvisioning(
@@ -100,7 +100,7 @@ class DiscardBasedThinProvisioningTest {
   }
 
   @Test
-  void whatIsToStayAllocatedIsNotTrimmed() throws IOException {
+  void aRangeThatMustStayAllocatedIsNotTrimmed() throws IOException {
     fill();
     var disk =
         disk((_, _, _) -> {

@@ -60,7 +60,7 @@ class DiskDiscardCapabilitiesTest {
   }
 
   @Test
-  void anNvmeDiskHasToSayThatItUnmaps() throws IOException {
+  void anNvmeDiskMustAdvertiseDeallocation() throws IOException {
     Path disk = disk("nvme0n1", 4096, 4096);
     assertThat(DiskDiscardCapabilities.of(disk)).isEqualTo(WRITES);
     tell(disk, "queue/write_zeroes_unmap_max_hw_bytes", 0);

@@ -61,7 +61,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aPartOfASectorAtTheEndIsLeftAlone() throws Exception {
+  void aPartialLastSectorIsNotUsed() throws Exception {
     Path file = directory.resolve("odd.img");
     byte[] content = randomBytes(1, 3 * 4096 + 100);
     Files.write(file, content);
@@ -205,7 +205,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void fastZeroesAreRefusedWhereOnlyWritingWouldDo() throws Exception {
+  void fastZeroingIsRejectedIfItWouldRequireWriting() throws Exception {
     // This file system punches holes but cannot zero in place.
     Path file = sparseFile(Path.of("/dev/shm"), MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
@@ -363,7 +363,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aFileServerThatDiedIsGone() throws Exception {
+  void aDeadFileServerIsReportedAsGone() throws Exception {
     try (var export = QemuFuseExport.of(sparseFile(directory, MIB), directory.resolve("exported"));
         var device = FileDevice.open(export.path(), EXCLUSIVE)) {
       export.kill();

@@ -14,13 +14,13 @@ class IoCompletionGroupTest {
    */
   @Test
   void aTaskThatThrowsDoesNotStopOtherTasks() {
-    IoCompletionGroup.of(() -> {
-      IoCompletionGroup.afterwards(() -> {
+    IoCompletionGroup.deliver(() -> {
+      IoCompletionGroup.defer(() -> {
         throw new IllegalStateException("planted");
       });
-      IoCompletionGroup.afterwards(() -> told.add("other"));
+      IoCompletionGroup.defer(() -> told.add("other"));
     });
-    IoCompletionGroup.of(() -> IoCompletionGroup.afterwards(() -> told.add("next")));
+    IoCompletionGroup.deliver(() -> IoCompletionGroup.defer(() -> told.add("next")));
     assertThat(told).containsExactly("other", "next");
   }
 }

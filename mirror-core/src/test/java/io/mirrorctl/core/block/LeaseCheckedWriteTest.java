@@ -105,7 +105,7 @@ class LeaseCheckedWriteTest {
 
   /** Covers bug R7. */
   @Test
-  void notAByteIsWrittenAnyMoreWhenTheLeaseHasEnded() throws Exception {
+  void nothingIsWrittenAfterTheLeaseHasEnded() throws Exception {
     for (Change change : CHANGES) {
       Path file = Files.createTempFile(Path.of("/dev/shm"), "disk", "");
       try {
@@ -123,7 +123,7 @@ class LeaseCheckedWriteTest {
   }
 
   @Test
-  void allIsWrittenWhenTheLeaseHasComeBack() throws Exception {
+  void allDataIsWrittenOnceTheLeaseIsRenewed() throws Exception {
     for (Change change : CHANGES) {
       Path file = Files.createTempFile(Path.of("/dev/shm"), "disk", "");
       try {

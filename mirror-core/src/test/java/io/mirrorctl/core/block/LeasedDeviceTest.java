@@ -126,7 +126,7 @@ class LeasedDeviceTest {
    * metadata is written without a check.
    */
   @Test
-  void nothingIsSubmittedWhenTheLeaseIsOver() {
+  void nothingIsSubmittedAfterTheLeaseHasEnded() {
     lease.state(TestLease.State.OVER);
     for (Request request : all()) {
       assertThatThrownBy(() -> request.on(device))
@@ -139,7 +139,7 @@ class LeasedDeviceTest {
   }
 
   @Test
-  void nothingIsSubmittedWhileTheLeaseMayComeBackAndAllIsThen() throws Exception {
+  void requestsAreHeldUntilTheLeaseIsRenewed() throws Exception {
     for (Request request : all()) {
       disk.clearLog();
       lease.state(TestLease.State.LAPSED);
@@ -161,7 +161,7 @@ class LeasedDeviceTest {
       lease.state(TestLease.State.VALID);
       CountDownLatch begun = new CountDownLatch(1);
       CountDownLatch go = new CountDownLatch(1);
-      disk.hook(_ -> {
+      disk.setHook(_ -> {
         begun.countDown();
         try {
           go.await();
@@ -182,10 +182,10 @@ class LeasedDeviceTest {
 
   /** Covers bug R7. */
   @Test
-  void aResultWaitsUntilTheLeaseIsBack() throws Exception {
+  void aResultIsHeldUntilTheLeaseIsRenewed() throws Exception {
     CountDownLatch begun = new CountDownLatch(1);
     CountDownLatch go = new CountDownLatch(1);
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       begun.countDown();
       try {
         go.await();
@@ -206,7 +206,7 @@ class LeasedDeviceTest {
 
   @Test
   void aWriteThatFailedAfterTheLeaseEndedIsAlsoReported() throws Exception {
-    disk.hook(_ -> lease.state(TestLease.State.OVER));
+    disk.setHook(_ -> lease.state(TestLease.State.OVER));
     disk.inject(SimFault.writes(new SectorRange(0, 8), IoFailure.MEDIUM));
     assertClosed(start(changes().getFirst()));
     assertThat(lease.reportLateWrite()).containsExactly("disk 1..2");

@@ -43,7 +43,7 @@ class LeasedTransferTest {
     }
 
     @Override
-    public boolean trySubmit() {
+    public boolean tryAdmit() {
       submitted += valid ? 1 : 0;
       return valid;
     }
@@ -54,7 +54,7 @@ class LeasedTransferTest {
     }
 
     @Override
-    public void returned() {
+    public void onCompleted() {
       submitted--;
     }
 
@@ -125,7 +125,7 @@ class LeasedTransferTest {
 
   /** Otherwise, the node would wait for the transfer before it lets other nodes continue. */
   @Test
-  void whatCannotBeStartedIsNotCounted() {
+  void aTransferThatFailsToStartIsNotCountedAsInFlight() {
     var broken =
         new ForwardingDevice(new SimDisk("broken", 1 << 20)) {
           @Override
@@ -142,7 +142,7 @@ class LeasedTransferTest {
   }
 
   @Test
-  void whatIsNotYetHandedOverWhenTheLeaseEndsDoesNotBegin() {
+  void anUnsubmittedTransferDoesNotStartAfterTheLeaseEnds() {
     assertThat(startWrite()).isTrue();
     lease.valid = false;
     lease.over = true;

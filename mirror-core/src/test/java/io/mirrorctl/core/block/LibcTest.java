@@ -20,7 +20,7 @@ class LibcTest {
   }
 
   @Test
-  void discardedMemoryTakesNothingFromOthersOnItsPages() {
+  void discardingMemoryPreservesPartlyCoveredPages() {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment memory = filled(arena);
       assertThat(Libc.discardMemory(memory.asSlice(0, 512))).isZero();

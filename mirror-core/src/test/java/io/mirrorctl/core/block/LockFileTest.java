@@ -14,20 +14,20 @@ class LockFileTest {
   @Test
   void theHolderExcludesOthersUntilItCloses() throws Exception {
     Path file = directory.resolve("state");
-    try (LockFile _ = LockFile.take(file).orElseThrow();
-        LockFile _ = LockFile.take(directory.resolve("another")).orElseThrow()) {
-      assertThat(LockFile.take(file)).isEmpty();
-      assertThat(LockFile.take(file)).as("a refusal does not release the lock").isEmpty();
+    try (LockFile _ = LockFile.tryAcquire(file).orElseThrow();
+        LockFile _ = LockFile.tryAcquire(directory.resolve("another")).orElseThrow()) {
+      assertThat(LockFile.tryAcquire(file)).isEmpty();
+      assertThat(LockFile.tryAcquire(file)).as("a refusal does not release the lock").isEmpty();
     }
-    try (LockFile again = LockFile.take(file).orElseThrow()) {
+    try (LockFile again = LockFile.tryAcquire(file).orElseThrow()) {
       assertThat(again).isNotNull();
     }
   }
 
   @Test
-  void theFileBesideItIsMadeAsAskedAndStays() throws Exception {
+  void theLockFileHasTheRequestedPermissionsAndRemainsAfterClose() throws Exception {
     Path file = directory.resolve("state");
-    LockFile.take(
+    LockFile.tryAcquire(
             file,
             PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")))
         .orElseThrow()
@@ -41,15 +41,19 @@ class LockFileTest {
   void aRefusedAttemptKeepsOtherProcessesLockedOut() throws Exception {
     HostPrerequisites.requirePrograms(HostPrerequisites.PYTHON);
     Path alias = Files.createSymbolicLink(directory.resolve("alias"), directory);
-    try (LockFile _ = LockFile.take(directory.resolve("state")).orElseThrow()) {
-      assertThat(LockFile.take(alias.resolve("state"))).isEmpty();
+    try (LockFile _ = LockFile.tryAcquire(directory.resolve("state")).orElseThrow()) {
+      assertThat(LockFile.tryAcquire(alias.resolve("state"))).isEmpty();
       assertThat(canAnotherProcessLock(directory.resolve("state.lock"))).isFalse();
     }
     assertThat(canAnotherProcessLock(directory.resolve("state.lock"))).isTrue();
   }
 
   private static boolean canAnotherProcessLock(Path file) throws Exception {
-    String script = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)";
-    return new ProcessBuilder(HostPrerequisites.PYTHON, "-c", script, file.toString()).start().waitFor() == 0;
+    String script =
+        "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)";
+    return new ProcessBuilder(HostPrerequisites.PYTHON, "-c", script, file.toString())
+            .start()
+            .waitFor()
+        == 0;
   }
 }

@@ -24,8 +24,8 @@ class LostWriteReporterTest {
 
   @Test
   void everyFlushInFlightReportsALoss() throws IOException {
-    disk.hook(_ -> {
-      disk.hook(_ -> {});
+    disk.setHook(_ -> {
+      disk.setHook(_ -> {});
       loseWrites(IoFailure.OTHER);
       failsToFlush(user, IoFailure.VOLATILE_LOSS);
     });
@@ -36,11 +36,11 @@ class LostWriteReporterTest {
   @Test
   void aFlushThatFailsForAnotherReasonIsNoLoss() throws IOException {
     var other = new LostWriteReporter(disk);
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       throw new DeviceException(IoFailure.OTHER, "planted");
     });
     failsToFlush(user, IoFailure.OTHER);
-    disk.hook(_ -> {});
+    disk.setHook(_ -> {});
     other.flush();
     user.flush();
   }

@@ -38,7 +38,7 @@ class RefCountedDescriptorTest {
   }
 
   @Test
-  void theNumberStaysOpenUntilTheLastCallHasLeft() throws Exception {
+  void theDescriptorStaysOpenUntilTheLastCallReturns() throws Exception {
     assertThat(descriptor.enter()).isEqualTo(number);
     assertThat(descriptor.enter()).isEqualTo(number);
     CompletableFuture<Void> closed = new CompletableFuture<>();

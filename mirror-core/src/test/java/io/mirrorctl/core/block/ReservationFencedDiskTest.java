@@ -59,7 +59,7 @@ class ReservationFencedDiskTest {
   }
 
   @Test
-  void allNodesOfTheClusterCanWriteAndNobodyElse() throws Exception {
+  void onlyNodesOfTheClusterCanWrite() throws Exception {
     ReservationFencedDisk a = open("a", 1, 5);
     ReservationFencedDisk b = open("b", 2, 6);
     KernelDisk stranger = lun.path("c", Runnable::run);
@@ -72,13 +72,13 @@ class ReservationFencedDiskTest {
   }
 
   @Test
-  void aFencedNodeWritesNoMoreWhoeverMadeTheReservation() throws Exception {
+  void aFencedNodeCannotWriteWhicheverNodeMadeTheReservation() throws Exception {
     ReservationFencedDisk a = open("a", 1, 5);
     ReservationFencedDisk b = open("b", 2, 6);
     write(a);
     write(b);
 
-    assertThat(b.fence(Map.of(1, 5L))).isEqualTo(FenceableDevice.Fence.DONE);
+    assertThat(b.fence(Map.of(1, 5L))).isEqualTo(FenceableDevice.FenceResult.DONE);
 
     assertRefused(a);
     write(b);
@@ -88,7 +88,7 @@ class ReservationFencedDiskTest {
   }
 
   @Test
-  void aNodeThatCameBackIsNotItsOlderSelf() throws Exception {
+  void fencingAnOldIncarnationDoesNotAffectTheNewOne() throws Exception {
     ReservationFencedDisk a = open("a", 1, 5);
     write(a);
     ReservationFencedDisk b = open("b", 2, 6);
@@ -96,7 +96,7 @@ class ReservationFencedDiskTest {
 
     b.fence(Map.of(1, 5L));
 
-    assertThat(lun.keys()).containsEntry("a", key(1, 7).number());
+    assertThat(lun.keys()).containsEntry("a", key(1, 7).encode());
   }
 
   @Test
@@ -137,13 +137,13 @@ class ReservationFencedDiskTest {
     ends.set(() -> {
       over.set(true);
       try {
-        reservations.change(other.busy(true).number(), other.number());
+        reservations.replaceKey(other.busy(true).encode(), other.encode());
       } catch (DeviceException e) {
         throw new AssertionError(e);
       }
     });
 
-    assertThat(a.fence(Map.of(3, 4L))).isEqualTo(FenceableDevice.Fence.DONE);
+    assertThat(a.fence(Map.of(3, 4L))).isEqualTo(FenceableDevice.FenceResult.DONE);
 
     assertThat(over).isTrue();
   }
@@ -179,7 +179,7 @@ class ReservationFencedDiskTest {
     write(a);
     write(b);
 
-    b.fenceFirst(Map.of(1, 5L));
+    b.fenceBeforeNextRequest(Map.of(1, 5L));
     b.read(0, ByteBuffer.allocateDirect(512));
 
     assertRefused(a);
@@ -235,7 +235,7 @@ class ReservationFencedDiskTest {
     assertThatThrownBy(() -> open("a", 2, 7))
         .hasMessageContainingAll("of node 1", "clone", nvme ? "/etc/nvme/hostid" : "initiatorname");
 
-    assertThat(lun.keys()).containsEntry("a", key(1, 5).number());
+    assertThat(lun.keys()).containsEntry("a", key(1, 5).encode());
     c.fence(Map.of(1, 5L));
     assertRefused(a);
   }
@@ -261,7 +261,9 @@ class ReservationFencedDiskTest {
     write(a);
     lun.losePath("b", outage);
 
-    assertThat(b.fence(Map.of(1, 5L))).as("%s", outage).isEqualTo(FenceableDevice.Fence.BEFORE_USE);
+    assertThat(b.fence(Map.of(1, 5L)))
+        .as("%s", outage)
+        .isEqualTo(FenceableDevice.FenceResult.BEFORE_USE);
     assertThatThrownBy(() -> write(b))
         .isInstanceOfSatisfying(
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));
@@ -269,19 +271,21 @@ class ReservationFencedDiskTest {
     lun.restorePath("b");
     write(b);
     assertRefused(a);
-    assertThat(lun.keys()).as("%s", outage).isEqualTo(Map.of("b", key(2, 6).guarding().number()));
+    assertThat(lun.keys())
+        .as("%s", outage)
+        .isEqualTo(Map.of("b", key(2, 6).withGuardsFlag().encode()));
   }
 
   @Test
   void keysDistinguishIncarnations() {
     ReservationKey key = key(1024, 0xffff_ffffL);
 
-    assertThat(key.isSameCluster(key.number())).isTrue();
-    assertThat(key.decodePeerKey(key.busy(true).guarding().number()))
-        .isEqualTo(key.busy(true).guarding());
-    assertThat(key.isSameCluster(ReservationKey.of(new UUID(7, 7), 1024, 1).number())).isFalse();
+    assertThat(key.isSameCluster(key.encode())).isTrue();
+    assertThat(key.decodePeerKey(key.busy(true).withGuardsFlag().encode()))
+        .isEqualTo(key.busy(true).withGuardsFlag());
+    assertThat(key.isSameCluster(ReservationKey.of(new UUID(7, 7), 1024, 1).encode())).isFalse();
     assertThat(key.isSameCluster(0)).isFalse();
-    assertThat(key.isUpTo(Map.of(1024, 0xffff_ffffL))).isTrue();
-    assertThat(key.isUpTo(Map.of(1024, 0xffff_fffeL, 1, 0xffff_ffffL))).isFalse();
+    assertThat(key.matchesVictim(Map.of(1024, 0xffff_ffffL))).isTrue();
+    assertThat(key.matchesVictim(Map.of(1024, 0xffff_fffeL, 1, 0xffff_ffffL))).isFalse();
   }
 }

@@ -28,26 +28,26 @@ class ScsiCapacityTest {
   }
 
   @Test
-  void onlyADiskThatUnmapsAndThenReadsAsZeroesPromisesIt() {
-    assertThat(ScsiCapacity.promisesZeroes(disk(0xc0))).isTrue();
-    assertThat(ScsiCapacity.promisesZeroes(disk(0xff))).isTrue();
-    assertThat(ScsiCapacity.promisesZeroes(disk(0x80))).isFalse();
-    assertThat(ScsiCapacity.promisesZeroes(disk(0x40))).isFalse();
-    assertThat(ScsiCapacity.promisesZeroes(disk(0))).isFalse();
+  void zeroingIsGuaranteedOnlyIfUnmappedBlocksReadAsZeroes() {
+    assertThat(ScsiCapacity.unmappedReadsAsZero(disk(0xc0))).isTrue();
+    assertThat(ScsiCapacity.unmappedReadsAsZero(disk(0xff))).isTrue();
+    assertThat(ScsiCapacity.unmappedReadsAsZero(disk(0x80))).isFalse();
+    assertThat(ScsiCapacity.unmappedReadsAsZero(disk(0x40))).isFalse();
+    assertThat(ScsiCapacity.unmappedReadsAsZero(disk(0))).isFalse();
   }
 
   @Test
-  void aDiskThatDoesNotAnswerPromisesNothing() {
-    assertThat(ScsiCapacity.promisesZeroes((_, _) -> Errno.ENOTTY.result())).isFalse();
+  void aDiskThatDoesNotRespondGuaranteesNothing() {
+    assertThat(ScsiCapacity.unmappedReadsAsZero((_, _) -> Errno.ENOTTY.result())).isFalse();
     assertThat(
-            ScsiCapacity.promisesZeroes((request, header) -> {
+            ScsiCapacity.unmappedReadsAsZero((request, header) -> {
               disk(0xc0).ioctl(request, header);
               header.set(ValueLayout.JAVA_BYTE, 64, (byte) CHECK_CONDITION);
               return 0;
             }))
         .isFalse();
     assertThat(
-            ScsiCapacity.promisesZeroes((_, _) -> {
+            ScsiCapacity.unmappedReadsAsZero((_, _) -> {
               throw new DeviceException(IoFailure.CLOSED, "closed");
             }))
         .isFalse();

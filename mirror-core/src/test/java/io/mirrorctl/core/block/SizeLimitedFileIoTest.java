@@ -38,13 +38,13 @@ class SizeLimitedFileIoTest {
   @Test
   void aLineIsTheSameWhateverEditorSavedIt() {
     assertThat(List.of("se cret", "se cret\n", "se cret\r\n", "\uFEFFse cret\r\n\r\n"))
-        .extracting(SizeLimitedFileIo::onlyLine)
+        .extracting(SizeLimitedFileIo::stripLine)
         .containsOnly("se cret");
-    assertThat(SizeLimitedFileIo.onlyLine("two\nlines\n")).isEqualTo("two\nlines");
+    assertThat(SizeLimitedFileIo.stripLine("two\nlines\n")).isEqualTo("two\nlines");
   }
 
   @Test
-  void aFileThatIsNotThereIsDeletedAlready() throws IOException {
+  void deletingAMissingFileSucceeds() throws IOException {
     Path file = directory.resolve("state");
     SizeLimitedFileIo.delete(file);
     SizeLimitedFileIo.replace(file, new byte[1]);

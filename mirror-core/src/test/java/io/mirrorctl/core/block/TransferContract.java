@@ -125,7 +125,7 @@ public abstract class TransferContract {
   }
 
   @Test
-  void whatIsWrittenTogetherIsReadTogether() throws Exception {
+  void batchedWritesAreReadBackInABatch() throws Exception {
     for (int i = 0; i < 64; i++) {
       assertThat(device.start(batch, (long) i * BLOCK, filled(BLOCK, i), write())).isTrue();
     }
@@ -144,7 +144,7 @@ public abstract class TransferContract {
   }
 
   @Test
-  void whatOthersDoMeanwhileDoesNotTakeItAlong() throws Exception {
+  void otherRequestsDoNotSubmitAPendingBatch() throws Exception {
     assertThat(device.start(batch, 0, filled(BLOCK, 5), write())).isTrue();
     Batch other = submissions.batch();
     assertThat(device.start(other, BLOCK, filled(BLOCK, 6), write())).isTrue();
@@ -167,7 +167,7 @@ public abstract class TransferContract {
    * any order.
    */
   @Test
-  void manyThreadsGetBackWhatTheyWroteLast() throws Exception {
+  void concurrentThreadsReadTheirLastWrites() throws Exception {
     int threads = 4;
     byte[] last = new byte[BLOCKS];
     Arrays.fill(last, (byte) 1);

@@ -130,7 +130,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
    * be seen to differ.
    */
   @Test
-  void noUpdateIsLostWhoeverWritesBesideIt() throws Exception {
+  void noUpdateIsLostDuringAdjacentWrites() throws Exception {
     int threads = 6;
     int rounds = 60;
     long shared = (long) threads * cell;

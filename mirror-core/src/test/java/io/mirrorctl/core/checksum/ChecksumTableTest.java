@@ -36,7 +36,7 @@ class ChecksumTableTest {
   }
 
   private static int[] all(BlockChecksums values) {
-    return LongStream.range(values.first(), values.end()).mapToInt(values::get).toArray();
+    return LongStream.range(values.firstBlock(), values.endBlock()).mapToInt(values::get).toArray();
   }
 
   private int[] firstPage() {
@@ -44,95 +44,96 @@ class ChecksumTableTest {
   }
 
   @Test
-  void aNoteAmendsThePageThatCountedAndMarksItUntilItIsStored() {
+  void aRecordedChecksumUpdatesAValidPageAndMarksItUntilItIsStored() {
     assertThat(firstPage()).containsExactly(11, 12, 13, 14);
-    table.note(values(1, 22, 23));
+    table.recordWritten(values(1, 22, 23));
     assertThat(firstPage()).containsExactly(11, 22, 23, 14);
-    assertThat(table.takeMarks(false).get(0).stream()).containsExactly(0);
-    assertThat(table.nextUnfilled(0)).isEqualTo(-1);
+    assertThat(table.takeMarkBlocks(false).get(0).stream()).containsExactly(0);
+    assertThat(table.nextPageToCompute(0)).isEqualTo(-1);
 
-    ChecksumTable.Draft draft = table.draft(0, STORED).orElseThrow();
+    ChecksumTable.Draft draft = table.createDraft(0, STORED).orElseThrow();
     assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, 23, 14)));
     assertThat(table.hasMarks()).isTrue();
-    table.stored(draft);
-    assertThat(table.nextPending(0)).isEqualTo(-1);
-    assertThat(table.takeMarks(false).get(0).stream()).isEmpty();
+    table.markStored(draft);
+    assertThat(table.nextPendingPage(0)).isEqualTo(-1);
+    assertThat(table.takeMarkBlocks(false).get(0).stream()).isEmpty();
   }
 
   @Test
-  void anUnknownPageHasOnlyItsNotesUntilTheyAreComplete() {
-    table.forget(blocks(3, 1));
-    table.note(values(0, 21, 22, 23));
+  void anUnknownPageIsNotStoredUntilAllItsChecksumsAreRecorded() {
+    table.markUnknown(blocks(3, 1));
+    table.recordWritten(values(0, 21, 22, 23));
     assertThat(firstPage()).containsExactly(21, 22, 23, NONE);
-    assertThat(table.draft(0, STORED)).isEmpty();
-    assertThat(table.unknown().stream()).containsExactly(0);
+    assertThat(table.createDraft(0, STORED)).isEmpty();
+    assertThat(table.unknownPages().stream()).containsExactly(0);
 
-    table.note(values(3, 24));
-    assertThat(table.nextPending(0)).isZero();
-    assertThat(table.unknown().stream()).isEmpty();
+    table.recordWritten(values(3, 24));
+    assertThat(table.nextPendingPage(0)).isZero();
+    assertThat(table.unknownPages().stream()).isEmpty();
   }
 
   @Test
-  void theLastPageIsCompleteWithoutThePartOfABlock() {
-    table.forget(blocks(8, 1));
-    table.note(values(8, 1, 2, 3));
-    assertThat(table.draft(2, Page.EMPTY).orElseThrow().page().values().toArray())
+  void theLastPageIsCompleteWithoutTheTrailingPartialBlock() {
+    table.markUnknown(blocks(8, 1));
+    table.recordWritten(values(8, 1, 2, 3));
+    assertThat(table.createDraft(2, Page.EMPTY).orElseThrow().page().values().toArray())
         .containsExactly(1, 2);
   }
 
   @Test
-  void aDraftTakesNoMarkAwayAfterANoteOrAfterItsPageWasForgotten() {
-    table.note(values(0, 21));
-    ChecksumTable.Draft before = table.draft(0, STORED).orElseThrow();
-    table.note(values(0, 31));
-    table.stored(before);
+  void storingAnOutdatedDraftDoesNotClearTheMark() {
+    table.recordWritten(values(0, 21));
+    ChecksumTable.Draft before = table.createDraft(0, STORED).orElseThrow();
+    table.recordWritten(values(0, 31));
+    table.markStored(before);
     assertThat(firstPage()).containsExactly(31, 12, 13, 14);
 
-    table.forget(blocks(0, 1));
-    table.note(values(0, 41)); // The page now has as many notes as the draft has seen.
-    table.stored(before);
+    table.markUnknown(blocks(0, 1));
+    table.recordWritten(values(0, 41)); // The page now has as many notes as the draft has seen.
+    table.markStored(before);
     assertThat(firstPage()).containsExactly(41, NONE, NONE, NONE);
   }
 
   @Test
-  void whatIsLearntReplacesNoValue() {
-    assertThat(table.learn(values(0, 91, 92), values(0, 11, 12))).isEmpty();
-    assertThat(table.learn(values(0, NONE), BlockChecksums.EMPTY)).isEmpty();
+  void computedChecksumsDoNotReplaceExistingOnes() {
+    assertThat(table.recordComputed(values(0, 91, 92), values(0, 11, 12))).isEmpty();
+    assertThat(table.recordComputed(values(0, NONE), BlockChecksums.EMPTY)).isEmpty();
     assertThat(table.hasMarks()).isFalse();
 
-    assertThat(table.learn(values(0, 91, 92), values(0, 11, NONE))).containsExactly(0);
+    assertThat(table.recordComputed(values(0, 91, 92), values(0, 11, NONE))).containsExactly(0);
     assertThat(firstPage()).containsExactly(11, 92, 13, 14);
   }
 
   @Test
-  void blocksThatGiveNoValueCompleteAnUnknownPageAndKeepTheirNotes() {
-    table.forget(blocks(0, 1));
-    table.note(values(1, 22));
-    var _ = table.learn(BlockChecksums.none(AREA.rangeOf(0)), BlockChecksums.EMPTY);
-    assertThat(table.draft(0, STORED).orElseThrow().page().values().toArray())
+  void blocksWithoutAComputedChecksumCompleteAPageAndKeepRecordedChecksums() {
+    table.markUnknown(blocks(0, 1));
+    table.recordWritten(values(1, 22));
+    var _ = table.recordComputed(BlockChecksums.none(AREA.rangeOf(0)), BlockChecksums.EMPTY);
+    assertThat(table.createDraft(0, STORED).orElseThrow().page().values().toArray())
         .containsExactly(NONE, 22, NONE, NONE);
   }
 
   @Test
-  void onlyAPageThatCountsIsWrittenAgainAsItIs() {
-    table.forget(blocks(4, 1));
-    table.rewrite(0, false);
-    table.rewrite(1, false);
-    assertThat(table.draft(0, STORED).orElseThrow().page().values()).isEqualTo(STORED.values());
-    assertThat(table.draft(1, STORED)).isEmpty();
+  void onlyAValidPageIsRewrittenUnchanged() {
+    table.markUnknown(blocks(4, 1));
+    table.scheduleRewrite(0, false);
+    table.scheduleRewrite(1, false);
+    assertThat(table.createDraft(0, STORED).orElseThrow().page().values())
+        .isEqualTo(STORED.values());
+    assertThat(table.createDraft(1, STORED)).isEmpty();
   }
 
   @Test
-  void pagesWhoseNotesAreForgottenStayMarked() {
-    table.note(values(3, 24, 25));
-    table.forgetNotes();
-    assertThat(table.takeMarks(false).get(0).stream()).containsExactly(0, 1);
-    assertThat(table.unfilledIn(1, 0)).contains(blocks(4, 1));
+  void pagesStayMarkedWhenTheirPendingChecksumsAreDiscarded() {
+    table.recordWritten(values(3, 24, 25));
+    table.invalidateUnstored();
+    assertThat(table.takeMarkBlocks(false).get(0).stream()).containsExactly(0, 1);
+    assertThat(table.nextRangeToCompute(1, 0)).contains(blocks(4, 1));
     assertThat(firstPage()).containsExactly(11, 12, 13, NONE);
   }
 
   @Test
-  void notesBeyondTheBudgetCostCoverageAndNoTruth() {
+  void exceedingTheMemoryBudgetReducesCoverageButYieldsNoWrongChecksum() {
     var area = new ChecksumArea(4000L * BLOCK_BYTES, 1, 40);
     var small = new ChecksumTable(area, 8192, 8192);
     int[] written = new int[4000];
@@ -140,11 +141,11 @@ class ChecksumTableTest {
     for (int value = 1; value <= 3000; value++) {
       int block = random.nextInt(written.length);
       written[block] = value;
-      small.note(values(block, value));
+      small.recordWritten(values(block, value));
     }
-    assertThat(small.isCrowded()).isTrue();
-    assertThat(small.takeMarks(false).get(0).cardinality()).isEqualTo(area.pages());
-    assertThat(small.unknown().cardinality()).isBetween(1, area.pages() - 1);
+    assertThat(small.isUnderMemoryPressure()).isTrue();
+    assertThat(small.takeMarkBlocks(false).get(0).cardinality()).isEqualTo(area.pages());
+    assertThat(small.unknownPages().cardinality()).isBetween(1, area.pages() - 1);
     int[] known = all(small.valuesOf(blocks(0, written.length), Map.of()));
     int notes = 0;
     for (int block = 0; block < written.length; block++) {
@@ -153,11 +154,11 @@ class ChecksumTableTest {
     }
     assertThat(notes).as("notes of six bytes").isBetween(1, 8192 / 6);
 
-    for (int page = small.nextPending(0); page >= 0; page = small.nextPending(page + 1)) {
-      small.stored(small.draft(page, Page.EMPTY).orElseThrow());
+    for (int page = small.nextPendingPage(0); page >= 0; page = small.nextPendingPage(page + 1)) {
+      small.markStored(small.createDraft(page, Page.EMPTY).orElseThrow());
     }
-    small.forget(small.unknown());
-    assertThat(small.isCrowded()).isFalse();
+    small.markUnknown(small.unknownPages());
+    assertThat(small.isUnderMemoryPressure()).isFalse();
   }
 
   @Test
@@ -173,9 +174,9 @@ class ChecksumTableTest {
   }
 
   @Test
-  void theCacheKeepsThePagesThatWereUsedLast() {
+  void theCacheKeepsTheMostRecentlyUsedPages() {
     var small = new ChecksumTable(AREA, 8192, 2 * BLOCK_BYTES);
-    assertThat(small.cachesAll()).isFalse();
+    assertThat(small.canCacheAll()).isFalse();
     small.cache(0, STORED);
     small.cache(1, STORED);
     assertThat(all(small.cached(AREA.rangeOf(0)).orElseThrow())).containsExactly(11, 12, 13, 14);
@@ -183,20 +184,20 @@ class ChecksumTableTest {
     assertThat(small.isCached(AREA.rangeOf(0))).isTrue();
     assertThat(small.cached(AREA.rangeOf(1))).isEmpty();
 
-    small.forget(AREA.rangeOf(1));
+    small.markUnknown(AREA.rangeOf(1));
     assertThat(all(small.cached(AREA.rangeOf(1)).orElseThrow())).containsOnly(NONE);
   }
 
   @Test
-  void onlyBlocksOfMarksThatChangedAreHandedOut() {
+  void onlyChangedMarkBlocksAreReturned() {
     var large =
         new ChecksumTable(new ChecksumArea(3L * MARKS_PER_BLOCK * BLOCK_BYTES, 1, 1), 4096, 4096);
-    large.forget(blocks(MARKS_PER_BLOCK + 5, 1));
-    assertThat(large.takeMarks(false))
+    large.markUnknown(blocks(MARKS_PER_BLOCK + 5, 1));
+    assertThat(large.takeMarkBlocks(false))
         .hasSize(1)
         .hasEntrySatisfying(1, marks -> assertThat(marks.stream()).containsExactly(5));
-    large.forget(blocks(MARKS_PER_BLOCK + 5, 1));
-    assertThat(large.takeMarks(false)).isEmpty();
-    assertThat(large.takeMarks(true)).containsOnlyKeys(0, 1, 2);
+    large.markUnknown(blocks(MARKS_PER_BLOCK + 5, 1));
+    assertThat(large.takeMarkBlocks(false)).isEmpty();
+    assertThat(large.takeMarkBlocks(true)).containsOnlyKeys(0, 1, 2);
   }
 }

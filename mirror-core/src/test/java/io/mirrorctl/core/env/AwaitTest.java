@@ -28,9 +28,9 @@ class AwaitTest {
 
     for (var wait :
         List.<ThrowingCallable>of(
-            () -> Await.done(failed, "joining"),
+            () -> Await.uninterruptibly(failed, "joining"),
             () -> Await.interruptibly(failed, "joining"),
-            () -> Await.answer(failed, "joining"))) {
+            () -> Await.response(failed, "joining"))) {
       assertThatThrownBy(wait)
           .isInstanceOf(IOException.class)
           .hasMessage("joining: no session")
@@ -52,7 +52,7 @@ class AwaitTest {
           }
         };
 
-    assertThat(Await.done(interruptedOnce, "joining")).isEqualTo("result");
+    assertThat(Await.uninterruptibly(interruptedOnce, "joining")).isEqualTo("result");
     assertThat(Thread.interrupted()).isTrue();
   }
 
@@ -60,7 +60,7 @@ class AwaitTest {
   void anInterruptEndsTheOtherWaits() {
     Thread.currentThread().interrupt();
 
-    assertThatThrownBy(() -> Await.answer(never, "joining"))
+    assertThatThrownBy(() -> Await.response(never, "joining"))
         .isInstanceOf(InterruptedIOException.class)
         .hasMessage("interrupted: joining");
     // The interrupt flag is still set.
@@ -69,10 +69,10 @@ class AwaitTest {
   }
 
   @Test
-  void aLateAnswerFailsAndIsNotCancelled() {
+  void aTimeoutFailsTheWaitWithoutCancellingTheFuture() {
     assertThatThrownBy(() -> Await.within(never, Duration.ZERO, "joining"))
         .isInstanceOf(TimeoutException.class);
-    assertThatThrownBy(() -> Await.answer(never, Duration.ZERO, "joining"))
+    assertThatThrownBy(() -> Await.response(never, Duration.ZERO, "joining"))
         .isInstanceOf(IOException.class)
         .hasMessage(
             "joining: no answer within 0 s; the operation may still complete, see mirrorctl nodes");
@@ -83,25 +83,25 @@ class AwaitTest {
   void startedWorkGivesItsResultOrItsOwnException() throws IOException {
     var cause = new InterruptedIOException();
 
-    assertThat(Await.joined(Await.start(Runnable::run, () -> 7))).isEqualTo(7);
+    assertThat(Await.join(Await.start(Runnable::run, () -> 7))).isEqualTo(7);
     assertThatThrownBy(() ->
-            Await.joined(
+            Await.join(
                 Await.start(
                     Runnable::run,
                     () -> {
                       throw cause;
                     })))
         .isSameAs(cause);
-    assertThatThrownBy(() -> Await.joined(failedFuture(new UncheckedIOException(cause))))
+    assertThatThrownBy(() -> Await.join(failedFuture(new UncheckedIOException(cause))))
         .isSameAs(cause);
-    assertThatThrownBy(() -> Await.joined(failedFuture(new IllegalStateException())))
+    assertThatThrownBy(() -> Await.join(failedFuture(new IllegalStateException())))
         .isInstanceOf(CompletionException.class);
   }
 
   @Test
-  void aFailureIsAnEndToo() throws InterruptedException {
-    assertThat(Await.ends(completedFuture(1), Duration.ZERO)).isTrue();
-    assertThat(Await.ends(failedFuture(new IOException()), Duration.ZERO)).isTrue();
-    assertThat(Await.ends(never, Duration.ZERO)).isFalse();
+  void aFailedFutureCountsAsCompleted() throws InterruptedException {
+    assertThat(Await.completesWithin(completedFuture(1), Duration.ZERO)).isTrue();
+    assertThat(Await.completesWithin(failedFuture(new IOException()), Duration.ZERO)).isTrue();
+    assertThat(Await.completesWithin(never, Duration.ZERO)).isFalse();
   }
 }

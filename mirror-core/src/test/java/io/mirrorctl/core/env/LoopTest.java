@@ -23,7 +23,7 @@ class LoopTest {
   }
 
   @Test
-  void runsTasksInTheOrderInWhichTheyCame() {
+  void runsTasksInSubmissionOrder() {
     var order = new CopyOnWriteArrayList<Integer>();
     IntStream.range(0, 1000).forEach(i -> loop.execute(() -> order.add(i)));
     await().until(() -> order.size() == 1000);
@@ -31,7 +31,7 @@ class LoopTest {
   }
 
   @Test
-  void knowsItsOwnTasks() {
+  void detectsWhetherTheCallerRunsOnTheLoop() {
     var inside = CompletableFuture.supplyAsync(loop::isCurrent, loop);
     assertThat(inside.join()).isTrue();
     assertThat(loop.isCurrent()).isFalse();

@@ -36,7 +36,7 @@ class ArrayNoteAreaTest {
   }
 
   @Test
-  void theHighestNumberCountsAndOnlyOfThisArray() throws IOException {
+  void theHighestNumberedNoteOfThisArrayWins() throws IOException {
     assertThat(AREA.read(disk, ARRAY)).isEmpty();
     for (int number = 1; number < 5; number++) {
       var note = new Note(number, "the text with number " + number + " ü");
@@ -78,7 +78,7 @@ class ArrayNoteAreaTest {
   }
 
   @Test
-  void aTextAsLongAsThePlaceIsKept() throws IOException {
+  void aTextOfTheMaximumLengthIsStored() throws IOException {
     var longest = new Note(1, "x".repeat(ArrayNoteArea.MAX_TEXT_BYTES));
     AREA.write(disk, ARRAY, longest);
     AREA.write(disk, ARRAY, new Note(2, "x".repeat(ArrayNoteArea.MAX_TEXT_BYTES)));

@@ -22,14 +22,14 @@ class BadBlockLogLayoutTest {
   }
 
   @Test
-  void bothAreStoredBetweenBitmapAndClaimsAndAreKnownByTheSuperblock() {
+  void bothLogsAreStoredBetweenBitmapAndClaimsAndIdentifiedFromTheSuperblock() {
     for (long mebibytes = 4; mebibytes < 1L << 24; mebibytes = mebibytes * 3 / 2) {
       for (int nodes = 2; nodes <= 256; nodes = nodes * 3 / 2 + 1) {
         Outcome plain = MemberLayout.plan(mebibytes << 11, 0, BitmapKind.CLUSTERED, nodes, 0);
         if (plain instanceof Outcome.Fits(MemberLayout without)
             && without.withBadBlockLog() instanceof Outcome.Fits(MemberLayout layout)) {
           int offset = layout.bblogOffset();
-          for (int each : new int[] {offset, BadBlockLogLayout.other(offset)}) {
+          for (int each : new int[] {offset, BadBlockLogLayout.alternateOffset(offset)}) {
             var place = SectorRange.ofLength(Superblock.SUPER_OFFSET + each, 8);
             assertThat(place.start())
                 .as("%s", layout)
@@ -40,7 +40,8 @@ class BadBlockLogLayoutTest {
             assertThat(BadBlockLogLayout.hasClusteredLog(member(layout.dataOffset(), each)))
                 .as("%s", layout)
                 .isTrue();
-            assertThat(BadBlockLogLayout.other(BadBlockLogLayout.other(each))).isEqualTo(each);
+            assertThat(BadBlockLogLayout.alternateOffset(BadBlockLogLayout.alternateOffset(each)))
+                .isEqualTo(each);
           }
         }
       }
@@ -48,7 +49,7 @@ class BadBlockLogLayoutTest {
   }
 
   @Test
-  void aTemporaryLogLiesBesideAllElseAndIsKnownByTheSuperblock() {
+  void aTemporaryLogOverlapsNothingAndIsIdentifiedFromTheSuperblock() {
     for (long mebibytes = 4; mebibytes < 1L << 24; mebibytes = mebibytes * 3 / 2) {
       for (int nodes = 2; nodes <= 256; nodes++) {
         if (MemberLayout.plan(mebibytes << 11, 0, BitmapKind.CLUSTERED, nodes, 0)
@@ -64,17 +65,17 @@ class BadBlockLogLayoutTest {
     Superblock usual =
         member(
             layout.dataOffset(),
-            (int) BadBlockLogLayout.first(layout.dataOffset(), layout.slots()));
+            (int) BadBlockLogLayout.firstOffset(layout.dataOffset(), layout.slots()));
     assertThat(BadBlockLogLayout.isTemporary(usual, layout.slots())).isFalse();
     Superblock without = member(layout.dataOffset(), 0).toBuilder().bblogSize(0).build();
     Optional<Superblock> with = BadBlockLogLayout.withTemporaryLog(without, bitmap);
     assertThat(with.isPresent() || layout.slots() > 32).as("%s", layout).isTrue();
     if (with.isPresent()) {
       int offset = with.get().bblogOffset();
-      for (int each : new int[] {offset, BadBlockLogLayout.other(offset)}) {
+      for (int each : new int[] {offset, BadBlockLogLayout.alternateOffset(offset)}) {
         Superblock member = member(layout.dataOffset(), each);
         assertThat(BadBlockLogLayout.isTemporary(member, layout.slots())).isTrue();
-        assertThat(OwnershipClaimArea.log(member).overlaps(bitmap.range())).isFalse();
+        assertThat(OwnershipClaimArea.badBlockLogRange(member).overlaps(bitmap.range())).isFalse();
         assertThat(OwnershipClaimArea.of(member, bitmap)).isEqualTo(layout.claimArea());
         List<SectorRange> used = List.of(bitmap.range(), layout.claimArea().orElseThrow().range());
         assertThat(ArrayNoteArea.of(member, used)).isEqualTo(ArrayNoteArea.of(without, used));
@@ -85,7 +86,7 @@ class BadBlockLogLayoutTest {
   /** This applies to disks that mdadm adds to a clustered array. */
   @ParameterizedTest
   @CsvFileSource(resources = "/golden/mdadm-layouts.csv", numLinesToSkip = 2)
-  void mdadmPutsNoLogThere(
+  void mdadmNeverPlacesALogAtTheseOffsets(
       long deviceSectors, long dataOffset, long chunkBytes, int behindBitmap, int withoutBitmap) {
     assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, behindBitmap))).isFalse();
     assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, withoutBitmap))).isFalse();

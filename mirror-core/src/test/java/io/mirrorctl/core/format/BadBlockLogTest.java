@@ -40,7 +40,7 @@ class BadBlockLogTest {
   }
 
   @Test
-  void aLogIsReadAndWrittenAsWrittenDownByHand() {
+  void aLogMatchesItsGoldenVector() {
     ByteBuffer vector = GoldenVector.read("bad-blocks", 512);
     BadBlockLog log = log(1000, 1008, 4096, 4609);
     assertThat(decode(vector, 0)).isEqualTo(new BadBlockLogReadResult.Valid(log));
@@ -76,7 +76,7 @@ class BadBlockLogTest {
     assertThat(read.log().ranges()).hasSize(512);
     assertThat(read.log().encode(0, 8)).isEqualTo(entries(all));
     assertThat(read.log().fits(0, 8)).isTrue();
-    BadBlockLog more = read.log().with(BadBlockLog.of(new SectorRange(5000, 5001)));
+    BadBlockLog more = read.log().union(BadBlockLog.of(new SectorRange(5000, 5001)));
     assertThat(more.fits(0, 8)).isFalse();
     assertThatIllegalArgumentException()
         .isThrownBy(() -> more.encode(0, 8))
@@ -84,7 +84,7 @@ class BadBlockLogTest {
   }
 
   @Test
-  void anEntryThatCannotBeRightIsNamed() {
+  void anInvalidEntryIsReported() {
     assertThat(decode(entries(1000 << 10 | 8, 2000 << 10), 0))
         .isEqualTo(
             new BadBlockLogReadResult.Corrupt(
@@ -122,7 +122,7 @@ class BadBlockLogTest {
   }
 
   @Test
-  void everyLogThatFitsIsDecodedAgain() {
+  void everyLogThatFitsRoundTrips() {
     RandomValues.times(
         300,
         draw -> {
@@ -132,7 +132,7 @@ class BadBlockLogTest {
   }
 
   @Test
-  void addingAndRemovingIsAsForASetOfSectors() {
+  void addingAndRemovingBehaveLikeASetOfSectors() {
     RandomValues.times(300, draw -> isAsForASetOfSectors(ranges(draw, 20, 300, 50)));
   }
 
@@ -141,7 +141,7 @@ class BadBlockLogTest {
     BitSet model = new BitSet();
     boolean add = true;
     for (SectorRange range : ranges) {
-      log = add ? log.with(BadBlockLog.of(range)) : log.without(range);
+      log = add ? log.union(BadBlockLog.of(range)) : log.without(range);
       model.set((int) range.start(), (int) range.end(), add);
       add = !add;
     }
@@ -158,7 +158,7 @@ class BadBlockLogTest {
   }
 
   @Test
-  void rangesOutOfOrderAreNoLog() {
+  void unsortedRangesAreRejected() {
     assertThatIllegalArgumentException()
         .isThrownBy(
             () -> new BadBlockLog(ImmutableList.of(new SectorRange(5, 9), new SectorRange(9, 10))));

@@ -33,7 +33,7 @@ class BitmapGeometryTest {
   }
 
   @Test
-  void everySectorLiesInTheChunkItIsSaidToLieIn() {
+  void everySectorMapsToTheChunkThatContainsIt() {
     RandomValues.times(500, BitmapGeometryTest::liesInItsChunk);
   }
 
@@ -71,16 +71,16 @@ class BitmapGeometryTest {
   }
 
   @Test
-  void tooManyChunksAreNotSupportedAndTheMessageSaysWhatIs() {
+  void tooManyChunksAreRejectedWithTheSupportedLimit() {
     var geometry = new BitmapGeometry(15 * TIB_SECTORS, 512);
     assertThat(geometry.isSupported()).isFalse();
-    assertThat(geometry.tooManyChunks())
+    assertThat(geometry.tooManyChunksMessage())
         .isEqualTo(
             "a bitmap of 32212254720 chunks is not supported, the maximum is 268435456: use chunks"
                 + " of at least 65536 bytes");
     assertThatIllegalArgumentException()
         .isThrownBy(geometry::requireSupported)
-        .withMessage(geometry.tooManyChunks());
+        .withMessage(geometry.tooManyChunksMessage());
     var supported = new BitmapGeometry(15 * TIB_SECTORS, 65536);
     assertThat(supported.isSupported()).isTrue();
     assertThat(supported.requireSupported()).isSameAs(supported);

@@ -19,7 +19,7 @@ class BitmapHeaderCodecTest {
   }
 
   @Test
-  void aClusteredHeaderIsReadAndWrittenAsWrittenDownByHand() {
+  void aClusteredHeaderMatchesItsGoldenVector() {
     var header =
         BitmapHeader.builder()
             .version(5)
@@ -43,7 +43,7 @@ class BitmapHeaderCodecTest {
   }
 
   @Test
-  void anInternalHeaderIsReadAndWrittenAsWrittenDownByHand() {
+  void anInternalHeaderMatchesItsGoldenVector() {
     var header =
         BitmapHeader.builder()
             .uuid(UUID.fromString("0f5dfaf2-9029-438f-6e69-0d9de55094c5"))
@@ -73,7 +73,7 @@ class BitmapHeaderCodecTest {
   }
 
   @Test
-  void zeroesAreNoHeaderAndAreNoDamage() {
+  void aZeroedHeaderIsAbsentRatherThanDamaged() {
     assertThat(BitmapHeaderCodec.decode(ByteBuffer.allocate(256)))
         .isEqualTo(new BitmapHeaderReadResult.Absent());
   }
@@ -104,7 +104,7 @@ class BitmapHeaderCodecTest {
     "68, 4, -1, nodes",
     "4, 4, 4, nodes"
   })
-  void aValueThatCannotBeRightIsNamed(int offset, int bytes, String value, String field) {
+  void anInvalidValueIsReported(int offset, int bytes, String value, String field) {
     ByteBuffer b = BitmapHeaderCodec.encode(Samples.clusteredHeader(4));
     if (bytes == 4) {
       b.putInt(offset, Integer.decode(value));
@@ -157,7 +157,7 @@ class BitmapHeaderCodecTest {
   }
 
   @Test
-  void everyValidHeaderIsDecodedAgain() {
+  void everyValidHeaderRoundTrips() {
     RandomValues.times(500, BitmapHeaderCodecTest::isDecodedAgain);
   }
 
@@ -186,7 +186,7 @@ class BitmapHeaderCodecTest {
   }
 
   @Test
-  void valuesThatHaveNoPlaceOnDiskAreRefused() {
+  void valuesThatDoNotFitTheirFieldsAreRejected() {
     var builder = Samples.internalHeader().toBuilder();
     assertThatIllegalArgumentException().isThrownBy(() -> builder.chunksize(1L << 32).build());
     builder.chunksize(4096);

@@ -42,17 +42,17 @@ class ChecksumCodecTest {
   }
 
   @Test
-  void theBlocksLieAfterTheData() {
+  void theBlocksAreStoredAfterTheData() {
     long label = 200_000_004_096L;
-    assertThat(ChecksumArea.labelAt(BYTES)).isEqualTo(label);
+    assertThat(ChecksumArea.labelOffset(BYTES)).isEqualTo(label);
     assertThat(AREA.pages()).isEqualTo(48_829);
-    assertThat(AREA.marksAt(1, 1)).isEqualTo(label + (1 + 2 + 1) * 4096);
-    assertThat(AREA.pageAt(7)).isEqualTo(label + (1 + 4 * 2 + 7) * 4096);
+    assertThat(AREA.markBlockOffset(1, 1)).isEqualTo(label + (1 + 2 + 1) * 4096);
+    assertThat(AREA.pageOffset(7)).isEqualTo(label + (1 + 4 * 2 + 7) * 4096);
     assertThat(AREA.end()).isEqualTo(label + (1 + 4 * 2 + 48_829) * 4096L);
   }
 
   @Test
-  void theLabelIsOnlyThatOfItsArraysSizeAndSlots() {
+  void aLabelIsValidOnlyForItsArraySizeAndSlotCount() {
     ByteBuffer bytes =
         byHand(
             "MirrorSumsLabel\n",
@@ -60,13 +60,13 @@ class ChecksumCodecTest {
     var label = new Label(AREA, true);
 
     assertThat(encoded(b -> ChecksumCodec.encodeLabel(b, ARRAY, label))).isEqualTo(bytes);
-    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES, 4)).hasValue(label);
-    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES + 512, 4)).isEmpty();
-    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES, 1)).isEmpty();
+    assertThat(ChecksumCodec.decodeLabel(bytes, ARRAY, BYTES, 4)).hasValue(label);
+    assertThat(ChecksumCodec.decodeLabel(bytes, ARRAY, BYTES + 512, 4)).isEmpty();
+    assertThat(ChecksumCodec.decodeLabel(bytes, ARRAY, BYTES, 1)).isEmpty();
   }
 
   @Test
-  void marksAreOnlyThoseOfTheirPlace() {
+  void marksAreValidOnlyAtTheirOwnPosition() {
     ByteBuffer bytes =
         byHand(
             "MirrorSumsMarks\n",
@@ -76,31 +76,32 @@ class ChecksumCodecTest {
     marks.set(31_999);
 
     assertThat(encoded(b -> ChecksumCodec.encodeMarks(b, ARRAY, 2, 1, marks))).isEqualTo(bytes);
-    assertThat(ChecksumCodec.marks(bytes, ARRAY, 2, 1)).hasValue(marks);
-    assertThat(ChecksumCodec.marks(bytes, ARRAY, 1, 1)).isEmpty();
-    assertThat(ChecksumCodec.marks(bytes, ARRAY, 2, 0)).isEmpty();
+    assertThat(ChecksumCodec.decodeMarks(bytes, ARRAY, 2, 1)).hasValue(marks);
+    assertThat(ChecksumCodec.decodeMarks(bytes, ARRAY, 1, 1)).isEmpty();
+    assertThat(ChecksumCodec.decodeMarks(bytes, ARRAY, 2, 0)).isEmpty();
   }
 
   @Test
-  void aPageIsOnlyThatOfItsPlaceAndArray() {
+  void aPageIsValidOnlyForItsPositionAndArray() {
     var page = new Page(3, ImmutableIntArray.of(11, 0, -2));
 
     assertThat(encoded(b -> ChecksumCodec.encodePage(b, ARRAY, 7, page))).isEqualTo(page());
-    Page read = ChecksumCodec.page(page(), ARRAY, 7).orElseThrow();
+    Page read = ChecksumCodec.decodePage(page(), ARRAY, 7).orElseThrow();
     assertThat(read.number()).isEqualTo(3);
     assertThat(read.values().subArray(0, 4).asList()).containsExactly(11, 0, -2, 0);
-    assertThat(ChecksumCodec.page(page(), ARRAY, 8)).isEmpty();
-    assertThat(ChecksumCodec.page(page(), new UUID(1, 2), 7)).isEmpty();
+    assertThat(ChecksumCodec.decodePage(page(), ARRAY, 8)).isEmpty();
+    assertThat(ChecksumCodec.decodePage(page(), new UUID(1, 2), 7)).isEmpty();
   }
 
   @Test
-  void noChangedByteAndNoLaterVersionPasses() {
+  void changedBytesAndLaterVersionsAreRejected() {
     for (int at = 0; at < 4096; at++) {
       ByteBuffer bytes = page();
       bytes.put(at, (byte) (bytes.get(at) ^ 1));
-      assertThat(ChecksumCodec.page(bytes, ARRAY, 7)).as("byte %d", at).isEmpty();
+      assertThat(ChecksumCodec.decodePage(bytes, ARRAY, 7)).as("byte %d", at).isEmpty();
     }
-    assertThat(ChecksumCodec.page(byHand("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
+    assertThat(
+            ChecksumCodec.decodePage(byHand("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
         .isEmpty();
   }
 }

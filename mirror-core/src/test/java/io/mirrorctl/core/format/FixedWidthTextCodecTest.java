@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 class FixedWidthTextCodecTest {
 
   @Test
-  void anyBytesComeBackUnchanged() {
+  void arbitraryBytesRoundTrip() {
     RandomValues.times(
         2000,
         draw -> {

@@ -109,7 +109,7 @@ class FormatFuzzTest {
         64
             + 16 * (block.getChar(56) + block.getChar(58) + block.getChar(60))
             + 24 * block.getChar(62);
-    MetadataBlockHeader.seal(block, Math.min(PAGE, length));
+    MetadataBlockHeader.putChecksum(block, Math.min(PAGE, length));
     DamageRecordArea.decode(block, array)
         .ifPresent(stored ->
             assertThat(DamageRecordArea.decode(DamageRecordArea.encode(array, stored), array))
@@ -126,24 +126,25 @@ class FormatFuzzTest {
     int index = block.getInt(40);
     int slots = block.getInt(48);
     ByteBuffer written = ByteBuffer.allocate(PAGE);
-    ChecksumCodec.label(block, array, bytes, slots)
+    ChecksumCodec.decodeLabel(block, array, bytes, slots)
         .ifPresent(label -> {
           ChecksumArea area = label.area();
-          assertThat(area.marksAt(0, 0)).isGreaterThan(bytes);
-          assertThat(area.pageAt(0)).isGreaterThan(area.marksAt(slots - 1, area.markBlocks() - 1));
+          assertThat(area.markBlockOffset(0, 0)).isGreaterThan(bytes);
+          assertThat(area.pageOffset(0))
+              .isGreaterThan(area.markBlockOffset(slots - 1, area.markBlocks() - 1));
           assertThat(area.rangeOf(area.pages() - 1).end()).isEqualTo(bytes / PAGE * 8);
           ChecksumCodec.encodeLabel(written, array, label);
-          assertThat(ChecksumCodec.label(written, array, bytes, slots)).contains(label);
+          assertThat(ChecksumCodec.decodeLabel(written, array, bytes, slots)).contains(label);
         });
-    ChecksumCodec.marks(block, array, slots, index)
+    ChecksumCodec.decodeMarks(block, array, slots, index)
         .ifPresent(marks -> {
           ChecksumCodec.encodeMarks(written, array, slots, index, marks);
-          assertThat(ChecksumCodec.marks(written, array, slots, index)).contains(marks);
+          assertThat(ChecksumCodec.decodeMarks(written, array, slots, index)).contains(marks);
         });
-    ChecksumCodec.page(block, array, index)
+    ChecksumCodec.decodePage(block, array, index)
         .ifPresent(page -> {
           ChecksumCodec.encodePage(written, array, index, page);
-          assertThat(ChecksumCodec.page(written, array, index)).contains(page);
+          assertThat(ChecksumCodec.decodePage(written, array, index)).contains(page);
         });
   }
 

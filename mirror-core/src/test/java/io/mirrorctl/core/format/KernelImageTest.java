@@ -35,7 +35,7 @@ class KernelImageTest {
 
   @ParameterizedTest
   @MethodSource("members")
-  void everySuperblockFieldIsAsTheFactsSay(Member member) throws IOException {
+  void everySuperblockFieldMatchesTheFixture(Member member) throws IOException {
     JsonNode facts = member.facts();
     var metadata = MemberMetadata.read(new MemoryImage(member.image()));
     assertThat(metadata.superblock()).isInstanceOf(SuperblockReadResult.Valid.class);
@@ -79,7 +79,7 @@ class KernelImageTest {
 
   @ParameterizedTest
   @MethodSource("members")
-  void everyBitmapSlotIsAsTheFactsSay(Member member) throws IOException {
+  void everyBitmapSlotMatchesTheFixture(Member member) throws IOException {
     var device = new MemoryImage(member.image());
     var metadata = MemberMetadata.read(device);
     BitmapArea area = metadata.bitmapArea().orElseThrow();
@@ -115,7 +115,7 @@ class KernelImageTest {
 
   @ParameterizedTest
   @MethodSource("members")
-  void whatIsEncodedAgainIsTheSameByteForByte(Member member) throws IOException {
+  void reEncodingReproducesTheOriginalBytes(Member member) throws IOException {
     byte[] image = member.image();
     var metadata = MemberMetadata.read(new MemoryImage(image));
     Superblock s = metadata.superblock().examinable().orElseThrow();

@@ -57,7 +57,7 @@ class MdUuidTest {
   }
 
   @Test
-  void everyUuidComesBackFromTextAndFromBytes() {
+  void everyUuidRoundTripsThroughTextAndBytes() {
     RandomValues.times(
         200,
         draw -> {

@@ -41,7 +41,7 @@ class MemberLayoutTest {
     "83886080, 67584",
     "16777216, 18432",
   })
-  void theDataBeginsWhereMdadmLetsItBegin(long deviceSectors, long dataOffset) {
+  void theDataOffsetMatchesMdadm(long deviceSectors, long dataOffset) {
     assertThat(MemberLayout.defaultDataOffset(deviceSectors)).isEqualTo(dataOffset);
     assertThat(plan(deviceSectors, 0, BitmapKind.INTERNAL, 0, 0).dataOffset())
         .isEqualTo(dataOffset);
@@ -49,7 +49,7 @@ class MemberLayoutTest {
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
-  void theLayoutOfTheKernelsImages(BitmapKind kind) {
+  void theLayoutMatchesTheKernelImages(BitmapKind kind) {
     MemberLayout layout = plan(65536, 0, kind, 4, 65536);
     assertThat(layout.dataOffset()).isEqualTo(2048);
     assertThat(layout.dataSize()).isEqualTo(63488);
@@ -64,7 +64,7 @@ class MemberLayoutTest {
 
   @ParameterizedTest
   @CsvFileSource(resources = "/golden/mdadm-layouts.csv", numLinesToSkip = 2)
-  void everyDeviceIsLaidOutAsByMdadm(
+  void theLayoutMatchesMdadmForEveryDevice(
       long deviceSectors, long dataOffset, long chunkBytes, int behindBitmap, int withoutBitmap) {
     MemberLayout internal = plan(deviceSectors, 0, BitmapKind.INTERNAL, 0, 0);
     assertThat(internal.dataOffset()).isEqualTo(dataOffset);
@@ -92,7 +92,7 @@ class MemberLayoutTest {
   }
 
   @Test
-  void manySlotsMoveTheDataBackInsteadOfNotFitting() {
+  void theDataOffsetGrowsToFitManySlots() {
     MemberLayout layout = plan(65536, 0, BitmapKind.CLUSTERED, 256, 4096);
     // The bitmap ends at sector 2064, and the claims need 2048 sectors.
     assertThat(layout.dataOffset()).isEqualTo(6144);
@@ -120,7 +120,7 @@ class MemberLayoutTest {
   @Test
   void anotherDeviceGetsTheSameLayout() {
     MemberLayout layout = plan(65536, 0, BitmapKind.CLUSTERED, 4, 0);
-    assertThat(layout.on(4194304))
+    assertThat(layout.forDeviceSize(4194304))
         .isInstanceOfSatisfying(
             Outcome.Fits.class,
             fits -> {
@@ -128,15 +128,15 @@ class MemberLayoutTest {
               assertThat(fits.layout().dataSize()).isEqualTo(4194304 - 2048);
               assertThat(fits.layout().size()).isEqualTo(layout.size());
             });
-    assertThat(layout.on(65536)).isEqualTo(new Outcome.Fits(layout));
-    assertThat(layout.on(65535))
+    assertThat(layout.forDeviceSize(65536)).isEqualTo(new Outcome.Fits(layout));
+    assertThat(layout.forDeviceSize(65535))
         .isEqualTo(
             new Outcome.Refused(
                 "too small: the device has 65535 sectors; metadata takes 2048 and the data needs 63488"));
   }
 
   @Test
-  void whatCannotBeLaidOutIsRefusedWithTheReason() {
+  void anImpossibleLayoutIsRejectedWithTheReason() {
     assertThat(refusal(0, 0, BitmapKind.NONE, 0, 0)).contains("the device has 0 sectors");
     assertThat(refusal(2048, 0, BitmapKind.INTERNAL, 0, 0)).contains("metadata takes 2048");
     assertThat(refusal(2056, 0, BitmapKind.INTERNAL, 0, 0)).contains("data at least 10");

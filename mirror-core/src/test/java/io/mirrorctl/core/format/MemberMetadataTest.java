@@ -40,7 +40,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void allOfAClusteredMemberIsFound() throws IOException {
+  void allMetadataOfAClusteredMemberIsRead() throws IOException {
     MemberMetadata metadata = read(clusteredHead(4));
     assertThat(metadata.superblock())
         .isEqualTo(new SuperblockReadResult.Valid(Samples.clustered()));
@@ -56,7 +56,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void allOfAMemberWithAnInternalBitmapAndBadBlocksIsFound() throws IOException {
+  void allMetadataOfAMemberWithAnInternalBitmapAndBadBlocksIsRead() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.internal());
     MemberMetadata metadata =
         read(Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD));
@@ -84,7 +84,7 @@ class MemberMetadataTest {
 
   @ParameterizedTest
   @ValueSource(longs = {0, 512, 4096, 4608, 8192, 8704, 20480, 1 << 20})
-  void aDeviceThatEndsAnywhereIsReadUpToItsEnd(long bytes) throws IOException {
+  void aDeviceTruncatedAtAnyOffsetIsReadUpToItsEnd(long bytes) throws IOException {
     byte[] head = clusteredHead(4).bytes();
     var device =
         new MemoryImage(Arrays.copyOf(head, (int) Math.min(head.length, bytes)), bytes, 512);
@@ -351,7 +351,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void theLogALaterMemberOfAClusterHasInsideSlot1IsNeverWritten() throws IOException {
+  void aBadBlockLogInsideSlot1OfAClusteredMemberIsNeverWritten() throws IOException {
     Superblock s = Samples.clustered().toBuilder().bblogOffset(16).bblogSize(8).build();
     MemberMetadata metadata = read(Samples.head().put(s, Samples.clusteredHeader(4)));
     assertThat(metadata.superblock()).isInstanceOf(SuperblockReadResult.Valid.class);
@@ -360,7 +360,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void aMemberWithoutALogHasNoPlaceForOne() throws IOException {
+  void aMemberWithoutALogHasNoBadBlockArea() throws IOException {
     assertThat(read(Samples.head().put(Samples.plain())).badBlockArea()).isEmpty();
     Superblock large = Samples.plain().toBuilder().bblogOffset(16).bblogSize(9).build();
     assertThat(read(Samples.head().put(large)).badBlockArea()).isEmpty();
@@ -419,7 +419,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void aSlotOfManyRequestsIsReadWhole() throws IOException {
+  void aSlotThatNeedsSeveralRequestsIsReadCompletely() throws IOException {
     // 2^24 chunks need 2 MiB of bits, which are read in requests of 128 KiB.
     long size = 1L << 24;
     Superblock s =

@@ -21,7 +21,7 @@ class OwnershipClaimAreaTest {
   }
 
   @Test
-  void dataThatBeginInsideABlockLeaveThatBlockAlone() {
+  void theAreaExcludesABlockThatOverlapsTheData() {
     Superblock odd = Samples.clustered().toBuilder().dataOffset(2047).build();
     assertThat(OwnershipClaimArea.of(odd, BITMAP).orElseThrow().range().end()).isEqualTo(2040);
   }
@@ -49,8 +49,7 @@ class OwnershipClaimAreaTest {
 
   @ParameterizedTest
   @MethodSource("fixtures")
-  void onClusteredMembersOfLinuxThePlaceIsThereAndHoldsNothing(KernelFixture fixture)
-      throws Exception {
+  void clusteredMembersCreatedByLinuxHaveAnEmptyArea(KernelFixture fixture) throws Exception {
     for (int member = 0; member < fixture.members(); member++) {
       var image = new MemoryImage(fixture.image(member));
       MemberMetadata metadata = MemberMetadata.read(image);

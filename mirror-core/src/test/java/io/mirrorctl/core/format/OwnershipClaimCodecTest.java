@@ -36,7 +36,7 @@ class OwnershipClaimCodecTest {
   }
 
   @Test
-  void aBlockIsLaidOutAsTheDocumentSays() {
+  void aBlockHasTheDocumentedLayout() {
     ByteBuffer bytes = encoded(block("c", "n1"));
     assertThat(StandardCharsets.US_ASCII.decode(bytes.slice(0, 16)).toString())
         .isEqualTo("mirrorctl claim\n");
@@ -59,13 +59,20 @@ class OwnershipClaimCodecTest {
   }
 
   @Test
-  void whatIsWrittenIsReadBack() {
+  void aClaimRoundTrips() {
     for (OwnershipRecord block :
         new OwnershipRecord[] {
           block("c", "n1"),
           block("", ""),
           new OwnershipRecord(
-              ENSEMBLE, 255, ArrayOwnerIdentity.alone(ENSEMBLE, "h"), State.RELEASED, 0, 100, -1, 0)
+              ENSEMBLE,
+              255,
+              ArrayOwnerIdentity.exclusive(ENSEMBLE, "h"),
+              State.RELEASED,
+              0,
+              100,
+              -1,
+              0)
         }) {
       assertThat(OwnershipClaimCodec.decode(encoded(block), block.slot()))
           .isEqualTo(new OwnershipClaimReadResult.Valid(block));

@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Test;
 class RedoRecordCodecTest {
   private static final long ARRAY_BYTES = (64L << 20) + 512;
   private static final RedoArea AREA =
-      new RedoArea(RedoArea.startIn(ARRAY_BYTES, 2, 1 << 20), 2, 1 << 20);
+      new RedoArea(RedoArea.startOffsetFor(ARRAY_BYTES, 2, 1 << 20), 2, 1 << 20);
   private static final HashCode HASH = Hashing.sha256().hashInt(7);
   private static final RedoEntry ENTRY = new RedoEntry(81_920, 12_288, 1_795_162_112_345L, HASH);
 
@@ -51,7 +51,7 @@ class RedoRecordCodecTest {
   }
 
   @Test
-  void theLabelIsLaidOutAsTheDocumentSays() {
+  void theLabelHasTheDocumentedLayout() {
     ByteBuffer bytes = label();
 
     assertBegins(bytes, "MirrorRedoLabel\n");
@@ -63,7 +63,7 @@ class RedoRecordCodecTest {
   }
 
   @Test
-  void anEntryIsLaidOutAsTheDocumentSays() {
+  void anEntryHasTheDocumentedLayout() {
     ByteBuffer bytes = entry();
 
     assertBegins(bytes, "MirrorRedoWrite\n");
@@ -79,16 +79,16 @@ class RedoRecordCodecTest {
 
   @Test
   void slotsAreContiguous() {
-    assertThat(AREA.place(0)).isEqualTo(AREA.start());
-    assertThat(AREA.place(1)).isEqualTo(AREA.start() + 4096 + (1 << 20));
-    assertThat(AREA.label()).isEqualTo(RedoArea.labelAt(ARRAY_BYTES));
+    assertThat(AREA.slotOffset(0)).isEqualTo(AREA.start());
+    assertThat(AREA.slotOffset(1)).isEqualTo(AREA.start() + 4096 + (1 << 20));
+    assertThat(AREA.labelOffset()).isEqualTo(RedoArea.labelOffsetFor(ARRAY_BYTES));
     assertThat(AREA.end()).isEqualTo(64L << 20);
   }
 
   @Test
-  void whatIsWrittenIsReadBack() {
-    assertThat(RedoRecordCodec.area(label(), Samples.ARRAY, ARRAY_BYTES)).contains(AREA);
-    assertThat(RedoRecordCodec.entry(entry(), 1, AREA, Samples.ARRAY)).contains(ENTRY);
+  void recordsRoundTrip() {
+    assertThat(RedoRecordCodec.decodeArea(label(), Samples.ARRAY, ARRAY_BYTES)).contains(AREA);
+    assertThat(RedoRecordCodec.decodeEntry(entry(), 1, AREA, Samples.ARRAY)).contains(ENTRY);
   }
 
   /** An array that has been resized has no redo area until one is created at its new end. */
@@ -96,12 +96,12 @@ class RedoRecordCodecTest {
   void aRecordThatBelongsElsewhereIsIgnored() {
     var other = new UUID(1, 2);
 
-    assertThat(RedoRecordCodec.area(label(), other, ARRAY_BYTES)).isEmpty();
-    assertThat(RedoRecordCodec.area(label(), Samples.ARRAY, ARRAY_BYTES + 4096)).isEmpty();
-    assertThat(RedoRecordCodec.entry(entry(), 1, AREA, other)).isEmpty();
-    assertThat(RedoRecordCodec.entry(entry(), 0, AREA, Samples.ARRAY)).isEmpty();
+    assertThat(RedoRecordCodec.decodeArea(label(), other, ARRAY_BYTES)).isEmpty();
+    assertThat(RedoRecordCodec.decodeArea(label(), Samples.ARRAY, ARRAY_BYTES + 4096)).isEmpty();
+    assertThat(RedoRecordCodec.decodeEntry(entry(), 1, AREA, other)).isEmpty();
+    assertThat(RedoRecordCodec.decodeEntry(entry(), 0, AREA, Samples.ARRAY)).isEmpty();
     var smaller = new RedoArea(81_920 + 8192, 2, 1 << 20);
-    assertThat(RedoRecordCodec.entry(entry(), 1, smaller, Samples.ARRAY)).isEmpty();
+    assertThat(RedoRecordCodec.decodeEntry(entry(), 1, smaller, Samples.ARRAY)).isEmpty();
   }
 
   @Test
@@ -109,12 +109,12 @@ class RedoRecordCodecTest {
     for (int i = 0; i < RedoRecordCodec.BYTES; i++) {
       ByteBuffer label = label();
       label.put(i, (byte) (label.get(i) ^ 0x10));
-      assertThat(RedoRecordCodec.area(label, Samples.ARRAY, ARRAY_BYTES))
+      assertThat(RedoRecordCodec.decodeArea(label, Samples.ARRAY, ARRAY_BYTES))
           .as("byte %d", i)
           .isEmpty();
       ByteBuffer entry = entry();
       entry.put(i, (byte) (entry.get(i) ^ 0x10));
-      Optional<RedoEntry> read = RedoRecordCodec.entry(entry, 1, AREA, Samples.ARRAY);
+      Optional<RedoEntry> read = RedoRecordCodec.decodeEntry(entry, 1, AREA, Samples.ARRAY);
       assertThat(read).as("byte %d", i).isEmpty();
     }
   }

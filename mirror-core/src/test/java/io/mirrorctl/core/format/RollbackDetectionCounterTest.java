@@ -56,7 +56,7 @@ class RollbackDetectionCounterTest {
   }
 
   @Test
-  void onlyMoreThanOneWriteBehindIsOlder() {
+  void aTraceIsOlderOnlyIfItLagsByMoreThanOneWrite() {
     RollbackDetectionCounter first = RollbackDetectionCounter.NONE.next(1000);
     RollbackDetectionCounter second = first.next(1);
     RollbackDetectionCounter third = second.next(1);

@@ -84,14 +84,14 @@ class SuperblockCodecTest {
   }
 
   @Test
-  void aClusteredSuperblockIsReadAndWrittenAsWrittenDownByHand() {
+  void aClusteredSuperblockMatchesItsGoldenVector() {
     ByteBuffer vector = golden("superblock-clustered");
     assertThat(decode(vector)).isEqualTo(new SuperblockReadResult.Valid(clustered()));
     assertThat(SuperblockCodec.encode(clustered())).isEqualTo(vector);
   }
 
   @Test
-  void everyFieldIsReadAndWrittenAtItsPlaceWithAllItsBits() {
+  void everyFieldIsReadAndWrittenAtItsOffsetAndFullWidth() {
     ByteBuffer vector = golden("superblock-every-field");
     assertThat(decode(vector))
         .isInstanceOfSatisfying(
@@ -230,7 +230,7 @@ class SuperblockCodecTest {
   }
 
   @Test
-  void whateverIsEncodedIsDecodedAgain() {
+  void everySuperblockRoundTrips() {
     RandomValues.times(500, SuperblockCodecTest::isDecodedAgain);
   }
 
@@ -280,7 +280,7 @@ class SuperblockCodecTest {
   }
 
   @Test
-  void valuesThatHaveNoPlaceOnDiskAreRefused() {
+  void valuesThatDoNotFitTheirFieldsAreRejected() {
     var builder = clustered().toBuilder();
     assertThatIllegalArgumentException()
         .isThrownBy(() -> builder.setName("x".repeat(33)).build())

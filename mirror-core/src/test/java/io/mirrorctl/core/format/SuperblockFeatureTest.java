@@ -20,12 +20,12 @@ class SuperblockFeatureTest {
   }
 
   @Test
-  void allOfThemAreKnownAndNothingElse() {
+  void exactlyTheDefinedFeaturesAreKnown() {
     assertThat(SuperblockFeature.KNOWN).isEqualTo(0x1FFF);
   }
 
   @Test
-  void aMapIsTakenApartAndUnknownBitsAreLeftOut() {
+  void decodingAFeatureMapOmitsUnknownBits() {
     assertThat(SuperblockFeature.in(0x80000103))
         .containsExactly(
             SuperblockFeature.BITMAP_OFFSET,

@@ -73,7 +73,8 @@ class SuperblockRulesTest {
         broken("raid_disks 4294967295 is not in", b -> b.raidDisks(-1)),
         broken("dev_roles[1] is 1, but raid_disks is only 1", b -> b.raidDisks(1)),
         broken(
-            "dev_roles[0] is 65280, but raid_disks is only 2", b -> b.devRoles(ImmutableIntArray.of(0xFF00, 1))),
+            "dev_roles[0] is 65280, but raid_disks is only 2",
+            b -> b.devRoles(ImmutableIntArray.of(0xFF00, 1))),
         broken("the device is a write journal", b -> b.devRoles(ImmutableIntArray.of(0, 0xFFFD))),
         broken("events 9223372036854775808", b -> b.events(Long.MIN_VALUE)),
         broken("resync_offset 63489 exceeds size 63488", b -> b.resyncOffset(63489)),
@@ -142,7 +143,7 @@ class SuperblockRulesTest {
 
   @ParameterizedTest
   @MethodSource("valid")
-  void whatLinuxMayWriteIsValid(Superblock s) {
+  void superblocksThatLinuxCanWriteAreValid(Superblock s) {
     assertThat(read(s)).isEqualTo(new SuperblockReadResult.Valid(s));
   }
 
@@ -160,7 +161,7 @@ class SuperblockRulesTest {
 
   @ParameterizedTest
   @ValueSource(ints = {0x0C, 0x0F, 0xE4, 0xE7, 0xFF})
-  void paddingThatIsInUseIsNotOverwrittenByAssembling(int at) {
+  void aSuperblockWithNonzeroPaddingIsUnsupported(int at) {
     ByteBuffer block = SuperblockCodec.encode(Samples.plain()).put(at, (byte) 1);
     block.putInt(
         SuperblockCodec.AT_SB_CSUM,
@@ -174,14 +175,14 @@ class SuperblockRulesTest {
 
   @ParameterizedTest
   @ValueSource(ints = {0, 512, 1024, 2048, 4096})
-  void logicalBlocksOfLinuxAreAssembled(int bytes) {
+  void theLogicalBlockSizesOfLinuxAreAccepted(int bytes) {
     Superblock s = Samples.plain().toBuilder().logicalBlockSize(bytes).build();
     assertThat(read(s)).isEqualTo(new SuperblockReadResult.Valid(s));
   }
 
   @ParameterizedTest
   @ValueSource(ints = {1, 256, 513, 1536, 8192, -512, Integer.MIN_VALUE})
-  void otherLogicalBlocksAreNot(int bytes) {
+  void otherLogicalBlockSizesAreRejected(int bytes) {
     assertThat(read(Samples.plain().toBuilder().logicalBlockSize(bytes).build()))
         .isInstanceOfSatisfying(
             SuperblockReadResult.Unsupported.class,

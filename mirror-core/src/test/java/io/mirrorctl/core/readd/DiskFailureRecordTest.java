@@ -29,7 +29,7 @@ class DiskFailureRecordTest {
 
   private static DiskFailureRecord fail(
       DiskFailureRecord record, DiskFailureCause cause, long events, long second) {
-    return record.failed(
+    return record.withFailure(
         DISK, new DiskFailure(cause, events, events + 1), Instant.ofEpochSecond(second));
   }
 
@@ -55,8 +55,8 @@ class DiskFailureRecordTest {
   void lateReportsNeitherWeakenACauseNorReviveAFailure() {
     DiskFailureRecord record = fail(DiskFailureRecord.EMPTY, DiskFailureCause.DISK_ERROR, 10, 0);
     assertThat(fail(record, DiskFailureCause.UNREACHABLE, 10, 0)).isEqualTo(record);
-    assertThat(record.inUse(DISK, 10)).isEqualTo(record);
-    assertThat(cause(fail(record.inUse(DISK, 12), DiskFailureCause.UNREACHABLE, 10, 0)))
+    assertThat(record.withDiskInUse(DISK, 10)).isEqualTo(record);
+    assertThat(cause(fail(record.withDiskInUse(DISK, 12), DiskFailureCause.UNREACHABLE, 10, 0)))
         .isEqualTo(DiskFailureCause.NONE);
   }
 
@@ -71,9 +71,10 @@ class DiskFailureRecordTest {
       DiskFailureCause cause, long seconds, DiskFailureCause expected) {
     DiskFailureRecord record = DiskFailureRecord.EMPTY;
     for (long i = 0; i < 6; i++) {
-      record = fail(record.inUse(DISK, 10 * i), cause, 10 * i, seconds * i);
+      record = fail(record.withDiskInUse(DISK, 10 * i), cause, 10 * i, seconds * i);
     }
     assertThat(cause(record)).isEqualTo(expected);
-    assertThat(cause(fail(record.inUse(DISK, 60), cause, 60, seconds * 6))).isEqualTo(cause);
+    assertThat(cause(fail(record.withDiskInUse(DISK, 60), cause, 60, seconds * 6)))
+        .isEqualTo(cause);
   }
 }

@@ -32,7 +32,7 @@ class ClientThrottleTest {
   }
 
   @Test
-  void theSpeedIsThatOfTheLastSecondsAndNotOfOne() {
+  void theSpeedIsAveragedOverSeveralSeconds() {
     for (int i = 0;
         i < 30;
         i++) { // The speed alternates, as it does on disks that have other work.

@@ -122,12 +122,12 @@ class LostSectorsTest extends SyncTestBase {
   }
 
   @Test
-  void aResyncMakesTheRestOfAChunkEqual() throws Exception {
+  void aResyncCopiesTheRestOfAChunkWithLostSectors() throws Exception {
     LocalMirror mirror = filled();
     mirror.flush();
     write(mirror, 5 * MIB + 8192, 7, 512);
     List<SimDisk> disks = List.of(sick, fresh);
-    disks.forEach(disk -> disk.crashProgram(new Random(1)));
+    disks.forEach(disk -> disk.crashProcess(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     List<SimDisk> after = reopen(disks);
     after.get(1).corrupt(dataStart(after.get(1)) + 5 * MIB + 8192, bytes(9, 512));
@@ -145,7 +145,7 @@ class LostSectorsTest extends SyncTestBase {
     LocalMirror mirror = filled();
     write(mirror, BAD.getFirst(), 7, 512);
     List<SimDisk> disks = List.of(sick, fresh);
-    disks.forEach(disk -> disk.crashProgram(new Random(1)));
+    disks.forEach(disk -> disk.crashProcess(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     try (LocalMirror again = assemble(reopen(disks))) {
       awaitInSync(again);

@@ -70,7 +70,7 @@ class ResyncWindowAnnouncerTest {
   private final AtomicLong clock = new AtomicLong();
   private final Others others = new Others();
   private final ResyncWindowAnnouncer windows =
-      new ResyncWindowAnnouncer.Announced(others, this::ahead, env());
+      new ResyncWindowAnnouncer.Clustered(others, this::ahead, env());
 
   private Env env() {
     Env system = Env.system();
@@ -196,7 +196,7 @@ class ResyncWindowAnnouncerTest {
   void aWindowThatTakesTooLongIsClosedAndTheRestIsAnnouncedAgain() throws Exception {
     dirty(1, 3, 5);
     enter(1);
-    clock.addAndGet(ResyncWindowSizer.BOUND_NANOS + 1);
+    clock.addAndGet(ResyncWindowSizer.MAX_WRITE_DELAY_NANOS + 1);
     enter(3);
     assertThat(others.closed).containsExactly(window(3, 5));
     windows.leave();
@@ -233,7 +233,7 @@ class ResyncWindowAnnouncerTest {
           dirty(random.nextInt(100));
         }
         if (random.nextInt(10) == 0) {
-          clock.addAndGet(random.nextLong(2 * ResyncWindowSizer.BOUND_NANOS));
+          clock.addAndGet(random.nextLong(2 * ResyncWindowSizer.MAX_WRITE_DELAY_NANOS));
         }
         if (dirty.contains(chunk)) {
           enter(chunk);

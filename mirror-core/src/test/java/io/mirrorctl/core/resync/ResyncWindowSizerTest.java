@@ -6,7 +6,7 @@ import org.junit.jupiter.api.Test;
 
 class ResyncWindowSizerTest {
   private static final long MILLI = 1_000_000;
-  private static final long BOUND = ResyncWindowSizer.BOUND_NANOS;
+  private static final long BOUND = ResyncWindowSizer.MAX_WRITE_DELAY_NANOS;
   private final ResyncWindowSizer size = new ResyncWindowSizer();
 
   /**
@@ -15,8 +15,8 @@ class ResyncWindowSizerTest {
    */
   private void settle(long speed, long announcing) {
     for (int i = 0; i < 50; i++) {
-      size.announced(announcing);
-      size.copied(size.sectors(), size.sectors() * MILLI / speed);
+      size.recordAnnouncement(announcing);
+      size.recordCopy(size.sectors(), size.sectors() * MILLI / speed);
     }
   }
 
@@ -43,12 +43,12 @@ class ResyncWindowSizerTest {
   void theWindowShrinksImmediatelyAndGrowsByDoubling() {
     settle(1000, MILLI);
     long before = size.sectors();
-    size.copied(before, before * MILLI / 10);
+    size.recordCopy(before, before * MILLI / 10);
     assertThat(size.sectors()).isBetween(before / 101, before / 99);
     long slow = size.sectors();
-    size.copied(slow, slow * MILLI / 1000);
+    size.recordCopy(slow, slow * MILLI / 1000);
     assertThat(size.sectors()).isEqualTo(2 * slow);
-    size.copied(1, 60_000 * MILLI);
+    size.recordCopy(1, 60_000 * MILLI);
     assertThat(size.sectors()).isEqualTo(ResyncWindowSizer.MIN_SECTORS);
   }
 }

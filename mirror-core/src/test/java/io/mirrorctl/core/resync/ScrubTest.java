@@ -74,7 +74,7 @@ class ScrubTest extends SyncTestBase {
   }
 
   @Test
-  void aRepairMakesTheMembersEqualToWhatReadersSeeOrToTheDiskThatIsNamed() throws Exception {
+  void aRepairCopiesFromTheReadSourceOrFromTheSpecifiedDisk() throws Exception {
     List<SimDisk> disks = newDisks(3);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 6 * MIB);
@@ -207,7 +207,7 @@ class ScrubTest extends SyncTestBase {
   }
 
   @Test
-  void aCheckDuringWhichTheArrayIsStoppedEndsWithoutBeingComplete() throws Exception {
+  void stoppingTheArrayLeavesACheckIncomplete() throws Exception {
     List<SimDisk> disks = newDisks(2);
     LocalMirror mirror = assemble(disks);
     mirror.sync().speed(new SyncSpeed(1000, 1000));

@@ -6,7 +6,7 @@ import org.junit.jupiter.api.Test;
 
 class SyncSpeedTest {
   @Test
-  void theMaximumHoldsAlsoWhereTheMinimumIsHigher() {
+  void theMaximumAppliesEvenIfTheMinimumIsHigher() {
     var slow = new SyncSpeed(SyncSpeed.DEFAULT.minBytesPerSecond(), 1000);
 
     assertThat(slow.limit(true)).isEqualTo(1000);

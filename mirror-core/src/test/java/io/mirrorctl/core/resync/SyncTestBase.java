@@ -31,7 +31,7 @@ abstract class SyncTestBase {
     LocalMirror mirror = assemble(disks);
     write(mirror, offset, 7, length);
     mirror.flush();
-    disks.forEach(disk -> disk.crashProgram(new java.util.Random(1)));
+    disks.forEach(disk -> disk.crashProcess(new java.util.Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     List<SimDisk> after = reopen(disks);
     after.get(1).corrupt(dataStart(after.get(1)) + offset + 512, bytes(9, 512));

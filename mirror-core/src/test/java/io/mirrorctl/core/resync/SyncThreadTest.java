@@ -112,7 +112,7 @@ class SyncThreadTest extends SyncTestBase {
     var first = new AtomicBoolean(true);
     for (SimDisk disk : disks) {
       SectorRange data = onDisk(disk, 0, 4096);
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.changes(data) && first.getAndSet(false)) {
           copying.countDown();
           Uninterruptibles.awaitUninterruptibly(go);
@@ -178,7 +178,7 @@ class SyncThreadTest extends SyncTestBase {
     disks.get(0).inject(SimFault.writes(new SectorRange(0, 1 << 14), IoFailure.MEDIUM));
     assertThatThrownBy(() -> write(mirror, 0, 1, 4096)).isInstanceOf(IOException.class);
     AtomicInteger operations = new AtomicInteger();
-    disks.forEach(disk -> disk.hook(_ -> operations.incrementAndGet()));
+    disks.forEach(disk -> disk.setHook(_ -> operations.incrementAndGet()));
     mirror.sync().resume();
     Thread.sleep(150);
     assertThat(operations.get()).isLessThan(200);
@@ -260,7 +260,7 @@ class SyncThreadTest extends SyncTestBase {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 4 * MIB);
     CountDownLatch copying = new CountDownLatch(1);
     disks.forEach(disk ->
-        disk.hook(operation -> {
+        disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE && operation.length() == CHUNK) {
             copying.countDown();
           }
@@ -291,7 +291,7 @@ class SyncThreadTest extends SyncTestBase {
     CountDownLatch reached = new CountDownLatch(1);
     CountDownLatch go = new CountDownLatch(1);
     disks.forEach(disk ->
-        disk.hook(operation -> {
+        disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.ZERO
               && operation.offset() > start + secondChunk) {
             reached.countDown();

@@ -12,7 +12,7 @@ class SectorOracleTest {
   private byte[] write() {
     byte[] data = oracle.issue(0, 1, false).array();
     oracle.acknowledge(0, 1, false);
-    oracle.flushed(oracle.beforeFlush());
+    oracle.onFlushed(oracle.versionsToFlush());
     return data;
   }
 
@@ -20,9 +20,9 @@ class SectorOracleTest {
   void flushedDataMustBePresentUnlessADiskLostItDespiteTheFlush() {
     byte[] first = write();
     byte[] second = write();
-    oracle.lostPower();
+    oracle.onPowerCut();
     assertThatThrownBy(() -> oracle.checkAfterPowerCut(first)).hasMessageContaining("version 1");
-    oracle.lostDespiteFlush(0, first);
+    oracle.onFlushedDataLost(0, first);
     assertThatCode(() -> oracle.checkAfterPowerCut(first)).doesNotThrowAnyException();
     assertThatCode(() -> oracle.checkAfterPowerCut(second)).doesNotThrowAnyException();
   }
@@ -31,14 +31,14 @@ class SectorOracleTest {
   void onlyDataThatNoOtherMemberHadMayBeLostWithAMember() {
     byte[] first = write();
     byte[] second = oracle.issue(0, 1, false).array();
-    oracle.checkRead(0, second, oracle.beforeRead(0, 1));
-    oracle.memberLost(second, second);
-    assertThatThrownBy(() -> oracle.checkAfterProgramDied(first)).hasMessageContaining("version 1");
-    oracle.memberLost(first, second);
-    assertThatThrownBy(() -> oracle.checkAfterProgramDied(first)).hasMessageContaining("version 1");
-    oracle.memberLost(second, first);
-    assertThatCode(() -> oracle.checkAfterProgramDied(first)).doesNotThrowAnyException();
+    oracle.checkRead(0, second, oracle.minReadVersions(0, 1));
+    oracle.onMemberLost(second, second);
+    assertThatThrownBy(() -> oracle.checkAfterCrash(first)).hasMessageContaining("version 1");
+    oracle.onMemberLost(first, second);
+    assertThatThrownBy(() -> oracle.checkAfterCrash(first)).hasMessageContaining("version 1");
+    oracle.onMemberLost(second, first);
+    assertThatCode(() -> oracle.checkAfterCrash(first)).doesNotThrowAnyException();
     byte[] older = new byte[first.length];
-    assertThatThrownBy(() -> oracle.checkAfterProgramDied(older)).hasMessageContaining("is due");
+    assertThatThrownBy(() -> oracle.checkAfterCrash(older)).hasMessageContaining("is due");
   }
 }

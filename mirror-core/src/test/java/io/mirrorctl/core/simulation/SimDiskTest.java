@@ -48,7 +48,7 @@ class SimDiskTest {
   // ---- Power failures
 
   @Test
-  void whatWasFlushedOrWrittenDurablySurvivesEveryPowerCut() throws Exception {
+  void flushedAndDurableWritesSurviveEveryPowerCut() throws Exception {
     for (int seed = 0; seed < 50; seed++) {
       SimDisk fresh = new SimDisk("sim", MIB);
       write(fresh, 0, filled(1, 8192));
@@ -117,10 +117,10 @@ class SimDiskTest {
     for (int seed = 0; seed < 30; seed++) {
       SimDisk fresh = new SimDisk("sim", MIB);
       CountDownLatch held = new CountDownLatch(1);
-      CountDownLatch let = new CountDownLatch(1);
-      fresh.hook(_ -> {
+      CountDownLatch release = new CountDownLatch(1);
+      fresh.setHook(_ -> {
         held.countDown();
-        awaitQuietly(let);
+        awaitQuietly(release);
       });
       CompletableFuture<IoFailure> end = new CompletableFuture<>();
       Thread.ofPlatform()
@@ -134,13 +134,13 @@ class SimDiskTest {
           });
       held.await();
       fresh.powerCut(new Random(seed));
-      byte[] atTheCut = fresh.peek(0, 16 * 512);
-      let.countDown();
+      byte[] afterPowerCut = fresh.peek(0, 16 * 512);
+      release.countDown();
       assertThat(end.get()).isEqualTo(IoFailure.CLOSED);
-      same(fresh.peek(0, 16 * 512), atTheCut);
+      same(fresh.peek(0, 16 * 512), afterPowerCut);
       int written = 0;
       for (int sector = 0; sector < 16; sector++) {
-        written += atTheCut[sector * 512];
+        written += afterPowerCut[sector * 512];
       }
       sectorsWritten.add(written);
     }
@@ -177,8 +177,8 @@ class SimDiskTest {
   }
 
   @Test
-  void whatAFailedFlushLeftMayBeLostAfterALaterGoodOneUnlessWrittenAgain() throws Exception {
-    Set<Byte> leftBehind = new HashSet<>();
+  void dataOfAFailedFlushStaysVolatileUntilItIsRewritten() throws Exception {
+    Set<Byte> survivingValues = new HashSet<>();
     for (int seed = 0; seed < 40; seed++) {
       SimDisk fresh = new SimDisk("sim", MIB);
       write(fresh, 0, filled(1, 1024));
@@ -186,12 +186,12 @@ class SimDiskTest {
       refused(IoFailure.MEDIUM, fresh::flush);
       write(fresh, 512, filled(2, 512));
       fresh.flush();
-      assertThat(fresh.doubtfulSectors()).containsExactly(0L);
+      assertThat(fresh.failedFlushSectors()).containsExactly(0L);
       fresh.powerCut(new Random(seed));
-      leftBehind.add(fresh.peek(0, 1)[0]);
+      survivingValues.add(fresh.peek(0, 1)[0]);
       same(fresh.peek(512, 512), filled(2, 512));
     }
-    assertThat(leftBehind).containsExactlyInAnyOrder((byte) 0, (byte) 1);
+    assertThat(survivingValues).containsExactlyInAnyOrder((byte) 0, (byte) 1);
   }
 
   // ---- Faults
@@ -271,14 +271,14 @@ class SimDiskTest {
 
   @Test
   void aMisreadSectorIsWrongOnlyForReadsAndUntilItIsWritten() throws Exception {
-    disk.misread(0, concat(new byte[512], filled(7, 512)));
+    disk.injectMisread(0, concat(new byte[512], filled(7, 512)));
     same(read(disk, 0, 1024), concat(new byte[512], filled(7, 512)));
     same(disk.peek(0, 1024), new byte[1024]);
-    assertThat(disk.misreads()).isTrue();
+    assertThat(disk.hasMisreads()).isTrue();
 
     disk.write(512, ByteBuffer.wrap(filled(8, 512)), WriteOption.NONE);
     same(read(disk, 512, 512), filled(8, 512));
-    assertThat(disk.misreads()).isFalse();
+    assertThat(disk.hasMisreads()).isFalse();
   }
 
   private static byte[] concat(byte[] first, byte[] second) {
@@ -290,7 +290,7 @@ class SimDiskTest {
   // ---- Capabilities
 
   @Test
-  void aDiskWithoutZeroingDiscardsReadsAsRubbish() throws Exception {
+  void aNonZeroingDiscardLeavesGarbage() throws Exception {
     disk.features(EnumSet.of(DeviceFeature.DISCARD));
     disk.discard(0, 1024, WriteOption.NONE);
     assertThat(disk.peek(0, 1024)).doesNotContain(0);
@@ -345,11 +345,11 @@ class SimDiskTest {
   @Test
   void theHookHoldsAnOperationBeforeItsEffectWithoutStoppingOthers() throws Exception {
     CountDownLatch held = new CountDownLatch(1);
-    CountDownLatch let = new CountDownLatch(1);
-    disk.hook(operation -> {
+    CountDownLatch release = new CountDownLatch(1);
+    disk.setHook(operation -> {
       if (operation.changes(SectorRange.ofLength(0, 1))) {
         held.countDown();
-        awaitQuietly(let);
+        awaitQuietly(release);
       }
     });
     Thread writer =
@@ -364,10 +364,10 @@ class SimDiskTest {
     held.await();
     same(read(disk, 0, 512), new byte[512]);
     write(disk, 512, filled(2, 512));
-    let.countDown();
+    release.countDown();
     writer.join();
     same(read(disk, 0, 512), filled(1, 512));
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       throw new DeviceException(IoFailure.TIMEOUT, "by the hook");
     });
     refused(IoFailure.TIMEOUT, () -> write(disk, 0, filled(3, 512)));

@@ -15,11 +15,11 @@ import org.jspecify.annotations.Nullable;
  * callback cannot block the loop.
  *
  * <p>Callbacks start in the order of submission and normally run one at a time. If a callback waits
- * for a future of the lock manager, or runs for longer than {@link #STALL_LIMIT}, the following
+ * for a future of the lock manager, or runs for longer than {@link #STALL_TIMEOUT}, the following
  * callbacks continue on another thread.
  */
 public final class CallbackExecutor implements Executor {
-  private static final Duration STALL_LIMIT = Duration.ofMillis(250);
+  private static final Duration STALL_TIMEOUT = Duration.ofMillis(250);
 
   private final Env env;
   private final Consumer<Throwable> onFailure;
@@ -29,8 +29,8 @@ public final class CallbackExecutor implements Executor {
   private @Nullable Thread dispatcher;
 
   private boolean starting;
-  private boolean watching;
-  private long started;
+  private boolean stallCheckScheduled;
+  private long startedCount;
 
   /** Creates an executor that passes anything a callback throws to {@code onFailure}. */
   public CallbackExecutor(Env env, Consumer<Throwable> onFailure) {
@@ -44,7 +44,7 @@ public final class CallbackExecutor implements Executor {
     if (dispatcher == null) {
       replaceDispatcher();
     }
-    watch();
+    scheduleStallCheck();
   }
 
   /** Returns a copy of an internal future. Cancelling the copy does not affect the original. */
@@ -106,23 +106,23 @@ public final class CallbackExecutor implements Executor {
     if (queue.isEmpty()) {
       dispatcher = null;
     }
-    started++;
+    startedCount++;
     return queue.poll();
   }
 
-  private void watch() {
-    if (!watching && !queue.isEmpty()) {
-      watching = true;
-      long seen = started;
-      var _ = env.after(STALL_LIMIT, () -> checkProgress(seen));
+  private void scheduleStallCheck() {
+    if (!stallCheckScheduled && !queue.isEmpty()) {
+      stallCheckScheduled = true;
+      long seen = startedCount;
+      var _ = env.after(STALL_TIMEOUT, () -> checkProgress(seen));
     }
   }
 
   private synchronized void checkProgress(long seen) {
-    watching = false;
-    if (started == seen) {
+    stallCheckScheduled = false;
+    if (startedCount == seen) {
       replaceDispatcher();
     }
-    watch();
+    scheduleStallCheck();
   }
 }

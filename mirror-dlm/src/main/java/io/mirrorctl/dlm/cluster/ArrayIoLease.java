@@ -12,13 +12,13 @@ import java.util.UUID;
  */
 final class ArrayIoLease implements IoLease {
   private final IoLeaseGate gate;
-  private final PostLeaseWriteRegistry late;
+  private final PostLeaseWriteRegistry lateWrites;
   private volatile UUID array;
-  private volatile Map<String, SectorRange> harmless = Map.of();
+  private volatile Map<String, SectorRange> ownershipRanges = Map.of();
 
-  ArrayIoLease(IoLeaseGate gate, PostLeaseWriteRegistry late) {
+  ArrayIoLease(IoLeaseGate gate, PostLeaseWriteRegistry lateWrites) {
     this.gate = gate;
-    this.late = late;
+    this.lateWrites = lateWrites;
   }
 
   /**
@@ -30,7 +30,7 @@ final class ArrayIoLease implements IoLease {
    */
   void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
-    harmless = Map.copyOf(claims);
+    ownershipRanges = Map.copyOf(claims);
   }
 
   /**
@@ -62,13 +62,13 @@ final class ArrayIoLease implements IoLease {
   }
 
   @Override
-  public void submit() throws DeviceException {
-    gate.submit();
+  public void admit() throws DeviceException {
+    gate.admit();
   }
 
   @Override
-  public boolean trySubmit() {
-    return gate.trySubmit();
+  public boolean tryAdmit() {
+    return gate.tryAdmit();
   }
 
   @Override
@@ -77,30 +77,30 @@ final class ArrayIoLease implements IoLease {
   }
 
   @Override
-  public void returned() {
-    gate.returned();
+  public void onCompleted() {
+    gate.onCompleted();
   }
 
   @Override
-  public void abandoned(int requests) {
-    gate.abandoned(requests);
+  public void onAbandoned(int requests) {
+    gate.onAbandoned(requests);
   }
 
   @Override
-  public void abandonedReturned() {
-    gate.abandonedReturned();
+  public void onAbandonedCompleted() {
+    gate.onAbandonedCompleted();
   }
 
   @Override
   public void reportLateWrite(String device, SectorRange range) {
-    SectorRange claims = harmless.get(device);
+    SectorRange claims = ownershipRanges.get(device);
     if (claims != null && claims.contains(range)) {
       return;
     }
     gate.reportLateWrite(device, range);
     UUID known = array;
     if (known != null) {
-      late.add(known, device, range);
+      lateWrites.add(known, device, range);
     }
   }
 }

@@ -5,8 +5,8 @@ import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.util.Optional;
 
 /**
- * The listener for the joins and departures that an array's lockspace reports. It runs on
- * the event loop.
+ * The listener for the joins and departures that an array's lockspace reports. It runs on the event
+ * loop.
  */
 final class ArrayLockspaceListener implements LockspaceListener {
   /** Returns true, because each slot has a bitmap that must be taken over. */
@@ -15,14 +15,15 @@ final class ArrayLockspaceListener implements LockspaceListener {
     return true;
   }
 
-  private final PendingTakeoverCounter deaths;
-  private final ArrayMessageHandler inbox;
+  private final PendingTakeoverCounter pendingTakeovers;
+  private final ArrayMessageHandler messageHandler;
   private volatile Optional<DeadNodeTakeover> takeover = Optional.empty();
-  private volatile Runnable freed = () -> {};
+  private volatile Runnable onSlotFreed = () -> {};
 
-  ArrayLockspaceListener(PendingTakeoverCounter deaths, ArrayMessageHandler inbox) {
-    this.deaths = deaths;
-    this.inbox = inbox;
+  ArrayLockspaceListener(
+      PendingTakeoverCounter pendingTakeovers, ArrayMessageHandler messageHandler) {
+    this.pendingTakeovers = pendingTakeovers;
+    this.messageHandler = messageHandler;
   }
 
   /**
@@ -30,47 +31,47 @@ final class ArrayLockspaceListener implements LockspaceListener {
    *
    * @param whenFreed called when any node has taken over a slot
    */
-  void begin(DeadNodeTakeover begun, Runnable whenFreed) {
-    freed = whenFreed;
-    takeover = Optional.of(begun);
-    begun.start();
+  void enableTakeovers(DeadNodeTakeover newTakeover, Runnable whenFreed) {
+    onSlotFreed = whenFreed;
+    takeover = Optional.of(newTakeover);
+    newTakeover.start();
   }
 
   @Override
   public void prep(long generation) {
-    deaths.prep();
+    pendingTakeovers.onPurgeStarted();
   }
 
   @Override
   public void slot(int slot, int node, long generation) {
-    deaths.began(slot);
+    pendingTakeovers.onTakeoverNeeded(slot);
   }
 
   @Override
   public void done(long generation) {
-    deaths.done();
+    pendingTakeovers.onPurgeFinished();
     takeover.ifPresent(DeadNodeTakeover::start);
   }
 
   @Override
   public void joined(int slot, int node, long generation) {
-    inbox.control().ifPresent(ArrayControl::expect);
+    messageHandler.control().ifPresent(ArrayControl::expect);
   }
 
   @Override
   public void left(int slot, int node, boolean needsTakeover, long generation) {
     if (needsTakeover) {
-      deaths.began(slot);
+      pendingTakeovers.onTakeoverNeeded(slot);
       takeover.ifPresent(DeadNodeTakeover::start);
     } else {
-      inbox.forget(slot);
+      messageHandler.forget(slot);
     }
   }
 
   @Override
   public void freed(int slot, long generation) {
-    deaths.freed(slot);
-    inbox.forget(slot);
-    freed.run();
+    pendingTakeovers.onSlotFreed(slot);
+    messageHandler.forget(slot);
+    onSlotFreed.run();
   }
 }

@@ -38,15 +38,18 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that updates the array when other nodes send messages, join or leave. It processes one event at a time, on threads that may block.
+ * The handler that updates the array when other nodes send messages, join or leave. It processes
+ * one event at a time, on threads that may block.
  *
- * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its answer. If only this node loses a disk server at that moment, it keeps waiting for the server and is ejected after 35 s.
+ * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its
+ * answer. If only this node loses a disk server at that moment, it keeps waiting for the server and
+ * is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
 
-  private final DiskPathFailureCheck paths;
-  private final NewDiskFencingGuard incoming;
+  private final DiskPathFailureCheck pathCheck;
+  private final NewDiskFencingGuard newDiskGuard;
   private final Executor sequence;
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
@@ -58,21 +61,21 @@ final class ArrayMessageHandler implements MessageListener {
    * The ranges that other nodes are copying. Only the sequential executor accesses this field and
    * the fields that are declared after it.
    */
-  private final PeerWindows peers = new PeerWindows();
+  private final PeerWindows peerWindows = new PeerWindows();
 
   private final DiskNameParts diskName = new DiskNameParts();
 
   /** The sequence number of the last proposal that was passed to the array. */
-  private int proposal;
+  private int proposalSequence;
 
   /**
    * The slot of the node that made the last proposal. If that node leaves without making the
    * proposed change, the proposal is withdrawn.
    */
-  private int proposer = -1;
+  private int proposerSlot = -1;
 
   /** The slot of the node that has suspended this node's I/O. */
-  private int holder = -1;
+  private int holderSlot = -1;
 
   /**
    * Whether this node is no longer a cluster member. A halted node answers no messages, because its
@@ -85,7 +88,7 @@ final class ArrayMessageHandler implements MessageListener {
    * course of that change, all nodes learn that this node's writes may not have reached every
    * member. Accessed only on the sequential executor.
    */
-  private boolean told;
+  private boolean lossReported;
 
   /**
    * Creates the handler.
@@ -93,9 +96,12 @@ final class ArrayMessageHandler implements MessageListener {
    * @param halt ends this node's cluster membership immediately
    */
   ArrayMessageHandler(
-      DiskPathFailureCheck paths, NewDiskFencingGuard incoming, Env env, Consumer<String> halt) {
-    this.paths = paths;
-    this.incoming = incoming;
+      DiskPathFailureCheck pathCheck,
+      NewDiskFencingGuard newDiskGuard,
+      Env env,
+      Consumer<String> halt) {
+    this.pathCheck = pathCheck;
+    this.newDiskGuard = newDiskGuard;
     this.halt = halt;
     sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
@@ -131,14 +137,14 @@ final class ArrayMessageHandler implements MessageListener {
   /** Records that another node is no longer copying anything. */
   void forget(int slot) {
     sequence.execute(() -> {
-      peers.forget(slot);
+      peerWindows.forget(slot);
       control.ifPresent(c -> {
         c.suspend(slot, List.of());
-        if (slot == proposer) {
+        if (slot == proposerSlot) {
           c.withdraw();
         }
-        if (slot == holder) {
-          holder = -1;
+        if (slot == holderSlot) {
+          holderSlot = -1;
         }
       });
     });
@@ -149,7 +155,8 @@ final class ArrayMessageHandler implements MessageListener {
     var answer = new CompletableFuture<Answer>();
     sequence.execute(() -> {
       try {
-        Answer given = control.map(c -> apply(c, envelope)).orElseGet(() -> closed(envelope));
+        Answer given =
+            control.map(c -> apply(c, envelope)).orElseGet(() -> answerWhileClosed(envelope));
         if (!halted) {
           answer.complete(given);
         }
@@ -160,14 +167,14 @@ final class ArrayMessageHandler implements MessageListener {
     return answer;
   }
 
-  private Answer closed(Envelope envelope) {
+  private Answer answerWhileClosed(Envelope envelope) {
     switch (envelope.message()) {
       case Hold _ -> {
-        if (!told) {
+        if (!lossReported) {
           return Answer.Lost.UNKNOWN;
         }
       }
-      case MetadataUpdated _ -> told = true;
+      case MetadataUpdated _ -> lossReported = true;
       case ClusterMessage.NewDisk(UUID device, int _) -> {
         if (assembled.filter(array -> array.mayChange(device)).isPresent()) {
           return Answer.refused(NewDiskFencingGuard.WRITES_IN_FLIGHT);
@@ -181,9 +188,9 @@ final class ArrayMessageHandler implements MessageListener {
   private Answer apply(ArrayControl array, Envelope envelope) {
     switch (envelope.message()) {
       case Hold(var _, long _, var failing) -> {
-        ArrayControl.Held held = array.hold(set(failing), envelope.sender() == holder);
-        holder = envelope.sender();
-        var losses = new MemberFailureReport(bits(held.failing()), held.missed());
+        ArrayControl.Held held = array.hold(toSet(failing), envelope.sender() == holderSlot);
+        holderSlot = envelope.sender();
+        var losses = new MemberFailureReport(toBits(held.failing()), held.missed());
         if (!losses.equals(MemberFailureReport.NONE)) {
           return new Answer.Lost(losses);
         }
@@ -196,17 +203,17 @@ final class ArrayMessageHandler implements MessageListener {
         }
       }
       case Resume _ -> {
-        holder = -1;
+        holderSlot = -1;
         array.resume();
       }
       case Resyncing(var windows) ->
-          array.suspend(envelope.sender(), peers.update(envelope.sender(), windows));
+          array.suspend(envelope.sender(), peerWindows.update(envelope.sender(), windows));
       case ResyncFinished() -> {
-        peers.forget(envelope.sender());
+        peerWindows.forget(envelope.sender());
         array.suspend(envelope.sender(), List.of());
       }
       case ClusterMessage.Abort(int sequence) -> {
-        if (sequence == proposal) {
+        if (sequence == proposalSequence) {
           array.withdraw();
         }
       }
@@ -218,11 +225,11 @@ final class ArrayMessageHandler implements MessageListener {
       }
       case ClusterMessage.DiskName part -> diskName.add(part);
       case ClusterMessage.NewDisk(UUID device, int number) -> {
-        proposed(envelope);
-        return incoming.find(array, device, number, diskName.take());
+        recordProposal(envelope);
+        return newDiskGuard.find(array, device, number, diskName.take());
       }
       case ClusterMessage.Remove(int number) -> {
-        proposed(envelope);
+        recordProposal(envelope);
         try {
           array.prepareRemoval(number);
         } catch (IOException e) {
@@ -239,24 +246,24 @@ final class ArrayMessageHandler implements MessageListener {
         }
       }
       case ClusterMessage.Probe(int number) -> {
-        if (paths.isReached(array, number)) {
-          return Answer.refused(DiskPathFailureCheck.REACHED);
+        if (pathCheck.isReachable(array, number)) {
+          return Answer.refused(DiskPathFailureCheck.REACHABLE_REASON);
         }
       }
       case ClusterMessage.Cut cut -> {
-        return LostConnectionHandler.answer(cut, array, paths);
+        return LostConnectionHandler.answer(cut, array, pathCheck);
       }
       case BitmapResize(long sectors, long chunkSectors) -> {
-        proposed(envelope);
+        recordProposal(envelope);
         return resize(array, new BitmapGeometry(sectors, chunkSectors * SectorRange.SECTOR_BYTES));
       }
     }
     return new Answer.Accepted();
   }
 
-  private void proposed(Envelope envelope) {
-    proposal = envelope.sequence();
-    proposer = envelope.sender();
+  private void recordProposal(Envelope envelope) {
+    proposalSequence = envelope.sequence();
+    proposerSlot = envelope.sender();
   }
 
   private static Answer resize(ArrayControl array, BitmapGeometry next) {
@@ -277,19 +284,20 @@ final class ArrayMessageHandler implements MessageListener {
    * is safe at this point, because the node's I/O is suspended and no request is in flight.
    */
   private Answer onApplyFailure(String reason) {
-    if (paths.areChecked()) {
-      paths.lose(new DiskPathFailureCheck.Loss(Optional.empty(), Optional.empty(), reason));
+    if (pathCheck.isEnabled()) {
+      pathCheck.abandonArray(
+          new DiskPathFailureCheck.PathLoss(Optional.empty(), Optional.empty(), reason));
       return new Answer.Accepted();
     }
     halt.accept("cannot apply a change to the array's members: " + reason);
     return Answer.refused(reason);
   }
 
-  static Bits256 bits(Set<Integer> numbers) {
+  static Bits256 toBits(Set<Integer> numbers) {
     return Bits256.of(numbers.stream().mapToInt(Integer::intValue).toArray());
   }
 
-  static Set<Integer> set(Bits256 numbers) {
+  static Set<Integer> toSet(Bits256 numbers) {
     return numbers.stream().boxed().collect(Collectors.toSet());
   }
 
@@ -329,20 +337,20 @@ final class ArrayMessageHandler implements MessageListener {
      * The ranges that are being copied within each resync window, keyed by the slot of the copying
      * node.
      */
-    private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
+    private final Map<Integer, Map<SectorRange, List<SectorRange>>> rangesBySlot = new HashMap<>();
 
     /**
      * Records the resync windows that another node, identified by its slot, has announced. Returns
      * the exact ranges that the other node is copying.
      */
     List<SectorRange> update(int slot, ResyncWindows windows) {
-      Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());
+      Map<SectorRange, List<SectorRange>> before = rangesBySlot.getOrDefault(slot, Map.of());
       Map<SectorRange, List<SectorRange>> now = new HashMap<>();
       for (SectorRange window : windows.ranges()) {
         now.put(window, before.getOrDefault(window, List.of(window)));
       }
       now.put(windows.ranges().getLast(), windows.lastParts());
-      known.put(slot, now);
+      rangesBySlot.put(slot, now);
       List<SectorRange> parts = new ArrayList<>();
       now.values().forEach(parts::addAll);
       return parts;
@@ -350,7 +358,7 @@ final class ArrayMessageHandler implements MessageListener {
 
     /** Records that the node in the given slot is not copying, or that the slot is free. */
     void forget(int slot) {
-      known.remove(slot);
+      rangesBySlot.remove(slot);
     }
   }
 }

@@ -24,26 +24,28 @@ import java.util.function.Supplier;
  *
  * <p>Threads of this node share the token if they need it concurrently. Without sharing, a thread
  * that holds the token could wait forever for another thread that needs it to change the members.
- * Only one thread at a time may change the members; {@link Held#changing} enforces this rule.
+ * Only one thread at a time may change the members; {@link Handle#memberChangeLock} enforces this
+ * rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class ArrayTokenLock {
 
   /**
-   * Reports which other nodes use the array. It is queried when this node acquires the array's token lock, and the result stays valid until the lock is released.
+   * Reports which other nodes use the array. It is queried when this node acquires the array's
+   * token lock, and the result stays valid until the lock is released.
    */
-  interface Others {
+  interface ActivePeerSource {
     /** Returns the slots of the other nodes that have the array in use. */
-    Set<Integer> inUse() throws IOException;
+    Set<Integer> readActiveSlots() throws IOException;
   }
 
   private final BroadcastChannel channel;
-  private final Others others;
+  private final ActivePeerSource peerSource;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
-  private final ReentrantLock changing = new ReentrantLock();
-  private Transaction open;
+  private final ReentrantLock memberChangeLock = new ReentrantLock();
+  private Transaction openTransaction;
   private int users;
   private boolean busy;
 
@@ -51,34 +53,34 @@ final class ArrayTokenLock {
    * The slots of the other nodes that are using the array. The field is null unless this node holds
    * the array's token lock.
    */
-  private volatile Set<Integer> known;
+  private volatile Set<Integer> activePeerSlots;
 
-  ArrayTokenLock(BroadcastChannel channel, Others others) {
+  ArrayTokenLock(BroadcastChannel channel, ActivePeerSource peerSource) {
     this.channel = channel;
-    this.others = others;
+    this.peerSource = peerSource;
   }
 
   /** Joins the broadcast channel as a receiver, and acquires the array's token. */
-  Held join() throws IOException {
-    return take(channel::join);
+  Handle join() throws IOException {
+    return acquire(channel::join);
   }
 
   /**
    * Waits for the array's token. If another thread of this node already holds the token, the
    * calling thread shares it.
    */
-  Held take() throws IOException {
-    return take(channel::begin);
+  Handle acquire() throws IOException {
+    return acquire(channel::begin);
   }
 
   /**
-   * Acquires the array's cluster-wide lock (the token) like {@link #take}. Until the returned
+   * Acquires the array's cluster-wide lock (the token) like {@link #acquire}. Until the returned
    * handle is closed, no other thread of this node can change the array's members.
    */
-  Held takeAlone() throws IOException {
-    Held held = take();
-    changing.lock();
-    held.alone = true;
+  Handle acquireForMemberChange() throws IOException {
+    Handle held = acquire();
+    memberChangeLock.lock();
+    held.holdsMemberChangeLock = true;
     return held;
   }
 
@@ -86,19 +88,19 @@ final class ArrayTokenLock {
    * Returns the slots of the other nodes that are using the array. Returns null if this node does
    * not hold the array's {@code token} lock.
    */
-  Set<Integer> known() {
-    return known;
+  Set<Integer> activePeerSlots() {
+    return activePeerSlots;
   }
 
-  private Held take(Supplier<Pending<Begun>> begin) throws IOException {
+  private Handle acquire(Supplier<Pending<Begun>> begin) throws IOException {
     lock.lock();
     try {
       while (busy) {
         changed.awaitUninterruptibly();
       }
-      if (open != null) {
+      if (openTransaction != null) {
         users++;
-        return new Held(open);
+        return new Handle(openTransaction);
       }
       busy = true;
     } finally {
@@ -107,12 +109,12 @@ final class ArrayTokenLock {
     Transaction begun = null;
     try {
       begun = begin(begin);
-      known = ImmutableSet.copyOf(others.inUse());
+      activePeerSlots = ImmutableSet.copyOf(peerSource.readActiveSlots());
     } finally {
       lock.lock();
       try {
-        if (known != null) {
-          open = begun;
+        if (activePeerSlots != null) {
+          openTransaction = begun;
           users = 1;
         } else if (begun != null) {
           var _ = begun.end();
@@ -123,11 +125,11 @@ final class ArrayTokenLock {
         lock.unlock();
       }
     }
-    return new Held(begun);
+    return new Handle(begun);
   }
 
   private static Transaction begin(Supplier<Pending<Begun>> begin) throws IOException {
-    return switch (Await.done(begin.get().outcome(), "waiting for the token")) {
+    return switch (Await.uninterruptibly(begin.get().outcome(), "waiting for the token")) {
       case Begun.Open(var transaction) -> transaction;
       case Begun.Not(var reason) ->
           throw new IOException("cannot send a request to the other nodes: " + reason);
@@ -135,34 +137,34 @@ final class ArrayTokenLock {
   }
 
   /** A handle that keeps the array's token until the handle is closed. */
-  final class Held implements AutoCloseable {
+  final class Handle implements AutoCloseable {
     private final Transaction transaction;
     private boolean finishing;
-    private boolean alone;
+    private boolean holdsMemberChangeLock;
 
-    private Held(Transaction transaction) {
+    private Handle(Transaction transaction) {
       this.transaction = transaction;
     }
 
     /** Returns the lock that a thread holds while it changes members. */
-    ReentrantLock changing() {
-      return changing;
+    ReentrantLock memberChangeLock() {
+      return memberChangeLock;
     }
 
     /** Returns the slots of the other nodes that have the array in use. */
-    Set<Integer> others() {
-      return known;
+    Set<Integer> peerSlots() {
+      return activePeerSlots;
     }
 
     /**
      * Returns whether a node died in the middle of a change to the array, and no node has resolved
      * that change since.
      */
-    boolean interrupted() {
+    boolean hasInterruptedChange() {
       return transaction.interrupted();
     }
 
-    void settled() {
+    void markResolved() {
       transaction.settled();
     }
 
@@ -173,7 +175,7 @@ final class ArrayTokenLock {
      *     ClusterMessage.Hold}
      */
     MemberFailureReport send(ClusterMessage message) throws IOException {
-      return answers(message, transaction.send(message));
+      return awaitAnswers(message, transaction.send(message));
     }
 
     /**
@@ -183,10 +185,11 @@ final class ArrayTokenLock {
      */
     Optional<Delivery.Refused> propose(ClusterMessage.Proposal message) throws IOException {
       CompletableFuture<Delivery> sent = transaction.send(message);
-      if (Await.done(sent, "asking the other nodes") instanceof Delivery.Refused refused) {
+      if (Await.uninterruptibly(sent, "asking the other nodes")
+          instanceof Delivery.Refused refused) {
         return Optional.of(refused);
       }
-      var _ = answers(message, sent);
+      var _ = awaitAnswers(message, sent);
       return Optional.empty();
     }
 
@@ -202,13 +205,15 @@ final class ArrayTokenLock {
       } finally {
         lock.unlock();
       }
-      var _ = answers(message, finishing ? transaction.finish(message) : transaction.send(message));
+      var _ =
+          awaitAnswers(
+              message, finishing ? transaction.finish(message) : transaction.send(message));
     }
 
     @Override
     public void close() throws IOException {
-      if (alone) {
-        changing.unlock();
+      if (holdsMemberChangeLock) {
+        memberChangeLock.unlock();
       }
       lock.lock();
       try {
@@ -217,16 +222,16 @@ final class ArrayTokenLock {
           return;
         }
         busy = true;
-        known = null;
+        activePeerSlots = null;
       } finally {
         lock.unlock();
       }
       try {
-        Await.done(transaction.end(), "releasing the token");
+        Await.uninterruptibly(transaction.end(), "releasing the token");
       } finally {
         lock.lock();
         try {
-          open = null;
+          openTransaction = null;
           busy = false;
           changed.signalAll();
         } finally {
@@ -241,10 +246,10 @@ final class ArrayTokenLock {
    *
    * @throws IOException if a node refused the message or did not answer
    */
-  static MemberFailureReport answers(ClusterMessage message, CompletableFuture<Delivery> sent)
+  static MemberFailureReport awaitAnswers(ClusterMessage message, CompletableFuture<Delivery> sent)
       throws IOException {
     String name = message.getClass().getSimpleName();
-    return switch (Await.done(sent, "notifying the other nodes")) {
+    return switch (Await.uninterruptibly(sent, "notifying the other nodes")) {
       case Delivery.Delivered(var losses) -> losses;
       case Delivery.Refused(int slot, var reason) ->
           throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));

@@ -28,9 +28,9 @@ record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
   static final BitmapSlotLockValueBlock EMPTY = new BitmapSlotLockValueBlock(false, List.of());
 
   private static final int VERSION = 1;
-  private static final int AT_VERSION = 0;
-  private static final int AT_FLAGS = 1;
-  private static final int AT_WINDOWS = 8;
+  private static final int VERSION_OFFSET = 0;
+  private static final int FLAGS_OFFSET = 1;
+  private static final int WINDOWS_OFFSET = 8;
   private static final int WINDOW_BYTES = 12;
   private static final int ACTIVE = 1;
 
@@ -45,16 +45,16 @@ record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
   }
 
   /** Returns the name of a slot's lock. */
-  static String resource(int slot) {
+  static String lockName(int slot) {
     return String.format(Locale.ROOT, "bitmap%04d", slot);
   }
 
   Bytes encode() {
     ByteBuffer b = ByteBuffer.allocate(ValueBlock.BYTES).order(ByteOrder.LITTLE_ENDIAN);
     if (active) {
-      b.put(AT_VERSION, (byte) VERSION).put(AT_FLAGS, (byte) ACTIVE);
+      b.put(VERSION_OFFSET, (byte) VERSION).put(FLAGS_OFFSET, (byte) ACTIVE);
     }
-    int at = AT_WINDOWS;
+    int at = WINDOWS_OFFSET;
     for (SectorRange window : windows) {
       b.putLong(at, window.start()).putInt(at + Long.BYTES, (int) window.length());
       at += WINDOW_BYTES;
@@ -72,11 +72,11 @@ record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
       return EMPTY;
     }
     ByteBuffer b = bytes.buffer().order(ByteOrder.LITTLE_ENDIAN);
-    int version = Byte.toUnsignedInt(b.get(AT_VERSION));
+    int version = Byte.toUnsignedInt(b.get(VERSION_OFFSET));
     checkArgument(version == VERSION, "version %s, not %s", version, VERSION);
     var windows = new ArrayList<SectorRange>();
     for (int i = 0; i < ResyncWindows.MAX_RANGES; i++) {
-      int at = AT_WINDOWS + i * WINDOW_BYTES;
+      int at = WINDOWS_OFFSET + i * WINDOW_BYTES;
       long start = b.getLong(at);
       long length = Integer.toUnsignedLong(b.getInt(at + Long.BYTES));
       checkArgument(
@@ -85,9 +85,9 @@ record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
         windows.add(SectorRange.ofLength(start, length));
       }
     }
-    var block = new BitmapSlotLockValueBlock((b.get(AT_FLAGS) & ACTIVE) != 0, windows);
-    int wrong = block.encode().buffer().mismatch(bytes.buffer());
-    checkArgument(wrong < 0, "byte %s has an unexpected value", wrong);
+    var block = new BitmapSlotLockValueBlock((b.get(FLAGS_OFFSET) & ACTIVE) != 0, windows);
+    int mismatchOffset = block.encode().buffer().mismatch(bytes.buffer());
+    checkArgument(mismatchOffset < 0, "byte %s has an unexpected value", mismatchOffset);
     return block;
   }
 }

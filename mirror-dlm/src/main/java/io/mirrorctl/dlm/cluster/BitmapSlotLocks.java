@@ -28,10 +28,10 @@ import java.util.concurrent.CompletableFuture;
  * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
  * exceptions block.
  */
-final class BitmapSlotLocks implements ArrayTokenLock.Others {
+final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
   private final Lockspace lockspace;
   private final Map<Integer, Lock> locks = new HashMap<>();
-  private volatile Snapshot seen = new Snapshot(Map.of(), Set.of());
+  private volatile Snapshot lastSnapshot = new Snapshot(Map.of(), Set.of());
 
   /**
    * The state of the other nodes' slots.
@@ -58,24 +58,24 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
 
   private Lock lock(int slot) {
     synchronized (locks) {
-      return locks.computeIfAbsent(slot, s -> lockspace.lock(BitmapSlotLockValueBlock.resource(s)));
+      return locks.computeIfAbsent(slot, s -> lockspace.lock(BitmapSlotLockValueBlock.lockName(s)));
     }
   }
 
   /** Returns the slots that other nodes occupy, as far as this node currently knows. */
-  Set<Integer> members() {
-    return others().keySet();
+  Set<Integer> peerSlots() {
+    return peersBySlot().keySet();
   }
 
-  private Map<Integer, SlotState.Member> others() {
+  private Map<Integer, SlotState.Member> peersBySlot() {
     var members = lockspace.view().slotsIn(SlotState.Member.class);
     members.remove(lockspace.slot());
     return members;
   }
 
-  /** Returns the other nodes that occupy a slot; see {@link #members}. */
-  List<Incarnation> nodes() {
-    return others().values().stream()
+  /** Returns the other nodes that occupy a slot; see {@link #peerSlots}. */
+  List<Incarnation> peerNodes() {
+    return peersBySlot().values().stream()
         .map(member -> new Incarnation(member.node(), member.incarnation()))
         .toList();
   }
@@ -91,24 +91,24 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
    * Returns the slots that are waiting for a takeover, each with its former owner and the
    * generation in which the wait began.
    */
-  Map<Integer, SlotState.NeedsTakeover> waiting() {
+  Map<Integer, SlotState.NeedsTakeover> slotsAwaitingTakeover() {
     return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);
   }
 
   @Override
-  public Set<Integer> inUse() throws IOException {
-    seen = read();
-    return seen.active();
+  public Set<Integer> readActiveSlots() throws IOException {
+    lastSnapshot = read();
+    return lastSnapshot.active();
   }
 
   /** Returns the slot states that this node read when it last acquired the array's token. */
-  Snapshot seen() {
-    return seen;
+  Snapshot lastSnapshot() {
+    return lastSnapshot;
   }
 
   private Snapshot read() throws IOException {
-    var slots = new TreeSet<>(members());
-    Set<Integer> waiting = waiting().keySet();
+    var slots = new TreeSet<>(peerSlots());
+    Set<Integer> waiting = slotsAwaitingTakeover().keySet();
     slots.addAll(waiting);
     var reads = new TreeMap<Integer, CompletableFuture<ValueBlock>>();
     for (int slot : slots) {
@@ -118,7 +118,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
     var unknown = new TreeSet<Integer>();
     for (Entry<Integer, CompletableFuture<ValueBlock>> read : reads.entrySet()) {
       int slot = read.getKey();
-      ValueBlock value = Await.done(read.getValue(), "reading the lock of slot " + slot);
+      ValueBlock value = Await.uninterruptibly(read.getValue(), "reading the lock of slot " + slot);
       if (!value.valid()) {
         unknown.add(slot);
       } else if (!waiting.contains(slot)) {
@@ -142,7 +142,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
   /**
    * Acquires the lock of this node's slot, and records that the node is not using the array yet.
    */
-  void takeOwn() throws IOException {
+  void acquireOwn() throws IOException {
     convertOwn(LockRequest.to(LockMode.PW));
     publish(BitmapSlotLockValueBlock.EMPTY);
   }
@@ -155,7 +155,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
   private void convertOwn(LockRequest request) throws IOException {
     int own = lockspace.slot();
     String what = "the lock of slot " + own;
-    LockOutcome outcome = Await.done(lock(own).convert(request), what);
+    LockOutcome outcome = Await.uninterruptibly(lock(own).convert(request), what);
     if (!(outcome instanceof LockOutcome.Granted)) {
       throw new IOException("%s was not granted: %s".formatted(what, outcome));
     }

@@ -31,7 +31,7 @@ final class ChecksumMessages {
    * The refusal text that a node sends when it does not recognize a message's content. Earlier
    * releases use the same text.
    */
-  static final String UNKNOWN = "this lockspace is an array's";
+  static final String UNRECOGNIZED_REASON = "this lockspace is an array's";
 
   /** The maximum number of blocks in one query. */
   static final int MAX_BLOCKS = 0xFFF;
@@ -54,7 +54,7 @@ final class ChecksumMessages {
    * @param mask a bit for each of the next {@link #MASK_BLOCKS} blocks, set if the node has written
    *     the block
    */
-  record Written(int unwritten, BitSet mask) {}
+  record WrittenBlocksReply(int unwritten, BitSet mask) {}
 
   /**
    * Returns a message that asks the node in {@code slot} which of the given blocks it has written.
@@ -88,11 +88,11 @@ final class ChecksumMessages {
    * refusing the query message, with the reply encoded in the reason text. Returns empty if the
    * text is not a query reply.
    */
-  static Optional<Written> written(String reason) {
+  static Optional<WrittenBlocksReply> decodeReply(String reason) {
     Matcher reply = REPLY.matcher(reason);
     return reply.matches()
         ? Optional.of(
-            new Written(
+            new WrittenBlocksReply(
                 Integer.parseInt(reply.group(1), 16),
                 BitSet.valueOf(HexFormat.of().parseHex(reply.group(2)))))
         : Optional.empty();
@@ -113,12 +113,12 @@ final class ChecksumMessages {
     if (content.remaining() == CHANGE_BYTES && content.get(0) == CHANGE) {
       return prepare(array.get(), content.getLong(1));
     }
-    return Answer.refused(UNKNOWN);
+    return Answer.refused(UNRECOGNIZED_REASON);
   }
 
   private static Answer reply(PeerChecksumRequestHandler checksums, long first, int count) {
     if (first < 0 || count > MAX_BLOCKS) {
-      return Answer.refused(UNKNOWN);
+      return Answer.refused(UNRECOGNIZED_REASON);
     }
     BitSet written = checksums.writtenBlocks(first, count);
     int unwritten = written.isEmpty() ? count : written.nextSetBit(0);

@@ -13,7 +13,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -47,7 +47,7 @@ public final class ClusterArray implements Mirror {
    * The timeout for stopping the array. A node that takes longer leaves the cluster as if it had
    * died.
    */
-  private static final Duration STOP_LIMIT = Duration.ofMinutes(2);
+  private static final Duration STOP_TIMEOUT = Duration.ofMinutes(2);
 
   /**
    * How long a stopping node waits for the resync permit (the exclusive right to copy data), which
@@ -58,7 +58,7 @@ public final class ClusterArray implements Mirror {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /** The components of a clustered array; see {@link ClusteredArrayJoiner}. */
-  record Parts(
+  record Components(
       MirrorArray array,
       ArrayControl control,
       ClusterPort port,
@@ -67,63 +67,66 @@ public final class ClusterArray implements Mirror {
       BitmapSlotLocks slots,
       ArrayTokenLock token,
       MemberChangeCoordinator changes,
-      DiskPathFailureDiagnoser looks,
-      ClusterResyncPermitIssuer turns,
+      DiskPathFailureDiagnoser diagnoser,
+      ClusterResyncPermitIssuer permits,
       DeadNodeTakeover takeover,
-      ArrayMessageHandler inbox,
-      NewDiskFencingGuard incoming,
+      ArrayMessageHandler messageHandler,
+      NewDiskFencingGuard newDiskGuard,
       DiskFailureRecordStore failures,
       Optional<ClusterRangeLockManager> ranges) {}
 
-  private final Parts parts;
+  private final Components components;
   private final ClusterArrayDevice device;
-  private final Duration margin;
+  private final Duration ioMargin;
   private final Env env;
   private final Consumer<String> halt;
   private Runnable onStop = () -> {};
-  private final ReentrantLock stopping = new ReentrantLock();
+  private final ReentrantLock stopLock = new ReentrantLock();
   private boolean stopped;
   private volatile Optional<String> diskWithOutstandingWrites = Optional.empty();
-  private volatile Optional<String> halted = Optional.empty();
+  private volatile Optional<String> haltReason = Optional.empty();
 
   /**
    * Completes when this node has stopped using the array. From then on, requests that failed on
    * this node may be retried on other nodes.
    */
-  private final CompletableFuture<Outlook> out = new CompletableFuture<>();
+  private final CompletableFuture<RetryDiagnosis> released = new CompletableFuture<>();
 
-  private final CompletableFuture<DiskPathLossReason> lost = new CompletableFuture<>();
+  private final CompletableFuture<DiskPathLossReason> pathLoss = new CompletableFuture<>();
 
   /**
    * Creates the array from its components.
    *
-   * @param margin how long the storage may take to complete a request after its node has been
+   * @param ioMargin how long the storage may take to complete a request after its node has been
    *     declared dead
    * @param halt halts this node immediately
    */
-  ClusterArray(Parts parts, Duration margin, Env env, Consumer<String> halt) {
-    this.margin = margin;
-    this.parts = parts;
+  ClusterArray(Components components, Duration ioMargin, Env env, Consumer<String> halt) {
+    this.ioMargin = ioMargin;
+    this.components = components;
     this.env = env;
     this.halt = halt;
-    this.device = new ClusterArrayDevice(parts.array().device(), parts.ranges(), this::outlook);
+    this.device =
+        new ClusterArrayDevice(
+            components.array().device(), components.ranges(), this::diagnoseFailure);
   }
 
   /**
    * Determines whether a failed request can be retried. If this node is abandoning the array, the
    * future completes once all member I/O has returned or the node halts.
    */
-  private CompletableFuture<Outlook> outlook() {
-    CompletableFuture<Outlook> looked = halted.isPresent() ? out : parts.looks().diagnose();
-    return looked.thenCompose(found ->
-        halted.isPresent() || parts.looks().isLost()
-            ? out
+  private CompletableFuture<RetryDiagnosis> diagnoseFailure() {
+    CompletableFuture<RetryDiagnosis> diagnosis =
+        haltReason.isPresent() ? released : components.diagnoser().diagnose();
+    return diagnosis.thenCompose(found ->
+        haltReason.isPresent() || components.diagnoser().isAbandoned()
+            ? released
             : CompletableFuture.completedFuture(found));
   }
 
   /** Returns the name of the array on this node. */
   public String name() {
-    return parts.array().name();
+    return components.array().name();
   }
 
   /** Returns this node's slot. */
@@ -133,12 +136,12 @@ public final class ClusterArray implements Mirror {
 
   @Override
   public MirrorArray array() {
-    return parts.array();
+    return components.array();
   }
 
   @Override
   public SyncThread sync() {
-    return parts.sync();
+    return components.sync();
   }
 
   /** Returns the block device for the clients of this node. Closing the device has no effect. */
@@ -149,20 +152,22 @@ public final class ClusterArray implements Mirror {
 
   /** Returns the lockspace of the nodes that use the array. */
   public Lockspace lockspace() {
-    return parts.channel().lockspace();
+    return components.channel().lockspace();
   }
 
   /** Returns whether another node is also using the array, as far as this node knows. */
   public boolean isInUseElsewhere() {
-    return !parts.slots().members().isEmpty();
+    return !components.slots().peerSlots().isEmpty();
   }
 
   /**
    * Returns the node that is currently copying between the members or comparing them, according to
    * ZooKeeper.
    */
-  public CompletableFuture<Optional<ResyncLockHolder>> copier() {
-    return lockspace().table(ClusterResyncPermitIssuer.RESOURCE).thenApply(ResyncLockHolder::in);
+  public CompletableFuture<Optional<ResyncLockHolder>> resyncLockHolder() {
+    return lockspace()
+        .table(ClusterResyncPermitIssuer.RESOURCE)
+        .thenApply(ResyncLockHolder::findIn);
   }
 
   /**
@@ -173,9 +178,11 @@ public final class ClusterArray implements Mirror {
    * nodes.
    */
   public void catchUp() throws IOException {
-    var _ = Await.done(lockspace().catchUp(), "querying which nodes have " + name() + " in use");
-    if (parts.slots().members().isEmpty()) {
-      parts.takeover().finish();
+    var _ =
+        Await.uninterruptibly(
+            lockspace().catchUp(), "querying which nodes have " + name() + " in use");
+    if (components.slots().peerSlots().isEmpty()) {
+      components.takeover().runPending();
     }
   }
 
@@ -184,8 +191,8 @@ public final class ClusterArray implements Mirror {
    *
    * @param disk the disk, opened for shared access
    */
-  public void add(BlockDevice disk, boolean force, SearchTime patience) throws IOException {
-    parts.incoming().admit(disk, leased -> members().add(leased, force, patience));
+  public void add(BlockDevice disk, boolean force, SearchTime searchTime) throws IOException {
+    components.newDiskGuard().admit(disk, leased -> members().add(leased, force, searchTime));
   }
 
   /**
@@ -193,19 +200,21 @@ public final class ClusterArray implements Mirror {
    *
    * @param disk the disk, opened for shared access
    */
-  public void reAdd(BlockDevice disk, SearchTime patience) throws IOException {
-    parts.incoming().admit(disk, leased -> members().reAdd(leased, patience));
+  public void reAdd(BlockDevice disk, SearchTime searchTime) throws IOException {
+    components.newDiskGuard().admit(disk, leased -> members().reAdd(leased, searchTime));
   }
 
   /**
    * Replaces a member on all nodes, like {@link Members#replace(String, BlockDevice, boolean,
    * SearchTime)}.
    *
-   * @param with the new disk, opened for shared access
+   * @param replacement the new disk, opened for shared access
    */
-  public void replace(String old, BlockDevice with, boolean force, SearchTime patience)
+  public void replace(String old, BlockDevice replacement, boolean force, SearchTime searchTime)
       throws IOException {
-    parts.incoming().admit(with, leased -> members().replace(old, leased, force, patience));
+    components
+        .newDiskGuard()
+        .admit(replacement, leased -> members().replace(old, leased, force, searchTime));
   }
 
   /**
@@ -213,31 +222,29 @@ public final class ClusterArray implements Mirror {
    * disk is passed to the action.
    */
   public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
-    parts.incoming().admit(disk, action::accept);
+    components.newDiskGuard().admit(disk, action::accept);
   }
 
   /** Returns the cluster's record of why the disks of this array failed. */
   public DiskFailureRecordStore failureStore() {
-    return parts.failures();
+    return components.failures();
   }
 
   private Members members() {
-    return parts.array().members();
+    return components.array().members();
   }
 
   /**
    * Returns the reason why the array can no longer be used, if any. The array becomes unusable when
    * its node is no longer a cluster member or has abandoned the array.
    */
-  public Optional<String> halted() {
-    return halted;
+  public Optional<String> haltReason() {
+    return haltReason;
   }
 
-  /**
-   * Returns why this node's last takeover from a dead node failed, or empty if it did not.
-   */
+  /** Returns why this node's last takeover from a dead node failed, or empty if it did not. */
   public Optional<String> takeoverFailure() {
-    return parts.takeover().lastFailure();
+    return components.takeover().lastFailure();
   }
 
   /**
@@ -245,8 +252,8 @@ public final class ClusterArray implements Mirror {
    * are safe if they are all on stable storage. If this node has abandoned the array but other
    * nodes still use it, the writes count as safe unless a disk has already lost data.
    */
-  public boolean hasKeptAll() {
-    return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
+  public boolean stoppedWithoutLoss() {
+    return pathLoss.isDone() ? !array().hasLost() : array().hasKeptAll();
   }
 
   /**
@@ -254,8 +261,8 @@ public final class ClusterArray implements Mirror {
    * member. The node abandons the array only if other nodes can still reach the member. After the
    * future completes, requests fail, but the caller must still call {@link #stop stop}.
    */
-  public CompletableFuture<DiskPathLossReason> lost() {
-    return lost.copy();
+  public CompletableFuture<DiskPathLossReason> whenAbandoned() {
+    return pathLoss.copy();
   }
 
   /**
@@ -266,32 +273,32 @@ public final class ClusterArray implements Mirror {
    *     is stopped regardless
    */
   public void stop() throws IOException {
-    stopping.lock();
+    stopLock.lock();
     try {
       if (stopped) {
         return;
       }
       stopped = true;
-      parts.array().aboutToClose();
-      Future<?> limit =
+      components.array().aboutToClose();
+      Future<?> timeoutTask =
           env.after(
-              STOP_LIMIT,
+              STOP_TIMEOUT,
               () ->
                   halt.accept(
-                      name() + " could not be stopped in " + STOP_LIMIT.toSeconds() + " s"));
+                      name() + " could not be stopped in " + STOP_TIMEOUT.toSeconds() + " s"));
       try {
-        if (lost.isDone()) {
-          drop();
+        if (pathLoss.isDone()) {
+          leaveAfterAbandon();
         } else {
           leave();
         }
       } finally {
-        limit.cancel(false);
-        parts.inbox().close();
+        timeoutTask.cancel(false);
+        components.messageHandler().close();
         onStop.run();
       }
     } finally {
-      stopping.unlock();
+      stopLock.unlock();
     }
   }
 
@@ -302,23 +309,23 @@ public final class ClusterArray implements Mirror {
   }
 
   private void leave() throws IOException {
-    parts.ranges().ifPresent(ranges -> ranges.end(name() + " is stopped"));
+    components.ranges().ifPresent(ranges -> ranges.close(name() + " is stopped"));
     device.drain("is stopped");
     finishChecksums();
     quiesce("is stopped");
     IOException failure;
     boolean clean;
-    try (ArrayTokenLock.Held held = parts.token().take()) {
-      parts.changes().settleIfInterrupted(held);
+    try (ArrayTokenLock.Handle held = components.token().acquire()) {
+      components.changes().recoverInterruptedChange(held);
       failure = closeArray();
       clean =
           failure == null
-              && parts.array().status().dirtyChunks() == 0
-              && !parts.array().checksums().hasMarks();
-      parts.inbox().close();
+              && components.array().status().dirtyChunks() == 0
+              && !components.array().checksums().hasMarks();
+      components.messageHandler().close();
       // If the stop is not clean, the slot counts as in use until it is marked for takeover.
       if (clean) {
-        parts.slots().publish(BitmapSlotLockValueBlock.EMPTY);
+        components.slots().publish(BitmapSlotLockValueBlock.EMPTY);
       }
     } finally {
       var _ = closeArray(); // Close the array even if the token could not be acquired.
@@ -338,26 +345,26 @@ public final class ClusterArray implements Mirror {
   }
 
   private void finishChecksums() {
-    if (halted.isEmpty() && parts.array().checksums().hasMarks()) {
-      Future<?> limit = env.after(PERMIT_TIMEOUT, parts.turns()::stop);
-      parts.array().finishChecksums();
-      limit.cancel(false);
+    if (haltReason.isEmpty() && components.array().checksums().hasMarks()) {
+      Future<?> timeoutTask = env.after(PERMIT_TIMEOUT, components.permits()::stop);
+      components.array().finishChecksums();
+      timeoutTask.cancel(false);
     }
   }
 
   /** Waits for client requests to end, and stops everything else that sets bits or copies data. */
   private void quiesce(String reason) {
     device.drain(reason);
-    parts.turns().stop();
-    parts.sync().close();
+    components.permits().stop();
+    components.sync().close();
     // Stop takeovers, because bits adopted after this point would be recorded in no node's slot.
-    parts.takeover().stop();
+    components.takeover().stop();
   }
 
   private LeaveOutcome leaveLockspace(Lockspace.Leaving how) throws IOException {
     awaitWrites();
-    Await.done(parts.channel().channel().close(), "closing the broadcast channel");
-    return Await.done(lockspace().leave(how), "releasing the slot");
+    Await.uninterruptibly(components.channel().channel().close(), "closing the broadcast channel");
+    return Await.uninterruptibly(lockspace().leave(how), "releasing the slot");
   }
 
   /**
@@ -367,7 +374,7 @@ public final class ClusterArray implements Mirror {
    * status is preserved.
    */
   private void awaitWrites() {
-    diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
+    diskWithOutstandingWrites = components.control().diskWithOutstandingRequests();
     diskWithOutstandingWrites.ifPresent(disk ->
         LOG.log(
             Level.WARNING,
@@ -376,13 +383,13 @@ public final class ClusterArray implements Mirror {
             slot(),
             disk));
     boolean interrupted = false;
-    while (diskWithOutstandingWrites.isPresent() && !parts.inbox().isHalted()) {
+    while (diskWithOutstandingWrites.isPresent() && !components.messageHandler().isHalted()) {
       try {
         env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {
         interrupted = true;
       }
-      diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
+      diskWithOutstandingWrites = components.control().diskWithOutstandingRequests();
     }
     if (interrupted) {
       Thread.currentThread().interrupt();
@@ -410,43 +417,45 @@ public final class ClusterArray implements Mirror {
    * suspended this node's I/O. At any other time, the other nodes might not notice that this node
    * has left, or might keep waiting for it.
    */
-  void abandon(DiskPathFailureCheck.Loss loss) {
+  void abandon(DiskPathFailureCheck.PathLoss loss) {
     Optional<String> disk =
         loss.number()
             .flatMap(number ->
-                parts.array().status().members().stream()
+                components.array().status().members().stream()
                     .filter(member -> member.devNumber() == number)
                     .map(ArrayStatus.MemberStatus::disk)
                     .findFirst());
-    DiskPathLossReason why =
+    DiskPathLossReason reason =
         new DiskPathLossReason(
             disk, loss.reachedBy().map(this::nodeOf).orElse(OptionalInt.empty()), loss.cause());
-    String text = why.text(Integer::toString);
+    String text = reason.text(Integer::toString);
     LOG.log(
         Level.WARNING,
         "{0}: this node has abandoned the array and its bitmap slot {1}: {2}",
         name(),
         slot(),
         text);
-    if (halted.isEmpty()) {
-      halted = Optional.of(text);
+    if (haltReason.isEmpty()) {
+      haltReason = Optional.of(text);
     }
-    parts.control().halt("abandoned: " + text);
-    parts.ranges().ifPresent(ranges -> ranges.end(name() + " was abandoned by this node: " + text));
-    Future<?> limit =
+    components.control().halt("abandoned: " + text);
+    components
+        .ranges()
+        .ifPresent(ranges -> ranges.close(name() + " was abandoned by this node: " + text));
+    Future<?> timeoutTask =
         env.after(
-            ClusteredArrayJoiner.ANSWER_LIMIT,
+            ClusteredArrayJoiner.REPLY_TIMEOUT,
             () -> halt.accept(name() + ": member I/O does not complete"));
-    parts.control().quiesce();
-    parts.control().flush(); // Flush the disks that are still reachable.
-    limit.cancel(false);
-    if (!parts.control().withAbandonedWrites().isEmpty()) {
+    components.control().quiesce();
+    components.control().flush(); // Flush the disks that are still reachable.
+    timeoutTask.cancel(false);
+    if (!components.control().withAbandonedWrites().isEmpty()) {
       halt.accept(
           name() + ": old writes could still reach a disk that the other nodes continue to use");
     }
-    parts.inbox().close();
-    lost.complete(why);
-    out.complete(Outlook.ELSEWHERE);
+    components.messageHandler().close();
+    pathLoss.complete(reason);
+    released.complete(RetryDiagnosis.RETRY_ELSEWHERE);
     env.ioWhenPossible(() -> {
       try {
         stop();
@@ -456,34 +465,36 @@ public final class ClusterArray implements Mirror {
     });
   }
 
-  private OptionalInt nodeOf(int of) {
-    return lockspace().view().slots().get(of) instanceof SlotState.Member member
+  private OptionalInt nodeOf(int slot) {
+    return lockspace().view().slots().get(slot) instanceof SlotState.Member member
         ? OptionalInt.of(member.node())
         : OptionalInt.empty();
   }
 
   /** Leaves the array as a dead node would, so that other nodes take over the slot. */
-  private void drop() throws IOException {
-    quiesce("is abandoned: " + halted.orElseThrow());
-    closeLogged();
-    awaitMargin();
+  private void leaveAfterAbandon() throws IOException {
+    quiesce("is abandoned: " + haltReason.orElseThrow());
+    closeAndLogFailure();
+    awaitIoMargin();
     checkLeft(leaveLockspace(Lockspace.Leaving.NEEDS_TAKEOVER));
   }
 
   /**
    * Waits for the I/O margin, which is the time that the storage may need to complete outstanding
    * requests. The cluster waits for the same length of time after a lease expires. The wait is
-   * needed because a disk may still execute requests that were sent over a broken path. If the disk behind a disk server delays a write for longer than the margin, that write can overwrite newer data.
+   * needed because a disk may still execute requests that were sent over a broken path. If the disk
+   * behind a disk server delays a write for longer than the margin, that write can overwrite newer
+   * data.
    */
-  private void awaitMargin() {
+  private void awaitIoMargin() {
     try {
-      env.sleep(margin);
+      env.sleep(ioMargin);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private void closeLogged() {
+  private void closeAndLogFailure() {
     IOException failure = closeArray();
     if (failure != null) {
       LOG.log(Level.INFO, "{0}: {1}", name(), failure.getMessage());
@@ -492,7 +503,7 @@ public final class ClusterArray implements Mirror {
 
   private IOException closeArray() {
     try {
-      parts.array().close();
+      components.array().close();
       return null;
     } catch (IOException e) {
       return e;
@@ -500,13 +511,13 @@ public final class ClusterArray implements Mirror {
   }
 
   /** Called when a slot has been taken over. */
-  void takenOver() {
-    parts.ranges().ifPresent(ClusterRangeLockManager::takenOver);
+  void onSlotTakenOver() {
+    components.ranges().ifPresent(ClusterRangeLockManager::onSlotTakenOver);
   }
 
   /** Returns the port through which the array calls the cluster. */
   ClusterPort port() {
-    return parts.port();
+    return components.port();
   }
 
   /** Sets the task that runs when the array is stopped. */
@@ -516,25 +527,25 @@ public final class ClusterArray implements Mirror {
 
   /** Halts the array, so that all further I/O fails. */
   void halt(String reason) {
-    if (halted.isEmpty()) {
-      halted = Optional.of(reason);
+    if (haltReason.isEmpty()) {
+      haltReason = Optional.of(reason);
     }
-    parts.control().halt(reason);
-    out.complete(Outlook.ELSEWHERE);
-    parts.inbox().halt();
-    parts.turns().stop();
-    parts.ranges().ifPresent(ranges -> ranges.end(reason));
+    components.control().halt(reason);
+    released.complete(RetryDiagnosis.RETRY_ELSEWHERE);
+    components.messageHandler().halt();
+    components.permits().stop();
+    components.ranges().ifPresent(ranges -> ranges.close(reason));
   }
 
   /**
    * Closes the array after a halt. The future completes when all I/O has returned and the members
    * are closed.
    */
-  CompletableFuture<Void> ended() {
+  CompletableFuture<Void> closeAfterHalt() {
     return CompletableFuture.runAsync(
         () -> {
-          parts.sync().close();
-          closeLogged();
+          components.sync().close();
+          closeAndLogFailure();
         },
         env::ioWhenPossible);
   }

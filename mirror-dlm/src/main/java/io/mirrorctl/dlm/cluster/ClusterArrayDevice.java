@@ -12,7 +12,7 @@ import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
-import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -33,13 +33,16 @@ import java.util.function.Supplier;
 final class ClusterArrayDevice implements BlockDevice {
   private final BlockDevice device;
   private final Optional<ClusterRangeLockManager> ranges;
-  private final Supplier<CompletableFuture<Outlook>> outlook;
+  private final Supplier<CompletableFuture<RetryDiagnosis>> outlook;
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition ended = lock.newCondition();
+  private final Condition drained = lock.newCondition();
   private int inFlight;
 
-  /** The reason why new requests are rejected, or empty while the device is open. Written under the lock. */
-  private volatile Optional<String> closed = Optional.empty();
+  /**
+   * The reason why new requests are rejected, or empty while the device is open. Written under the
+   * lock.
+   */
+  private volatile Optional<String> closeReason = Optional.empty();
 
   /**
    * Creates the device.
@@ -50,7 +53,7 @@ final class ClusterArrayDevice implements BlockDevice {
   ClusterArrayDevice(
       BlockDevice device,
       Optional<ClusterRangeLockManager> ranges,
-      Supplier<CompletableFuture<Outlook>> outlook) {
+      Supplier<CompletableFuture<RetryDiagnosis>> outlook) {
     this.device = device;
     this.ranges = ranges;
     this.outlook = outlook;
@@ -60,11 +63,11 @@ final class ClusterArrayDevice implements BlockDevice {
     T run() throws IOException;
   }
 
-  private void ordered(
+  private void runWithRangeLocks(
       LockMode mode, long offset, long length, ClusterRangeLockManager.Request request)
       throws IOException {
     if (ranges.isPresent()) {
-      counted(() -> ranges.get().ordered(mode, offset, length, request));
+      counted(() -> ranges.get().runLocked(mode, offset, length, request));
     } else {
       counted(request);
     }
@@ -80,9 +83,9 @@ final class ClusterArrayDevice implements BlockDevice {
             false);
   }
 
-  private <T> T runRequest(Request<T> request, boolean flushes) throws IOException {
-    if (!begin()) {
-      throw new DeviceException(IoFailure.CLOSED, name() + " " + closed.orElseThrow());
+  private <T> T runRequest(Request<T> request, boolean isFlush) throws IOException {
+    if (!tryBeginRequest()) {
+      throw new DeviceException(IoFailure.CLOSED, name() + " " + closeReason.orElseThrow());
     }
     IOException failure;
     try {
@@ -90,49 +93,53 @@ final class ClusterArrayDevice implements BlockDevice {
     } catch (IOException e) {
       failure = e;
     } finally {
-      end();
+      endRequest();
     }
-    Outlook found = Await.done(outlookOf(failure), "determining why a request has failed");
-    throw found == Outlook.NOBODY ? failure : clientException(failure, found, flushes);
+    RetryDiagnosis found =
+        Await.uninterruptibly(diagnose(failure), "determining why a request has failed");
+    throw found == RetryDiagnosis.NO_RETRY ? failure : clientException(failure, found, isFlush);
   }
 
-  private CompletableFuture<Outlook> outlookOf(IOException failure) {
-    boolean mayBePaths =
+  private CompletableFuture<RetryDiagnosis> diagnose(IOException failure) {
+    boolean mayBePathFailure =
         switch (DeviceException.kindOf(failure)) {
           case INVALID, NOT_SUPPORTED, NO_SPACE, READ_ONLY, CLOSED -> false;
           case MEDIUM, GONE, TIMEOUT, VOLATILE_LOSS, BUSY, OTHER ->
               !(failure instanceof InterruptedIOException);
         };
-    return mayBePaths ? outlook.get() : CompletableFuture.completedFuture(Outlook.NOBODY);
+    return mayBePathFailure
+        ? outlook.get()
+        : CompletableFuture.completedFuture(RetryDiagnosis.NO_RETRY);
   }
 
   /**
    * Returns the exception that clients receive if a retry of the request may succeed.
    *
-   * @param flushes whether the request is a flush. An array reports lost writes to only one flush,
+   * @param isFlush whether the request is a flush. An array reports lost writes to only one flush,
    *     so the flush that reports the loss must not be retried
    */
   private static DeviceException clientException(
-      IOException failure, Outlook outlook, boolean flushes) {
+      IOException failure, RetryDiagnosis outlook, boolean isFlush) {
     return switch (outlook) {
-      case ELSEWHERE -> new RetryOnAnyNodeException(IoFailure.GONE, failure);
-      case AGAIN ->
-          flushes
-              ? of(IoFailure.VOLATILE_LOSS, failure)
+      case RETRY_ELSEWHERE -> new RetryOnAnyNodeException(IoFailure.GONE, failure);
+      case RETRY_NOW ->
+          isFlush
+              ? wrapFailure(IoFailure.VOLATILE_LOSS, failure)
               : new RetryOnAnyNodeException(IoFailure.BUSY, failure);
-      case NOBODY, LATER -> of(flushes ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
+      case NO_RETRY, RETRY_LATER ->
+          wrapFailure(isFlush ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
     };
   }
 
-  private static DeviceException of(IoFailure kind, IOException failure) {
+  private static DeviceException wrapFailure(IoFailure kind, IOException failure) {
     return new DeviceException(kind, failure.getMessage(), failure);
   }
 
   /** Counts a request as in flight. Returns false if the device no longer serves requests. */
-  private boolean begin() {
+  private boolean tryBeginRequest() {
     lock.lock();
     try {
-      if (closed.isPresent()) {
+      if (closeReason.isPresent()) {
         return false;
       }
       inFlight++;
@@ -142,11 +149,11 @@ final class ClusterArrayDevice implements BlockDevice {
     }
   }
 
-  private void end() {
+  private void endRequest() {
     lock.lock();
     try {
       if (--inFlight == 0) {
-        ended.signalAll();
+        drained.signalAll();
       }
     } finally {
       lock.unlock();
@@ -160,9 +167,9 @@ final class ClusterArrayDevice implements BlockDevice {
   void drain(String reason) {
     lock.lock();
     try {
-      closed = Optional.of(reason);
+      closeReason = Optional.of(reason);
       while (inFlight > 0) {
-        ended.awaitUninterruptibly();
+        drained.awaitUninterruptibly();
       }
     } finally {
       lock.unlock();
@@ -191,17 +198,18 @@ final class ClusterArrayDevice implements BlockDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    ordered(LockMode.PR, offset, into.remaining(), () -> device.read(offset, into));
+    runWithRangeLocks(LockMode.PR, offset, into.remaining(), () -> device.read(offset, into));
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    ordered(LockMode.PW, offset, from.remaining(), () -> device.write(offset, from, options));
+    runWithRangeLocks(
+        LockMode.PW, offset, from.remaining(), () -> device.write(offset, from, options));
   }
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    if (!begin()) {
+    if (!tryBeginRequest()) {
       return false;
     }
     LockMode mode = transfer.isWrite() ? LockMode.PW : LockMode.PR;
@@ -216,7 +224,7 @@ final class ClusterArrayDevice implements BlockDevice {
     } finally {
       if (!started) {
         exit.ifPresent(Runnable::run);
-        end();
+        endRequest();
       }
     }
     return started;
@@ -227,13 +235,13 @@ final class ClusterArrayDevice implements BlockDevice {
       @Override
       public void ended(Outcome outcome) {
         exit.run();
-        end();
+        endRequest();
         if (outcome instanceof Failed(DeviceException cause)) {
           BackgroundTasks.onSuccess(
-              outlookOf(cause),
+              diagnose(cause),
               found ->
                   passed.ended(
-                      found == Outlook.NOBODY
+                      found == RetryDiagnosis.NO_RETRY
                           ? outcome
                           : new Failed(clientException(cause, found, false))));
         } else {
@@ -250,14 +258,15 @@ final class ClusterArrayDevice implements BlockDevice {
 
   @Override
   public void writeAtomically(long offset, ByteBuffer from) throws IOException {
-    ordered(LockMode.PW, offset, from.remaining(), () -> device.writeAtomically(offset, from));
+    runWithRangeLocks(
+        LockMode.PW, offset, from.remaining(), () -> device.writeAtomically(offset, from));
   }
 
   @Override
   public boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {
     boolean[] written = new boolean[1];
-    ordered(
+    runWithRangeLocks(
         LockMode.PW,
         offset,
         length,
@@ -287,12 +296,13 @@ final class ClusterArrayDevice implements BlockDevice {
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    ordered(LockMode.PW, offset, length, () -> device.discard(offset, length, options));
+    runWithRangeLocks(LockMode.PW, offset, length, () -> device.discard(offset, length, options));
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    ordered(LockMode.PW, offset, length, () -> device.writeZeroes(offset, length, options));
+    runWithRangeLocks(
+        LockMode.PW, offset, length, () -> device.writeZeroes(offset, length, options));
   }
 
   @Override

@@ -44,15 +44,16 @@ final class ClusterChecksumCoordinator {
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
   private final MemberChangeCoordinator changes;
-  private final ArrayMessageHandler inbox;
+  private final ArrayMessageHandler messageHandler;
   private final Env env;
 
   /**
-   * Serializes updates of the lockspace setting. The array's {@code token} lock is not enough, because several local threads can share it.
+   * Serializes updates of the lockspace setting. The array's {@code token} lock is not enough,
+   * because several local threads can share it.
    */
-  private final ReentrantLock updating = new ReentrantLock();
+  private final ReentrantLock updateLock = new ReentrantLock();
 
-  /** Whether this node is changing the checksum configuration; guarded by {@link #updating}. */
+  /** Whether this node is changing the checksum configuration; guarded by {@link #updateLock}. */
   private boolean changing;
 
   ClusterChecksumCoordinator(
@@ -60,13 +61,13 @@ final class ClusterChecksumCoordinator {
       BitmapSlotLocks slots,
       ArrayTokenLock token,
       MemberChangeCoordinator changes,
-      ArrayMessageHandler inbox,
+      ArrayMessageHandler messageHandler,
       Env env) {
     this.lockspace = lockspace;
     this.slots = slots;
     this.token = token;
     this.changes = changes;
-    this.inbox = inbox;
+    this.messageHandler = messageHandler;
     this.env = env;
   }
 
@@ -75,7 +76,7 @@ final class ClusterChecksumCoordinator {
    * different value applies while the checksum configuration is being changed.
    */
   static Optional<String> setting(boolean enabled) {
-    return DlmClusterCoordinator.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
+    return DlmClusterCoordinator.settingValue(enabled ? RedoUse.KEPT : RedoUse.NONE);
   }
 
   /**
@@ -83,7 +84,8 @@ final class ClusterChecksumCoordinator {
    * ClusterPort#keepsChecksums}.
    */
   void declare(boolean enabled) throws IOException {
-    if (!Await.done(lockspace.agree(SETTING, setting(enabled)), "checking the checksum setting")) {
+    if (!Await.uninterruptibly(
+        lockspace.agree(SETTING, setting(enabled)), "checking the checksum setting")) {
       throw ArrayException.failed(
           "this node and the others disagree on whether the array has checksums; try again, and if that fails, stop the array on all nodes and assemble it again");
     }
@@ -94,21 +96,21 @@ final class ClusterChecksumCoordinator {
    * ClusterPort#writtenBlocks}.
    */
   Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
-    try (ArrayTokenLock.Held held = token.take()) {
+    try (ArrayTokenLock.Handle held = token.acquire()) {
       var written = new BitSet();
       for (int at = 0; at < count; ) {
-        int asked = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
-        Optional<ChecksumMessages.Written> reply =
-            held.others().contains(slot)
-                ? held.propose(ChecksumMessages.query(slot, first + at, asked))
-                    .flatMap(refused -> ChecksumMessages.written(refused.reason()))
+        int queryBlocks = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
+        Optional<ChecksumMessages.WrittenBlocksReply> reply =
+            held.peerSlots().contains(slot)
+                ? held.propose(ChecksumMessages.query(slot, first + at, queryBlocks))
+                    .flatMap(refused -> ChecksumMessages.decodeReply(refused.reason()))
                 : Optional.empty();
         if (reply.isEmpty()) {
           return Optional.empty();
         }
         int start = at + reply.get().unwritten();
         reply.get().mask().stream().forEach(bit -> written.set(start + bit));
-        at = Math.min(at + asked, start + ChecksumMessages.MASK_BLOCKS);
+        at = Math.min(at + queryBlocks, start + ChecksumMessages.MASK_BLOCKS);
       }
       return Optional.of(written);
     }
@@ -135,8 +137,8 @@ final class ClusterChecksumCoordinator {
   }
 
   private boolean tryChange(long neededSectors, ClusterPort.Work work) throws IOException {
-    try (ArrayTokenLock.Held held = token.take()) {
-      changes.settleIfInterrupted(held);
+    try (ArrayTokenLock.Handle held = token.acquire()) {
+      changes.recoverInterruptedChange(held);
       if (!allMembersListen(held)) {
         return false;
       }
@@ -145,9 +147,11 @@ final class ClusterChecksumCoordinator {
         throw new RefusedByPeerException(refused.get().slot(), explain(refused.get().reason()));
       }
       ArrayControl array =
-          inbox.control().orElseThrow(() -> new IOException("the array is closed on this node"));
-      try (Closeable _ = () -> update(array, false)) {
-        update(array, true);
+          messageHandler
+              .control()
+              .orElseThrow(() -> new IOException("the array is closed on this node"));
+      try (Closeable _ = () -> updateSetting(array, false)) {
+        updateSetting(array, true);
         if (!allMembersListen(held)) {
           return false;
         }
@@ -161,9 +165,9 @@ final class ClusterChecksumCoordinator {
    * Returns whether a proposed change would reach every member of the lockspace. A node that has
    * just joined starts to receive proposals only after it has held the {@code token} lock once.
    */
-  private boolean allMembersListen(ArrayTokenLock.Held held) throws IOException {
-    var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
-    return held.others().containsAll(slots.members());
+  private boolean allMembersListen(ArrayTokenLock.Handle held) throws IOException {
+    var _ = Await.uninterruptibly(lockspace.catchUp(), "reading the nodes of the array");
+    return held.peerSlots().containsAll(slots.peerSlots());
   }
 
   private static String explain(String reason) {
@@ -172,7 +176,8 @@ final class ClusterChecksumCoordinator {
       return "member %d has no room for the checksums there; if the disk was enlarged, rescan it on that host"
           .formatted(tooSmall.getAsInt());
     }
-    return reason.equals(ChecksumMessages.UNKNOWN) || reason.startsWith("unknown message")
+    return reason.equals(ChecksumMessages.UNRECOGNIZED_REASON)
+            || reason.startsWith("unknown message")
         ? "it runs an earlier release, which cannot follow a change of the checksums; upgrade it, or stop the array there first"
         : reason;
   }
@@ -183,28 +188,29 @@ final class ClusterChecksumCoordinator {
    * hold the array's {@code token} lock.
    */
   void restoreSetting(ArrayControl array) throws IOException {
-    updating.lock();
+    updateLock.lock();
     try {
-      update(array, changing);
+      updateSetting(array, changing);
     } finally {
-      updating.unlock();
+      updateLock.unlock();
     }
   }
 
-  private void update(ArrayControl array, boolean isChanging) throws IOException {
-    updating.lock();
+  private void updateSetting(ArrayControl array, boolean isChanging) throws IOException {
+    updateLock.lock();
     try {
       changing = isChanging;
 
       Optional<String> text =
           changing
-              ? DlmClusterCoordinator.text(RedoUse.CHANGING)
+              ? DlmClusterCoordinator.settingValue(RedoUse.CHANGING)
               : setting(array.checksums().isEnabled());
-      if (!Await.done(lockspace.redefine(SETTING, text), "updating the checksum setting")) {
+      if (!Await.uninterruptibly(
+          lockspace.redefine(SETTING, text), "updating the checksum setting")) {
         throw new IOException("this node has left the array");
       }
     } finally {
-      updating.unlock();
+      updateLock.unlock();
     }
   }
 }

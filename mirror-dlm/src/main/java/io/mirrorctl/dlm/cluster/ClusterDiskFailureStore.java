@@ -38,22 +38,23 @@ final class ClusterDiskFailureStore implements DiskFailureRecordStore {
   public DiskFailureRecord update(UnaryOperator<DiskFailureRecord> change) throws IOException {
     while (true) {
       Optional<ClusterTextRecord> stored = read();
-      DiskFailureRecord known =
+      DiskFailureRecord current =
           stored
               .map(ClusterTextRecord::text)
               .map(DiskFailureRecord::decode)
               .orElse(DiskFailureRecord.EMPTY);
-      DiskFailureRecord next = change.apply(known);
-      if (next.equals(known)) {
-        return known;
+      DiskFailureRecord next = change.apply(current);
+      if (next.equals(current)) {
+        return current;
       }
       OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
       RecordUpdateResult outcome =
-          Await.done(records.put(key, next.encode(), version), "recording disk failures");
+          Await.uninterruptibly(
+              records.put(key, next.encode(), version), "recording disk failures");
       if (outcome instanceof RecordUpdateResult.Done) {
         return next;
       }
-      if (outcome instanceof RecordUpdateResult.Over) {
+      if (outcome instanceof RecordUpdateResult.NotMember) {
         throw new IOException(
             "disk failures cannot be recorded, because this node is no longer in the cluster");
       }
@@ -67,11 +68,11 @@ final class ClusterDiskFailureStore implements DiskFailureRecordStore {
   private Optional<ClusterTextRecord> read() throws IOException {
     String what = "reading the record of disk failures";
     try {
-      return Await.done(records.read(key), what);
+      return Await.uninterruptibly(records.read(key), what);
     } catch (IOException e) {
       if (e.getCause() instanceof StoreException cause
           && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
-        return Await.done(store.read("/" + KIND + "/" + key), what)
+        return Await.uninterruptibly(store.read("/" + KIND + "/" + key), what)
             .map(entry -> new ClusterTextRecord("", entry.version()));
       }
       throw e;

@@ -16,38 +16,37 @@ import java.util.UUID;
 
 /**
  * The UUID by which the nodes of a cluster recognize each other on the disks. The first node
- * creates the UUID and stores it in ZooKeeper. A node therefore gets a
- * different UUID if it uses other ZooKeeper servers, or if the servers have lost their data. The
- * methods of this class block.
+ * creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses
+ * other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
  */
 final class ClusterId {
   static final String PATH = "/ensemble";
 
   private static final String HEADER = "mirrorctl-ensemble 1";
-  private static final String WHAT = "the ID of the cluster's ensemble";
+  private static final String DESCRIPTION = "the ID of the cluster's ensemble";
 
   private ClusterId() {}
 
   /** Reads the cluster's UUID, and creates it if it does not exist. */
-  static UUID of(Store store, Env env) throws IOException {
+  static UUID readOrCreate(Store store, Env env) throws IOException {
     while (true) {
-      Optional<StoreEntry> entry = Await.done(store.read(PATH), WHAT);
+      Optional<StoreEntry> entry = Await.uninterruptibly(store.read(PATH), DESCRIPTION);
       if (entry.isPresent()) {
         try {
           return decode(entry.get().data());
         } catch (IllegalArgumentException e) {
           throw new IOException(
               "%s cannot be read (%s); run the same release on all nodes"
-                  .formatted(WHAT, e.getMessage()),
+                  .formatted(DESCRIPTION, e.getMessage()),
               e);
         }
       }
-      Bytes made = encode(env.randomUuid());
+      Bytes newId = encode(env.randomUuid());
       try {
         var _ =
-            Await.done(
-                store.commit(List.of(new StoreOp.Create(PATH, made, StoreOp.Lifetime.PERSISTENT))),
-                WHAT);
+            Await.uninterruptibly(
+                store.commit(List.of(new StoreOp.Create(PATH, newId, StoreOp.Lifetime.PERSISTENT))),
+                DESCRIPTION);
       } catch (IOException e) {
         if (!(e.getCause() instanceof OutcomeUnknownException)) {
           throw e;

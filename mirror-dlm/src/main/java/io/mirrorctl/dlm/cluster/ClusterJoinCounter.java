@@ -27,7 +27,7 @@ import java.util.function.UnaryOperator;
  */
 final class ClusterJoinCounter {
   private static final String KIND = "mirrorctl-joins";
-  private static final String WHAT = "updating the count of joins";
+  private static final String UPDATE_ACTION = "updating the count of joins";
 
   /**
    * The join count of one node number.
@@ -35,8 +35,8 @@ final class ClusterJoinCounter {
    * @param incarnation the node's most recently counted incarnation
    * @param ejected whether an operator has ejected the node since it last joined
    */
-  private record Account(long joins, long incarnation, boolean ejected) {
-    static final Account EMPTY = new Account(0, 0, false);
+  private record JoinCount(long joins, long incarnation, boolean ejected) {
+    static final JoinCount EMPTY = new JoinCount(0, 0, false);
 
     String encode() {
       var text = new TextRecordReader.Writer(KIND, 1);
@@ -50,17 +50,17 @@ final class ClusterJoinCounter {
      * Decodes a node's stored join count. A damaged entry is treated as empty, which is also the
      * state of a node that has only ever run an earlier release.
      */
-    static Account decode(ClusterTextRecord stored) {
+    static JoinCount decode(ClusterTextRecord stored) {
       try {
         return TextRecordReader.read(
             stored.text(),
             KIND,
             1,
             lines ->
-                new Account(
+                new JoinCount(
                     lines.number("joins", 0, Long.MAX_VALUE),
                     lines.number("incarnation", 0, Long.MAX_VALUE),
-                    lines.flag(lines.value("ejected"), "yes", "no")));
+                    lines.parseFlag(lines.value("ejected"), "yes", "no")));
       } catch (IllegalArgumentException e) {
         return EMPTY;
       }
@@ -89,26 +89,26 @@ final class ClusterJoinCounter {
     long own = standing.incarnation();
     update(
         standing.node(),
-        old -> old.incarnation() == own ? old : new Account(old.joins() + 1, own, false));
+        old -> old.incarnation() == own ? old : new JoinCount(old.joins() + 1, own, false));
   }
 
   /**
    * Excludes a node from the vote on whether an array may start degraded. The exclusion ends when
    * the node joins the cluster again.
    */
-  void retire(int node) throws IOException {
-    update(node, old -> new Account(old.joins(), old.incarnation(), true));
+  void markEjected(int node) throws IOException {
+    update(node, old -> new JoinCount(old.joins(), old.incarnation(), true));
   }
 
-  private void update(int node, UnaryOperator<Account> change) throws IOException {
+  private void update(int node, UnaryOperator<JoinCount> change) throws IOException {
     String key = Integer.toString(node);
     RecordUpdateResult outcome;
     do {
-      Optional<ClusterTextRecord> stored = Await.done(records.read(key), WHAT);
-      Account next = change.apply(stored.map(Account::decode).orElse(Account.EMPTY));
+      Optional<ClusterTextRecord> stored = Await.uninterruptibly(records.read(key), UPDATE_ACTION);
+      JoinCount next = change.apply(stored.map(JoinCount::decode).orElse(JoinCount.EMPTY));
       OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      outcome = Await.done(records.put(key, next.encode(), version), WHAT);
-    } while (outcome instanceof RecordUpdateResult.Outdated);
+      outcome = Await.uninterruptibly(records.put(key, next.encode(), version), UPDATE_ACTION);
+    } while (outcome instanceof RecordUpdateResult.VersionConflict);
   }
 
   Summary read() throws IOException {
@@ -118,17 +118,19 @@ final class ClusterJoinCounter {
     long uncounted = next - 1;
     boolean concurrentJoin = false;
     Set<Integer> voters = new TreeSet<>();
-    for (String key : new TreeSet<>(Await.done(records.names(), what))) {
+    for (String key : new TreeSet<>(Await.uninterruptibly(records.names(), what))) {
       Integer node = Ints.tryParse(key);
       if (node == null) {
         continue;
       }
-      Account account =
-          Await.done(records.read(key), what).map(Account::decode).orElse(Account.EMPTY);
-      uncounted -= account.joins();
-      uncountedMembers.remove(account.incarnation());
-      concurrentJoin |= account.incarnation() >= next;
-      if (!account.ejected()) {
+      JoinCount count =
+          Await.uninterruptibly(records.read(key), what)
+              .map(JoinCount::decode)
+              .orElse(JoinCount.EMPTY);
+      uncounted -= count.joins();
+      uncountedMembers.remove(count.incarnation());
+      concurrentJoin |= count.incarnation() >= next;
+      if (!count.ejected()) {
         voters.add(node);
       }
     }

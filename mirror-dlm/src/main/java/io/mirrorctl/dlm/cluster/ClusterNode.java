@@ -54,8 +54,8 @@ public final class ClusterNode implements AutoCloseable {
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
-   * A listener for the node's events. Its methods are called on the node's event loop
-   * and must not block.
+   * A listener for the node's events. Its methods are called on the node's event loop and must not
+   * block.
    */
   public interface Listener {
     /** Called when another node is up. */
@@ -72,7 +72,7 @@ public final class ClusterNode implements AutoCloseable {
      * Called when another node is dead but the takeover cannot proceed, because its fencing has not
      * been confirmed.
      */
-    default void unfenced(Incarnation node, String why) {}
+    default void unfenced(Incarnation node, String reason) {}
 
     /** Called when the node's I/O is paused or resumed. */
     default void ioHeld(Optional<HoldCause> cause) {}
@@ -95,7 +95,7 @@ public final class ClusterNode implements AutoCloseable {
      * Called when this incarnation lost its membership while it was joining. The listener is not
      * called again.
      */
-    default void fellOut(HaltCode code, String reason) {}
+    default void onJoinAborted(HaltCode code, String reason) {}
   }
 
   /**
@@ -103,17 +103,21 @@ public final class ClusterNode implements AutoCloseable {
    *
    * @param cluster the human-readable name of the cluster
    * @param node the human-readable name of the node
-   * @param late the writes of earlier incarnations that completed after their lease had expired
-   * @param past the times after which earlier incarnations could no longer write
+   * @param lateWrites the writes of earlier incarnations that completed after their lease had
+   *     expired
+   * @param pastIncarnations the times after which earlier incarnations could no longer write
    */
-  public record Self(
-      String cluster, String node, PostLeaseWriteRegistry late, PastIncarnationIoTracker past) {
+  public record NodeContext(
+      String cluster,
+      String node,
+      PostLeaseWriteRegistry lateWrites,
+      PastIncarnationIoTracker pastIncarnations) {
 
     /**
      * Creates the state of a node that does not know when its earlier incarnations stopped writing.
      */
-    public Self(String cluster, String node, PostLeaseWriteRegistry late) {
-      this(cluster, node, late, new PastIncarnationIoTracker());
+    public NodeContext(String cluster, String node, PostLeaseWriteRegistry lateWrites) {
+      this(cluster, node, lateWrites, new PastIncarnationIoTracker());
     }
   }
 
@@ -124,58 +128,59 @@ public final class ClusterNode implements AutoCloseable {
    * @param fence the fence agent. It is called for a dead node once every disk that supports
    *     fencing has fenced that node
    */
-  public record Judges(Arbiter arbiter, FenceAgent fence) {
+  public record FailurePolicy(Arbiter arbiter, FenceAgent fence) {
     /**
      * The configuration with no arbiter and no fence agent. With this configuration, every node
      * that still has a ZooKeeper session resumes as soon as the dead nodes' leases have expired.
      */
-    public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
+    public static final FailurePolicy NONE =
+        new FailurePolicy(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
    * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
    *
-   * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link
+   * @param localRecordStore stores this node's copy of the record
+   * @param needsSafetyCheck whether {@link ArrayOptions#run} takes effect only if a {@link
    *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
    *     rather than requested by an operator
    */
-  public record Start(LocalInSyncRecordStore witness, boolean needsProof) {}
+  public record StartOptions(LocalInSyncRecordStore localRecordStore, boolean needsSafetyCheck) {}
 
   private final MemberSettings settings;
-  private final PathPolicy paths;
+  private final PathPolicy pathPolicy;
   private final Env env;
   private final Loop loop;
   private final Listener listener;
-  private final Self self;
+  private final NodeContext context;
   private final Membership membership;
   private final IoLeaseGate gate;
-  private final StorageFenceAgent disksFirst;
+  private final StorageFenceAgent storageFenceAgent;
 
   /** The objects that fence dead nodes at the disk servers, one for each array in use. */
-  private final Set<DiskServerNodeFencer> fences = new CopyOnWriteArraySet<>();
+  private final Set<DiskServerNodeFencer> fencers = new CopyOnWriteArraySet<>();
 
   /** The epoch of the last reported view. */
   private volatile long epoch;
 
   private volatile Optional<ArrayOwnerIdentity> owner = Optional.empty();
 
-  /** The arrays in use. This list's monitor also guards {@code ended}. */
+  /** The arrays in use. This list's monitor also guards {@code endReason}. */
   private final List<ClusterArray> arrays = new ArrayList<>();
 
-  private Optional<String> ended = Optional.empty();
+  private Optional<String> endReason = Optional.empty();
 
   private ClusterNode(
-      Self self,
+      NodeContext context,
       MemberSettings settings,
-      Function<Loop, CoordinationStoreConnector> servers,
-      Judges judges,
-      PathPolicy paths,
+      Function<Loop, CoordinationStoreConnector> connectorFactory,
+      FailurePolicy failurePolicy,
+      PathPolicy pathPolicy,
       Env env,
       Listener listener) {
-    this.self = self;
+    this.context = context;
     this.settings = settings;
-    this.paths = paths;
+    this.pathPolicy = pathPolicy;
     this.env = env;
     this.listener = listener;
     this.loop =
@@ -188,49 +193,52 @@ public final class ClusterNode implements AutoCloseable {
                     halt("a task of the node's loop failed: " + e);
                   }
                 });
-    this.disksFirst = new StorageFenceAgent(fences, judges.fence(), env.io());
+    this.storageFenceAgent = new StorageFenceAgent(fencers, failurePolicy.fence(), env.io());
     this.membership =
         Membership.of(
             settings,
             new MemberPorts(
                 loop,
                 env,
-                servers.apply(loop),
+                connectorFactory.apply(loop),
                 new MembershipEventHandler(),
-                judges.arbiter(),
-                disksFirst,
-                self.past()));
+                failurePolicy.arbiter(),
+                storageFenceAgent,
+                context.pastIncarnations()));
     this.gate = new IoLeaseGate(() -> membership.lease().isValid(), env);
   }
 
   /**
    * Joins the cluster.
    *
-   * @param self the node's state. The cluster and node names are recorded on the disks, so that
+   * @param context the node's state. The cluster and node names are recorded on the disks, so that
    *     nodes outside this cluster can see who uses an array.
-   * @param servers returns the connector that opens sessions on the given loop
-   * @param paths the policy for members that this node cannot reach but other nodes can
+   * @param connectorFactory returns the connector that opens sessions on the given loop
+   * @param pathPolicy the policy for members that this node cannot reach but other nodes can
    * @throws IOException if the node cannot join; the message says why
    */
   public static ClusterNode join(
-      Self self,
+      NodeContext context,
       MemberSettings settings,
-      Function<Loop, CoordinationStoreConnector> servers,
-      Judges judges,
-      PathPolicy paths,
+      Function<Loop, CoordinationStoreConnector> connectorFactory,
+      FailurePolicy failurePolicy,
+      PathPolicy pathPolicy,
       Env env,
       Listener listener)
       throws IOException {
-    var node = new ClusterNode(self, settings, servers, judges, paths, env, listener);
+    var node =
+        new ClusterNode(
+            context, settings, connectorFactory, failurePolicy, pathPolicy, env, listener);
     boolean joined = false;
     try {
-      JoinResult result = Await.done(node.membership.join(JOIN_TIMEOUT), "joining the cluster");
+      JoinResult result =
+          Await.uninterruptibly(node.membership.join(JOIN_TIMEOUT), "joining the cluster");
       if (!(result instanceof JoinResult.Joined)) {
-        node.membership.haltCode().ifPresent(code -> listener.fellOut(code, result.text()));
+        node.membership.haltCode().ifPresent(code -> listener.onJoinAborted(code, result.text()));
         throw new IOException(result.text());
       }
-      node.identify();
-      new ClusterJoinCounter(node.lockspaces()).register();
+      node.initOwnerIdentity();
+      new ClusterJoinCounter(node.lockspaceContext()).register();
       joined = true;
       return node;
     } finally {
@@ -240,14 +248,14 @@ public final class ClusterNode implements AutoCloseable {
     }
   }
 
-  private void identify() throws IOException {
-    epoch = Await.done(membership.clusterInfo(), "querying the cluster view").epoch();
+  private void initOwnerIdentity() throws IOException {
+    epoch = Await.uninterruptibly(membership.clusterInfo(), "querying the cluster view").epoch();
     owner =
         Optional.of(
             ArrayOwnerIdentity.ofCluster(
-                ClusterId.of(membership.store(), env),
-                self.cluster(),
-                self.node(),
+                ClusterId.readOrCreate(membership.store(), env),
+                context.cluster(),
+                context.node(),
                 membership.standing().incarnation()));
   }
 
@@ -263,7 +271,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Returns the UUID by which the nodes of this cluster recognize each other on the disks. */
-  public UUID ensemble() {
+  public UUID clusterId() {
     return owner.orElseThrow().ensemble();
   }
 
@@ -272,7 +280,7 @@ public final class ClusterNode implements AutoCloseable {
    * A caller that creates a lockspace must forward every change of the cluster view to it. The
    * caller must also leave its lockspaces before the node leaves the cluster.
    */
-  public Lockspace.Node lockspaces() {
+  public Lockspace.Node lockspaceContext() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
@@ -281,7 +289,7 @@ public final class ClusterNode implements AutoCloseable {
    * without this node, even if this node loses contact with the cluster. The result is zero once
    * this node's I/O has been stopped.
    */
-  public Duration lease() {
+  public Duration remainingLease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
   }
 
@@ -298,9 +306,9 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Returns the reason why this incarnation has ended, if it has. */
-  public Optional<String> ended() {
+  public Optional<String> endReason() {
     synchronized (arrays) {
-      return ended;
+      return endReason;
     }
   }
 
@@ -323,8 +331,8 @@ public final class ClusterNode implements AutoCloseable {
    * Returns a future that completes when this incarnation has ended and its requests can no longer
    * take effect. The future also waits for requests that were sent to unresponsive disks.
    */
-  public CompletableFuture<Void> silent() {
-    return gate.quiescent().copy();
+  public CompletableFuture<Void> whenQuiescent() {
+    return gate.whenQuiescent().copy();
   }
 
   /**
@@ -346,7 +354,12 @@ public final class ClusterNode implements AutoCloseable {
       DiskFinder finder)
       throws IOException {
     return assemble(
-        name, devices, options, coherence, finder, new Start(LocalInSyncRecordStore.NONE, false));
+        name,
+        devices,
+        options,
+        coherence,
+        finder,
+        new StartOptions(LocalInSyncRecordStore.NONE, false));
   }
 
   /**
@@ -359,9 +372,9 @@ public final class ClusterNode implements AutoCloseable {
       ArrayOptions options,
       WriteCoherenceMode coherence,
       DiskFinder finder,
-      Start start)
+      StartOptions start)
       throws IOException {
-    var lease = new ArrayIoLease(gate, self.late());
+    var lease = new ArrayIoLease(gate, context.lateWrites());
     return new ClusteredArrayJoiner(this, name, devices, lease, options, coherence, finder, start)
         .run();
   }
@@ -407,7 +420,7 @@ public final class ClusterNode implements AutoCloseable {
         failure = Optional.of(e);
       }
     }
-    ServiceResult result = Await.done(service.get(), what);
+    ServiceResult result = Await.uninterruptibly(service.get(), what);
     return failure.isPresent() || result instanceof ServiceResult.Done
         ? failure
         : Optional.of(new IOException(result.text()));
@@ -419,7 +432,7 @@ public final class ClusterNode implements AutoCloseable {
    */
   @Override
   public void close() {
-    var _ = all(end("the node was closed"), ClusterArray::ended);
+    var _ = runOnAll(end("the node was closed"), ClusterArray::closeAfterHalt);
     membership.close();
     Loop.Timer _ = loop.after(settings.lastTasks(), loop::close);
   }
@@ -430,8 +443,8 @@ public final class ClusterNode implements AutoCloseable {
     return settings;
   }
 
-  PathPolicy paths() {
-    return paths;
+  PathPolicy pathPolicy() {
+    return pathPolicy;
   }
 
   Env env() {
@@ -443,18 +456,18 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Registers the fence of an array, so that dead nodes are fenced on its disks from now on. */
-  void guard(DiskServerNodeFencer fence) {
-    fences.add(fence);
+  void registerFencer(DiskServerNodeFencer fence) {
+    fencers.add(fence);
   }
 
   /** Unregisters the fence of an array. */
-  void unguard(DiskServerNodeFencer fence) {
-    fences.remove(fence);
+  void unregisterFencer(DiskServerNodeFencer fence) {
+    fencers.remove(fence);
   }
 
   /** Returns the late writes of this node's earlier incarnations. */
-  PostLeaseWriteRegistry late() {
-    return self.late();
+  PostLeaseWriteRegistry lateWriteRegistry() {
+    return context.lateWrites();
   }
 
   /** Returns the identity under which this node records its ownership of arrays. */
@@ -484,24 +497,26 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   private Optional<ClusterPort.Renewal> renewalOf(long incarnation) throws IOException {
-    Diagnostics known = Await.done(membership.diagnostics(), "querying which nodes are alive");
-    return known.peers().stream()
+    Diagnostics diagnostics =
+        Await.uninterruptibly(membership.diagnostics(), "querying which nodes are alive");
+    return diagnostics.peers().stream()
         .filter(peer -> peer.node().number() == incarnation && peer.waiting().isEmpty())
         .map(Diagnostics.Peer::sinceRenewal)
-        .filter(ago -> ago.compareTo(known.sessionTimeout()) < 0)
-        .map(ago -> new ClusterPort.Renewal(ago.toMillis(), ago.compareTo(known.leaseLength()) < 0))
+        .filter(age -> age.compareTo(diagnostics.sessionTimeout()) < 0)
+        .map(age ->
+            new ClusterPort.Renewal(age.toMillis(), age.compareTo(diagnostics.leaseLength()) < 0))
         .findFirst();
   }
 
   /** Registers an array, so that it halts when the node halts. */
   void add(ClusterArray array, DiskServerNodeFencer fence) throws IOException {
     array.onStop(() -> {
-      unguard(fence);
+      unregisterFencer(fence);
       remove(array);
     });
     synchronized (arrays) {
-      if (ended.isPresent()) {
-        throw new IOException(ended.get());
+      if (endReason.isPresent()) {
+        throw new IOException(endReason.get());
       }
       arrays.add(array);
     }
@@ -527,8 +542,8 @@ public final class ClusterNode implements AutoCloseable {
     gate.end(reason);
     List<ClusterArray> all;
     synchronized (arrays) {
-      if (ended.isEmpty()) {
-        ended = Optional.of(reason);
+      if (endReason.isEmpty()) {
+        endReason = Optional.of(reason);
       }
       all = List.copyOf(arrays);
     }
@@ -536,7 +551,7 @@ public final class ClusterNode implements AutoCloseable {
     return all;
   }
 
-  private static CompletionStage<Void> all(
+  private static CompletionStage<Void> runOnAll(
       List<ClusterArray> arrays, Function<ClusterArray, CompletableFuture<Void>> task) {
     return CompletableFuture.allOf(arrays.stream().map(task).toArray(CompletableFuture<?>[]::new));
   }
@@ -544,29 +559,29 @@ public final class ClusterNode implements AutoCloseable {
   /** Receives the membership's events on the loop. */
   private final class MembershipEventHandler implements MembershipListener {
     @Override
-    public void nodeUp(Incarnation node, long told) {
-      epoch = told;
+    public void nodeUp(Incarnation node, long viewEpoch) {
+      epoch = viewEpoch;
       listener.nodeUp(node);
     }
 
     @Override
-    public void nodeDown(Incarnation node, boolean clean, long told) {
-      epoch = told;
+    public void nodeDown(Incarnation node, boolean clean, long viewEpoch) {
+      epoch = viewEpoch;
       // Fence the node even if it left cleanly, because the outcome of its last requests may be
       // unknown.
-      disksFirst.died(node);
+      storageFenceAgent.onNodeDown(node);
       listener.nodeDown(node, clean);
     }
 
     @Override
-    public void unfenced(Incarnation node, String why) {
-      listener.unfenced(node, why);
+    public void unfenced(Incarnation node, String reason) {
+      listener.unfenced(node, reason);
     }
 
     @Override
     public CompletionStage<Void> holdIo(HoldCause cause) {
       listener.ioHeld(Optional.of(cause));
-      return gate.hold();
+      return gate.pause();
     }
 
     /**
@@ -574,10 +589,10 @@ public final class ClusterNode implements AutoCloseable {
      * supports fencing, I/O does not resume until the disk has started to reject the dead nodes.
      */
     @Override
-    public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long told) {
+    public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long viewEpoch) {
       Map<Integer, Long> victims =
           dead.stream().collect(toImmutableMap(Incarnation::node, Incarnation::number, Math::max));
-      fences.forEach(fence -> fence.fenceFirst(victims));
+      fencers.forEach(fence -> fence.fenceBeforeNextIo(victims));
       return CompletableFuture.completedFuture(null);
     }
 
@@ -592,7 +607,8 @@ public final class ClusterNode implements AutoCloseable {
     public CompletionStage<Void> halted(HaltCode code, String text) {
       List<ClusterArray> all = end(text);
       listener.halted(code, text);
-      return all(all, ClusterArray::ended).thenCombine(gate.quiescent(), (_, _) -> null);
+      return runOnAll(all, ClusterArray::closeAfterHalt)
+          .thenCombine(gate.whenQuiescent(), (_, _) -> null);
     }
   }
 }

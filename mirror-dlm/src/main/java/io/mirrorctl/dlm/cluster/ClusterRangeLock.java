@@ -50,7 +50,7 @@ final class ClusterRangeLock {
    * The cost of handing a range over to another node, in points. One point is the cost of executing
    * one small request on behalf of another node.
    */
-  private static final int MAX_POINTS = 64;
+  private static final int HANDOVER_COST_POINTS = 64;
 
   /**
    * The number of transferred bytes that add one point to the estimated cost of a request. For
@@ -60,39 +60,39 @@ final class ClusterRangeLock {
 
   private final ReentrantLock guard = new ReentrantLock();
   private final Condition changed = guard.newCondition();
-  private final Function<BlockingCallback, Lock> locks;
-  private final BooleanSupplier unfinished;
+  private final Function<BlockingCallback, Lock> lockFactory;
+  private final BooleanSupplier mayHaveTornWrite;
   private final Queue<Waiter> waiters = new ArrayDeque<>();
   private Optional<Lock> lock = Optional.empty();
 
   /** The mode in which the lock is held; NL if there is no lock. */
-  private LockMode held = LockMode.NL;
+  private LockMode heldMode = LockMode.NL;
 
   /** Whether the range may contain a partially completed atomic write. */
   private boolean mayBeTorn;
 
   /** The mode of the lock request in progress. */
-  private Optional<LockMode> requested = Optional.empty();
+  private Optional<LockMode> requestedMode = Optional.empty();
 
   /** The strongest conflicting mode in which another node is waiting for the lock. */
-  private Optional<LockMode> asked = Optional.empty();
+  private Optional<LockMode> blockedPeerMode = Optional.empty();
 
-  private int inside;
+  private int activeRequests;
 
   /**
    * The total cost of the requests that this node has executed for other nodes since acquiring the
    * range. The cost is measured in points, and one small request costs one point. Requests from
    * this node's own clients reduce the total, but never below zero.
    */
-  private long points;
+  private long forwardedPoints;
 
   /**
    * Whether this node will lock the range for its next request, instead of forwarding that request
    * to another node.
    */
-  private boolean takesNext;
+  private boolean acquireOnNextRequest;
 
-  private Optional<String> ended = Optional.empty();
+  private Optional<String> closeReason = Optional.empty();
 
   private static final class Waiter {
     private final LockMode mode;
@@ -106,12 +106,12 @@ final class ClusterRangeLock {
   /**
    * Creates an unlocked range.
    *
-   * @param locks creates a lock on the range's resource; only one lock exists at a time
-   * @param unfinished returns whether a dead node may have left an atomic write unfinished
+   * @param lockFactory creates a lock on the range's resource; only one lock exists at a time
+   * @param mayHaveTornWrite returns whether a dead node may have left an atomic write unfinished
    */
-  ClusterRangeLock(Function<BlockingCallback, Lock> locks, BooleanSupplier unfinished) {
-    this.locks = locks;
-    this.unfinished = unfinished;
+  ClusterRangeLock(Function<BlockingCallback, Lock> lockFactory, BooleanSupplier mayHaveTornWrite) {
+    this.lockFactory = lockFactory;
+    this.mayHaveTornWrite = mayHaveTornWrite;
   }
 
   /**
@@ -127,14 +127,14 @@ final class ClusterRangeLock {
         mode);
     guard.lock();
     try {
-      checkNotEnded();
-      if (isOpenFor(mode)) {
+      checkOpen();
+      if (canEnter(mode)) {
         admitOne(bytes);
         return;
       }
       var waiter = new Waiter(mode);
       waiters.add(waiter);
-      next();
+      advance();
       await(waiter);
     } finally {
       guard.unlock();
@@ -148,7 +148,7 @@ final class ClusterRangeLock {
   boolean tryEnter(LockMode mode, long bytes) {
     guard.lock();
     try {
-      if (ended.isPresent() || !isOpenFor(mode)) {
+      if (closeReason.isPresent() || !canEnter(mode)) {
         return false;
       }
       admitOne(bytes);
@@ -159,8 +159,8 @@ final class ClusterRangeLock {
   }
 
   private void admitOne(long bytes) {
-    inside++;
-    points = Math.max(0, points - pointsOf(bytes));
+    activeRequests++;
+    forwardedPoints = Math.max(0, forwardedPoints - pointsOf(bytes));
   }
 
   private static long pointsOf(long bytes) {
@@ -174,11 +174,11 @@ final class ClusterRangeLock {
   boolean isElsewhere() {
     guard.lock();
     try {
-      return held == LockMode.NL
-          && requested.isEmpty()
+      return heldMode == LockMode.NL
+          && requestedMode.isEmpty()
           && waiters.isEmpty()
-          && ended.isEmpty()
-          && !takesNext;
+          && closeReason.isEmpty()
+          && !acquireOnNextRequest;
     } finally {
       guard.unlock();
     }
@@ -188,15 +188,15 @@ final class ClusterRangeLock {
    * Decides whether to serve a request that another node has forwarded; see {@link
    * SharedRanges#visit}.
    */
-  Visit visit(LockMode mode, long bytes) {
+  Visit admitForwarded(LockMode mode, long bytes) {
     guard.lock();
     try {
-      if (ended.isPresent() || !isOpenFor(mode)) {
+      if (closeReason.isPresent() || !canEnter(mode)) {
         return Visit.REFUSED;
       }
       // Add the cost twice, because it is deducted once when the request is admitted.
-      points += 2 * pointsOf(bytes);
-      return points > MAX_POINTS ? Visit.LAST : Visit.SERVED;
+      forwardedPoints += 2 * pointsOf(bytes);
+      return forwardedPoints > HANDOVER_COST_POINTS ? Visit.LAST : Visit.SERVED;
     } finally {
       guard.unlock();
     }
@@ -206,19 +206,19 @@ final class ClusterRangeLock {
    * Makes this node take over the range with its next request, instead of forwarding that request
    * to the current owner; see {@link SharedRanges#takeNext}.
    */
-  void takeNext() {
+  void acquireOnNextRequest() {
     guard.lock();
     try {
-      takesNext = held == LockMode.NL;
+      acquireOnNextRequest = heldMode == LockMode.NL;
     } finally {
       guard.unlock();
     }
   }
 
   /** Returns whether a request can enter immediately. The caller must hold the guard. */
-  private boolean isOpenFor(LockMode mode) {
-    return requested.isEmpty()
-        && asked.isEmpty()
+  private boolean canEnter(LockMode mode) {
+    return requestedMode.isEmpty()
+        && blockedPeerMode.isEmpty()
         && waiters.isEmpty()
         && covers(mode)
         && !mayBeTorn;
@@ -227,81 +227,81 @@ final class ClusterRangeLock {
   private void await(Waiter waiter) throws DeviceException, InterruptedIOException {
     try {
       while (!waiter.admitted) {
-        checkNotEnded();
+        checkOpen();
         changed.await();
       }
     } catch (InterruptedException e) {
-      leave(waiter);
+      cancelWait(waiter);
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while waiting for a range of the array");
     } catch (DeviceException e) {
-      leave(waiter);
+      cancelWait(waiter);
       throw e;
     }
   }
 
-  private void leave(Waiter waiter) {
+  private void cancelWait(Waiter waiter) {
     waiters.remove(waiter);
     if (waiter.admitted) {
-      inside--;
+      activeRequests--;
     }
-    next();
+    advance();
   }
 
   void exit() {
     guard.lock();
     try {
-      Invariant.check(inside > 0, "a range was released twice");
-      inside--;
-      next();
+      Invariant.check(activeRequests > 0, "a range was released twice");
+      activeRequests--;
+      advance();
     } finally {
       guard.unlock();
     }
   }
 
   /** Fails all waiting and future requests. */
-  void end(String reason) {
+  void close(String reason) {
     guard.lock();
     try {
-      ended = Optional.of(reason);
+      closeReason = Optional.of(reason);
       changed.signalAll();
     } finally {
       guard.unlock();
     }
   }
 
-  private void checkNotEnded() throws DeviceException {
-    if (ended.isPresent()) {
-      throw new DeviceException(IoFailure.CLOSED, ended.get());
+  private void checkOpen() throws DeviceException {
+    if (closeReason.isPresent()) {
+      throw new DeviceException(IoFailure.CLOSED, closeReason.get());
     }
   }
 
   private boolean covers(LockMode mode) {
-    return held == LockMode.PW || held == mode;
+    return heldMode == LockMode.PW || heldMode == mode;
   }
 
   /**
    * Rechecks for unfinished atomic writes after a dead node's slot has been taken over, and admits
    * waiting threads if there are none.
    */
-  void takenOver() {
+  void onSlotTakenOver() {
     guard.lock();
     try {
-      mayBeTorn = mayBeTorn && unfinished.getAsBoolean();
-      next();
+      mayBeTorn = mayBeTorn && mayHaveTornWrite.getAsBoolean();
+      advance();
     } finally {
       guard.unlock();
     }
   }
 
   /** Handles the notification that another node is waiting for the lock. Runs on the event loop. */
-  private void blocking(LockMode wanted) {
+  private void onBlocking(LockMode wanted) {
     guard.lock();
     try {
-      boolean higher = asked.isEmpty() || asked.get().compareTo(wanted) < 0;
-      if (higher && !requested.orElse(held).isCompatibleWith(wanted)) {
-        asked = Optional.of(wanted);
-        next();
+      boolean higher = blockedPeerMode.isEmpty() || blockedPeerMode.get().compareTo(wanted) < 0;
+      if (higher && !requestedMode.orElse(heldMode).isCompatibleWith(wanted)) {
+        blockedPeerMode = Optional.of(wanted);
+        advance();
       }
     } finally {
       guard.unlock();
@@ -312,38 +312,39 @@ final class ClusterRangeLock {
    * Starts the next lock operation, or admits each waiting thread whose mode is covered by the held
    * lock. The caller must hold the {@code guard} lock.
    */
-  private void next() {
-    if (requested.isPresent()) {
+  private void advance() {
+    if (requestedMode.isPresent()) {
       return;
     }
     // Yield the lock to another node even after this node has stopped using the range.
-    if (asked.isPresent()) {
-      if (inside == 0) {
-        boolean mayRead = held == LockMode.PW && asked.get().isCompatibleWith(LockMode.PR);
+    if (blockedPeerMode.isPresent()) {
+      if (activeRequests == 0) {
+        boolean mayRead =
+            heldMode == LockMode.PW && blockedPeerMode.get().isCompatibleWith(LockMode.PR);
         request(mayRead ? LockMode.PR : LockMode.NL);
       }
       return;
     }
-    if (waiters.isEmpty() || ended.isPresent()) {
+    if (waiters.isEmpty() || closeReason.isPresent()) {
       return;
     }
     boolean writes = waiters.stream().anyMatch(waiter -> waiter.mode == LockMode.PW);
     LockMode wanted = writes ? LockMode.PW : LockMode.PR;
     if (covers(wanted)) {
-      admit();
-    } else if (held == LockMode.NL) {
+      admitWaiters();
+    } else if (heldMode == LockMode.NL) {
       request(wanted);
-    } else if (inside == 0) {
+    } else if (activeRequests == 0) {
       request(LockMode.NL);
     }
   }
 
-  private void admit() {
+  private void admitWaiters() {
     for (Iterator<Waiter> each = waiters.iterator(); !mayBeTorn && each.hasNext(); ) {
       Waiter waiter = each.next();
       if (covers(waiter.mode)) {
         waiter.admitted = true;
-        inside++;
+        activeRequests++;
         each.remove();
       }
     }
@@ -351,31 +352,32 @@ final class ClusterRangeLock {
   }
 
   private void request(LockMode mode) {
-    requested = Optional.of(mode);
-    Lock current = lock.orElseGet(() -> locks.apply(this::blocking));
-    boolean givesUp = mode == LockMode.NL;
-    lock = givesUp ? Optional.empty() : Optional.of(current);
-    CompletableFuture<LockOutcome> asking = givesUp ? current.unlock() : current.convert(mode);
-    BackgroundTasks.onCompletion(asking, (outcome, failure) -> done(mode, outcome, failure));
+    requestedMode = Optional.of(mode);
+    Lock current = lock.orElseGet(() -> lockFactory.apply(this::onBlocking));
+    boolean releasing = mode == LockMode.NL;
+    lock = releasing ? Optional.empty() : Optional.of(current);
+    CompletableFuture<LockOutcome> operation = releasing ? current.unlock() : current.convert(mode);
+    BackgroundTasks.onCompletion(
+        operation, (outcome, failure) -> onLockOutcome(mode, outcome, failure));
   }
 
-  private void done(LockMode mode, LockOutcome outcome, Throwable failure) {
+  private void onLockOutcome(LockMode mode, LockOutcome outcome, Throwable failure) {
     guard.lock();
     try {
       if (!(outcome instanceof LockOutcome.Granted || outcome instanceof LockOutcome.Released)) {
-        end( // No further lock request is sent, because it is unknown which mode this node holds.
+        close( // No further lock request is sent, because it is unknown which mode this node holds.
             "a range of the array cannot be locked in mode %s: %s"
                 .formatted(mode, failure == null ? outcome : failure));
         return;
       }
-      requested = Optional.empty();
-      held = mode;
-      points = 0;
-      takesNext = false;
-      mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();
-      asked = asked.filter(wanted -> !held.isCompatibleWith(wanted));
-      admit();
-      next();
+      requestedMode = Optional.empty();
+      heldMode = mode;
+      forwardedPoints = 0;
+      acquireOnNextRequest = false;
+      mayBeTorn = mode != LockMode.NL && mayHaveTornWrite.getAsBoolean();
+      blockedPeerMode = blockedPeerMode.filter(wanted -> !heldMode.isCompatibleWith(wanted));
+      admitWaiters();
+      advance();
     } finally {
       guard.unlock();
     }

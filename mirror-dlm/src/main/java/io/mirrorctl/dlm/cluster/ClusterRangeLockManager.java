@@ -37,10 +37,10 @@ final class ClusterRangeLockManager implements SharedRanges {
   private final Lockspace lockspace;
   private final LongSupplier arrayBytes;
   private final long rangeBytes;
-  private final BooleanSupplier unfinished;
+  private final BooleanSupplier mayHaveTornWrite;
   private final Consumer<String> halt;
   private final ConcurrentMap<Long, ClusterRangeLock> ranges = new ConcurrentHashMap<>();
-  private volatile Optional<String> ended = Optional.empty();
+  private volatile Optional<String> closeReason = Optional.empty();
 
   /** An I/O request that runs under the range locks. */
   @FunctionalInterface
@@ -52,19 +52,19 @@ final class ClusterRangeLockManager implements SharedRanges {
    * Creates the range locks of an array.
    *
    * @param arrayBytes returns the array's size
-   * @param unfinished returns whether a dead node may have left an atomic write unfinished
+   * @param mayHaveTornWrite returns whether a dead node may have left an atomic write unfinished
    * @param halt halts this node immediately
    */
   ClusterRangeLockManager(
       Lockspace lockspace,
       LongSupplier arrayBytes,
       long rangeBytes,
-      BooleanSupplier unfinished,
+      BooleanSupplier mayHaveTornWrite,
       Consumer<String> halt) {
     this.lockspace = lockspace;
     this.arrayBytes = arrayBytes;
     this.rangeBytes = rangeBytes;
-    this.unfinished = unfinished;
+    this.mayHaveTornWrite = mayHaveTornWrite;
     this.halt = halt;
   }
 
@@ -86,7 +86,7 @@ final class ClusterRangeLockManager implements SharedRanges {
    * @param mode {@link LockMode#PR} if the request must see the writes of other nodes atomically,
    *     {@link LockMode#PW} if other nodes must see its effect atomically
    */
-  void ordered(LockMode mode, long offset, long length, Request request) throws IOException {
+  void runLocked(LockMode mode, long offset, long length, Request request) throws IOException {
     boolean insideArray = offset >= 0 && length > 0 && length <= arrayBytes.getAsLong() - offset;
     if (!insideArray) {
       request.run(); // The array rejects the request, or the request has no effect.
@@ -95,7 +95,7 @@ final class ClusterRangeLockManager implements SharedRanges {
     long first = offset / rangeBytes;
     long last = (offset + length - 1) / rangeBytes;
     long next = first;
-    boolean stays = false;
+    boolean keepLocks = false;
     try {
       for (; next <= last; next++) {
         range(next).enter(mode, length);
@@ -103,11 +103,11 @@ final class ClusterRangeLockManager implements SharedRanges {
       request.run();
     } catch (UnfinishedWriteException e) {
       // Keep the locks until this node's incarnation ends. Another node then finishes the write.
-      stays = true;
+      keepLocks = true;
       halt.accept(e.getMessage());
       throw e;
     } finally {
-      if (!stays) {
+      if (!keepLocks) {
         exit(first, next);
       }
     }
@@ -123,7 +123,7 @@ final class ClusterRangeLockManager implements SharedRanges {
     long first = offset / rangeBytes;
     long end = (offset + length - 1) / rangeBytes + 1;
     long next = first;
-    while (insideArray && next < end && isEntered(next, mode, length)) {
+    while (insideArray && next < end && tryEnterRange(next, mode, length)) {
       next++;
     }
     if (insideArray && next == end) {
@@ -133,7 +133,7 @@ final class ClusterRangeLockManager implements SharedRanges {
     return Optional.empty();
   }
 
-  private boolean isEntered(long number, LockMode mode, long length) {
+  private boolean tryEnterRange(long number, LockMode mode, long length) {
     ClusterRangeLock range = ranges.get(number);
     return range != null && range.tryEnter(mode, length);
   }
@@ -146,7 +146,7 @@ final class ClusterRangeLockManager implements SharedRanges {
 
   @Override
   public boolean areElsewhere(long offset, long length) {
-    return numbers(offset, length)
+    return rangeIndexes(offset, length)
         .mapToObj(ranges::get)
         .allMatch(range -> range == null || range.isElsewhere());
   }
@@ -154,35 +154,36 @@ final class ClusterRangeLockManager implements SharedRanges {
   @Override
   public Visit visit(long offset, long length, boolean writes) {
     LockMode mode = writes ? LockMode.PW : LockMode.PR;
-    return numbers(offset, length)
+    return rangeIndexes(offset, length)
         .mapToObj(ranges::get)
-        .map(range -> range == null ? Visit.REFUSED : range.visit(mode, length))
+        .map(range -> range == null ? Visit.REFUSED : range.admitForwarded(mode, length))
         .reduce((one, other) -> one == Visit.SERVED || other == Visit.REFUSED ? other : one)
         .orElse(Visit.REFUSED);
   }
 
   @Override
   public void takeNext(long offset, long length) {
-    numbers(offset, length).forEach(number -> known(number).takeNext());
+    rangeIndexes(offset, length).forEach(number -> getOrCreate(number).acquireOnNextRequest());
   }
 
-  private LongStream numbers(long offset, long length) {
+  private LongStream rangeIndexes(long offset, long length) {
     return LongStream.rangeClosed(offset / rangeBytes, (offset + length - 1) / rangeBytes);
   }
 
-  private ClusterRangeLock known(long number) {
+  private ClusterRangeLock getOrCreate(long number) {
     return ranges.computeIfAbsent(
         number,
         _ ->
             new ClusterRangeLock(
-                blocking -> lockspace.lock("range%04d".formatted(number), blocking), unfinished));
+                blocking -> lockspace.lock("range%04d".formatted(number), blocking),
+                mayHaveTornWrite));
   }
 
   private ClusterRangeLock range(long number) throws DeviceException {
-    ClusterRangeLock range = known(number);
-    Optional<String> reason = ended;
+    ClusterRangeLock range = getOrCreate(number);
+    Optional<String> reason = closeReason;
     if (reason.isPresent()) {
-      range.end(reason.get());
+      range.close(reason.get());
     }
     return range;
   }
@@ -190,13 +191,13 @@ final class ClusterRangeLockManager implements SharedRanges {
   /**
    * Called when a slot has been taken over, so that threads waiting for the takeover can continue.
    */
-  void takenOver() {
-    ranges.values().forEach(ClusterRangeLock::takenOver);
+  void onSlotTakenOver() {
+    ranges.values().forEach(ClusterRangeLock::onSlotTakenOver);
   }
 
   /** Fails all waiting and future requests with {@link IoFailure#CLOSED}. */
-  void end(String reason) {
-    ended = Optional.of(reason);
-    ranges.values().forEach(range -> range.end(reason));
+  void close(String reason) {
+    closeReason = Optional.of(reason);
+    ranges.values().forEach(range -> range.close(reason));
   }
 }

@@ -13,27 +13,28 @@ import java.io.IOException;
  *     currently possible
  */
 record ClusterRedoAreaCoordinator(
-    Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {
+    Lockspace lockspace, PendingTakeoverCounter pendingTakeovers, Runnable takeover) {
   /**
    * Publishes the new state of the redo area to the cluster. This method fails if another node is
    * using the array, or if the takeover from a dead node still depends on the old state.
    */
   void change(RedoUse use) throws IOException {
-    if (!Await.done(
-        lockspace.agree(DlmClusterCoordinator.REDO, DlmClusterCoordinator.text(use)),
+    if (!Await.uninterruptibly(
+        lockspace.agree(
+            DlmClusterCoordinator.REDO_SETTING, DlmClusterCoordinator.settingValue(use)),
         "checking which nodes have the array in use")) {
       throw ArrayException.failed(
           "the redo area for atomic writes can be created or released only while no"
               + " other node has the array in use; stop it there first, and assemble it again"
               + " afterwards");
     }
-    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
+    if (use == RedoUse.CHANGING && pendingTakeovers.value() < 0) {
       // The takeover also covers a node that has just stopped the array with bitmap bits still set.
       takeover.run();
     }
     // Check this last, because no other node uses the array now, so no further takeover can become
     // necessary.
-    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
+    if (use == RedoUse.CHANGING && pendingTakeovers.value() < 0) {
       throw ArrayException.failed(
           "recovery of the writes that a dead node left incomplete is still in"
               + " progress; try again");

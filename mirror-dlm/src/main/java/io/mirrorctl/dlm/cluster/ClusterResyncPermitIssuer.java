@@ -53,8 +53,8 @@ final class ClusterResyncPermitIssuer {
     private LockRequest request() {
       return switch (this) {
         case RESYNC -> LockRequest.to(LockMode.PW);
-        case CHECK -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.CHECKS);
-        case FILL -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.FILLS);
+        case CHECK -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.CHECK_NOTE);
+        case FILL -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.CHECKSUM_NOTE);
         case REPAIR -> LockRequest.to(LockMode.EX);
       };
     }
@@ -69,58 +69,58 @@ final class ClusterResyncPermitIssuer {
    * lock, each later request is a conversion (a change of mode) rather than a new request. The lock
    * manager grants conversions in order of arrival, ahead of any new requests.
    */
-  private final CompletableFuture<LockOutcome> first;
+  private final CompletableFuture<LockOutcome> initialRequest;
 
   /** Guards the fields that follow. */
-  private final ReentrantLock local = new ReentrantLock();
+  private final ReentrantLock stateLock = new ReentrantLock();
 
-  private final Condition changed = local.newCondition();
-  private boolean taken;
-  private boolean resyncWaits;
+  private final Condition changed = stateLock.newCondition();
+  private boolean permitReserved;
+  private boolean resyncWaiting;
   private boolean stopped;
 
   /** The number of repairs on this node that are waiting for a permit. */
-  private final AtomicInteger repairs = new AtomicInteger();
+  private final AtomicInteger waitingRepairs = new AtomicInteger();
 
   /** Whether another node is waiting for the {@code resync} lock in order to make a repair. */
-  private volatile boolean wanted;
+  private volatile boolean peerRepairWaiting;
 
   ClusterResyncPermitIssuer(Lockspace lockspace, BitmapSlotLocks slots, BroadcastChannel channel) {
     this.slots = slots;
     this.channel = channel;
-    this.lock = lockspace.lock(RESOURCE, mode -> wanted |= mode == LockMode.EX);
-    this.first = lock.convert(LockMode.NL);
+    this.lock = lockspace.lock(RESOURCE, mode -> peerRepairWaiting |= mode == LockMode.EX);
+    this.initialRequest = lock.convert(LockMode.NL);
   }
 
   /** Waits for a permit to resync or rebuild. Repairs on this node take precedence. */
-  Permit resync() throws IOException, InterruptedException {
-    return turn(Kind.RESYNC);
+  Permit acquireForResync() throws IOException, InterruptedException {
+    return acquirePermit(Kind.RESYNC);
   }
 
   /** Waits for a permit to run a check. Repairs on this node take precedence. */
-  Permit check() throws IOException, InterruptedException {
-    return turn(Kind.CHECK);
+  Permit acquireForCheck() throws IOException, InterruptedException {
+    return acquirePermit(Kind.CHECK);
   }
 
   /**
    * Waits until this node holds the cluster's resync lock, so that it may compute checksums. If
    * this node is also waiting to repair data, the repair goes first.
    */
-  Permit fill() throws IOException, InterruptedException {
-    return turn(Kind.FILL);
+  Permit acquireForChecksums() throws IOException, InterruptedException {
+    return acquirePermit(Kind.FILL);
   }
 
-  private Permit turn(Kind kind) throws IOException, InterruptedException {
+  private Permit acquirePermit(Kind kind) throws IOException, InterruptedException {
     Optional<Permit> permit = Optional.empty();
     while (permit.isEmpty()) {
-      local.lockInterruptibly();
+      stateLock.lockInterruptibly();
       try {
-        while (!stopped && (taken || repairs.get() > 0)) {
+        while (!stopped && (permitReserved || waitingRepairs.get() > 0)) {
           changed.await();
         }
-        take();
+        reservePermit();
       } finally {
-        local.unlock();
+        stateLock.unlock();
       }
       permit = acquireLock(kind);
     }
@@ -128,24 +128,24 @@ final class ClusterResyncPermitIssuer {
   }
 
   /** Waits for a permit to repair. */
-  Permit repair() throws IOException, InterruptedException {
-    local.lockInterruptibly();
+  Permit acquireForRepair() throws IOException, InterruptedException {
+    stateLock.lockInterruptibly();
     try {
-      repairs.incrementAndGet();
+      waitingRepairs.incrementAndGet();
       try {
-        if (resyncWaits) {
+        if (resyncWaiting) {
           lock.cancel();
         }
-        while (!stopped && taken) {
+        while (!stopped && permitReserved) {
           changed.await();
         }
-        take();
+        reservePermit();
       } finally {
-        repairs.decrementAndGet();
+        waitingRepairs.decrementAndGet();
         changed.signalAll();
       }
     } finally {
-      local.unlock();
+      stateLock.unlock();
     }
     return acquireLock(Kind.REPAIR)
         .orElseThrow(() -> new IOException("the array is being stopped"));
@@ -153,26 +153,26 @@ final class ClusterResyncPermitIssuer {
 
   /**
    * Makes the calling thread the only thread on this node that may request the cluster's resync
-   * lock. The caller must hold {@link #local}.
+   * lock. The caller must hold {@link #stateLock}.
    */
-  private void take() throws IOException {
+  private void reservePermit() throws IOException {
     if (stopped) {
       throw new IOException("the array is being stopped");
     }
-    taken = true;
+    permitReserved = true;
   }
 
   /** Acquires the cluster lock. Returns an empty result if the request was cancelled. */
   private Optional<Permit> acquireLock(Kind kind) throws IOException, InterruptedException {
-    boolean begun = false;
+    boolean granted = false;
     try {
-      LockOutcome _ = Await.interruptibly(first, "waiting to copy");
-      CompletableFuture<LockOutcome> asked = request(kind);
+      LockOutcome _ = Await.interruptibly(initialRequest, "waiting to copy");
+      CompletableFuture<LockOutcome> conversion = request(kind);
       try {
-        LockOutcome outcome = Await.interruptibly(asked, "waiting to copy");
-        begun = outcome instanceof LockOutcome.Granted;
-        if (begun) {
-          return Optional.of(new Turn(kind));
+        LockOutcome outcome = Await.interruptibly(conversion, "waiting to copy");
+        granted = outcome instanceof LockOutcome.Granted;
+        if (granted) {
+          return Optional.of(new GrantedPermit(kind));
         }
         if (outcome instanceof LockOutcome.Cancelled) {
           return Optional.empty();
@@ -180,81 +180,82 @@ final class ClusterResyncPermitIssuer {
         throw new IOException("the resync lock was not granted: " + outcome);
       } catch (InterruptedException e) {
         lock.cancel();
-        if (Await.done(asked, "waiting to copy") instanceof LockOutcome.Granted) {
+        if (Await.uninterruptibly(conversion, "waiting to copy") instanceof LockOutcome.Granted) {
           releaseLock();
         }
         throw e;
       }
     } finally {
-      asked(!begun);
+      finishRequest(!granted);
     }
   }
 
   private CompletableFuture<LockOutcome> request(Kind kind) throws IOException {
-    local.lock();
+    stateLock.lock();
     try {
       if (stopped) {
         throw new IOException("the array is being stopped");
       }
-      wanted = false;
-      resyncWaits = kind != Kind.REPAIR;
-      CompletableFuture<LockOutcome> asked = lock.convert(kind.request());
-      if (resyncWaits && repairs.get() > 0) {
+      peerRepairWaiting = false;
+      resyncWaiting = kind != Kind.REPAIR;
+      CompletableFuture<LockOutcome> conversion = lock.convert(kind.request());
+      if (resyncWaiting && waitingRepairs.get() > 0) {
         lock.cancel();
       }
-      return asked;
+      return conversion;
     } finally {
-      local.unlock();
+      stateLock.unlock();
     }
   }
 
-  private void asked(boolean givenBack) {
-    local.lock();
+  private void finishRequest(boolean released) {
+    stateLock.lock();
     try {
-      resyncWaits = false;
-      taken &= !givenBack;
+      resyncWaiting = false;
+      permitReserved &= !released;
       changed.signalAll();
     } finally {
-      local.unlock();
+      stateLock.unlock();
     }
   }
 
   /** Makes all waiting and future requests for a permit fail with an exception. */
   void stop() {
-    local.lock();
+    stateLock.lock();
     try {
       stopped = true;
       lock.cancel();
       changed.signalAll();
     } finally {
-      local.unlock();
+      stateLock.unlock();
     }
   }
 
   private void releaseLock() throws IOException {
-    LockOutcome _ = Await.done(lock.convert(LockMode.NL), "releasing the resync lock");
+    LockOutcome _ = Await.uninterruptibly(lock.convert(LockMode.NL), "releasing the resync lock");
   }
 
   private void broadcast(ClusterMessage message) throws IOException {
-    var _ = ArrayTokenLock.answers(message, channel.send(message).outcome());
+    var _ = ArrayTokenLock.awaitAnswers(message, channel.send(message).outcome());
   }
 
   /**
-   * A granted permit to copy data between members. It is used by one thread at a time, and must not be closed during a call to {@code announce}.
+   * A granted permit to copy data between members. It is used by one thread at a time, and must not
+   * be closed during a call to {@code announce}.
    */
-  private final class Turn implements Permit {
+  private final class GrantedPermit implements Permit {
     private final Kind kind;
     private boolean announced;
-    private boolean over;
+    private boolean closed;
 
-    private Turn(Kind kind) {
+    private GrantedPermit(Kind kind) {
       this.kind = kind;
     }
 
     @Override
     public void announce(List<Window> windows) throws IOException {
       if (windows.isEmpty()) {
-        finish();
+        clearWindows();
         return;
       }
       announced = true;
@@ -263,7 +264,7 @@ final class ClusterResyncPermitIssuer {
       broadcast(new Resyncing(ResyncWindows.of(windows)));
     }
 
-    private void finish() throws IOException {
+    private void clearWindows() throws IOException {
       if (announced) {
         slots.publish(new BitmapSlotLockValueBlock(true, List.of()));
         broadcast(new ResyncFinished());
@@ -278,24 +279,24 @@ final class ClusterResyncPermitIssuer {
 
     @Override
     public boolean isWanted() {
-      return kind != Kind.REPAIR && (wanted || repairs.get() > 0);
+      return kind != Kind.REPAIR && (peerRepairWaiting || waitingRepairs.get() > 0);
     }
 
     @Override
     public void close() {
-      if (over) {
+      if (closed) {
         return;
       }
-      over = true;
+      closed = true;
       try {
-        finish();
+        clearWindows();
         releaseLock();
       } catch (IOException e) {
         // The release fails only if this node no longer participates in the array, which the other
         // nodes detect.
         LOG.log(Level.WARNING, "the resync lock was not released cleanly: {0}", e.getMessage());
       } finally {
-        asked(true);
+        finishRequest(true);
       }
     }
   }

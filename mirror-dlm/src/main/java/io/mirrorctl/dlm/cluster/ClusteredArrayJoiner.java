@@ -60,13 +60,15 @@ final class ClusteredArrayJoiner {
    */
   private static final String READ_POLICY = "clustered-1";
 
-  /** The timeout for replies from other nodes: the I/O timeout of a member disk plus five seconds. */
-  static final Duration ANSWER_LIMIT = Timeouts.PEER_RESPONSE;
+  /**
+   * The timeout for replies from other nodes: the I/O timeout of a member disk plus five seconds.
+   */
+  static final Duration REPLY_TIMEOUT = Timeouts.PEER_RESPONSE;
 
-  private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
+  private static final SectorRange ALL_SECTORS = new SectorRange(0, Long.MAX_VALUE);
 
-  private static final Duration FULL_RETRY = Duration.ofMillis(500);
-  private static final int FULL_RETRIES = 120;
+  private static final Duration JOIN_RETRY_DELAY = Duration.ofMillis(500);
+  private static final int MAX_JOIN_ATTEMPTS = 120;
 
   private final ClusterNode node;
   private final String name;
@@ -82,17 +84,17 @@ final class ClusteredArrayJoiner {
   private final ArrayIoLease lease;
   private final ArrayOptions options;
   private final WriteCoherenceMode coherence;
-  private final ClusterNode.Start start;
-  private final PendingTakeoverCounter deaths = new PendingTakeoverCounter();
-  private final DiskPathFailureCheck paths;
-  private final NewDiskFencingGuard incoming;
-  private final ArrayMessageHandler inbox;
-  private final ArrayLockspaceListener events;
+  private final ClusterNode.StartOptions startOptions;
+  private final PendingTakeoverCounter pendingTakeovers = new PendingTakeoverCounter();
+  private final DiskPathFailureCheck pathCheck;
+  private final NewDiskFencingGuard newDiskGuard;
+  private final ArrayMessageHandler messageHandler;
+  private final ArrayLockspaceListener lockspaceListener;
   private LockspaceChannel channel;
 
   private boolean assembling;
   private Optional<MirrorArray> assembled = Optional.empty();
-  private Optional<DiskServerNodeFencer> guarded = Optional.empty();
+  private Optional<DiskServerNodeFencer> registeredFencer = Optional.empty();
 
   /**
    * Prepares a join.
@@ -107,20 +109,20 @@ final class ClusteredArrayJoiner {
       ArrayOptions options,
       WriteCoherenceMode coherence,
       DiskFinder finder,
-      ClusterNode.Start start) {
-    this.start = start;
+      ClusterNode.StartOptions startOptions) {
+    this.startOptions = startOptions;
     this.node = node;
     this.name = name;
     this.lease = lease;
     this.options = options;
     this.coherence = coherence;
-    this.paths = new DiskPathFailureCheck(node.paths(), node.env());
-    this.incoming = new NewDiskFencingGuard(name, lease, finder, node.env());
-    this.devices = devices.stream().map(incoming::leased).toList();
+    this.pathCheck = new DiskPathFailureCheck(node.pathPolicy(), node.env());
+    this.newDiskGuard = new NewDiskFencingGuard(name, lease, finder, node.env());
+    this.devices = devices.stream().map(newDiskGuard::withLease).toList();
     this.probeDevices =
         devices.stream().map(device -> new LeasedDevice(device, lease.readOnly())).toList();
-    this.inbox = new ArrayMessageHandler(paths, incoming, node.env(), node::halt);
-    this.events = new ArrayLockspaceListener(deaths, inbox);
+    this.messageHandler = new ArrayMessageHandler(pathCheck, newDiskGuard, node.env(), node::halt);
+    this.lockspaceListener = new ArrayLockspaceListener(pendingTakeovers, messageHandler);
   }
 
   /**
@@ -129,17 +131,17 @@ final class ClusteredArrayJoiner {
   ClusterArray run() throws IOException {
     boolean joined = false;
     try {
-      SharedArrayProperties identity = SharedArrayProperties.read(probeDevices);
-      if (identity.kind() != BitmapKind.CLUSTERED) {
+      SharedArrayProperties properties = SharedArrayProperties.read(probeDevices);
+      if (properties.kind() != BitmapKind.CLUSTERED) {
         throw new IOException(
             "%s: the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
-                .formatted(name, identity.kind().name().toLowerCase(Locale.ROOT)));
+                .formatted(name, properties.kind().name().toLowerCase(Locale.ROOT)));
       }
-      lease.setArray(identity.uuid(), claims());
-      joinLockspace(identity);
-      List<PostLeaseWriteRange> late = node.late().of(identity.uuid());
-      ClusterArray array = assemble(identity.uuid(), rangesOf(identity), late);
-      node.late().settled(identity.uuid(), late);
+      lease.setArray(properties.uuid(), readOwnershipRanges());
+      joinLockspace(properties);
+      List<PostLeaseWriteRange> lateWrites = node.lateWriteRegistry().rangesOf(properties.uuid());
+      ClusterArray array = assemble(properties.uuid(), lockRangeBytes(properties), lateWrites);
+      node.lateWriteRegistry().removeRepaired(properties.uuid(), lateWrites);
       joined = true;
       return array;
     } finally {
@@ -150,18 +152,18 @@ final class ClusteredArrayJoiner {
   }
 
   /** Returns the location of the ownership records on each disk. */
-  private Map<String, SectorRange> claims() throws IOException {
-    var places = new HashMap<String, SectorRange>();
+  private Map<String, SectorRange> readOwnershipRanges() throws IOException {
+    var ranges = new HashMap<String, SectorRange>();
     for (BlockDevice device : probeDevices) {
       MemberMetadata.read(device)
           .claimArea()
-          .ifPresent(area -> places.put(device.name(), area.range()));
+          .ifPresent(area -> ranges.put(device.name(), area.range()));
     }
-    return places;
+    return ranges;
   }
 
   private void cleanUpFailedJoin() {
-    guarded.ifPresent(node::unguard);
+    registeredFencer.ifPresent(node::unregisterFencer);
     assembled.ifPresent(ClusteredArrayJoiner::abandon);
     for (BlockDevice device : devices) {
       try {
@@ -170,7 +172,7 @@ final class ClusteredArrayJoiner {
         // The original failure is already being propagated.
       }
     }
-    inbox.close();
+    messageHandler.close();
     if (channel != null) {
       leave();
     }
@@ -182,9 +184,9 @@ final class ClusteredArrayJoiner {
    */
   private void leave() {
     try {
-      Await.done(channel.channel().close(), "closing the broadcast channel");
+      Await.uninterruptibly(channel.channel().close(), "closing the broadcast channel");
       var _ =
-          Await.done(
+          Await.uninterruptibly(
               channel
                   .lockspace()
                   .leave(assembling ? Lockspace.Leaving.NEEDS_TAKEOVER : Lockspace.Leaving.CLEAN),
@@ -203,23 +205,23 @@ final class ClusteredArrayJoiner {
     }
   }
 
-  private void joinLockspace(SharedArrayProperties identity) throws IOException {
-    String lockspace = "md-" + identity.uuid();
+  private void joinLockspace(SharedArrayProperties properties) throws IOException {
+    String lockspace = "md-" + properties.uuid();
     var parameters =
         new HashMap<>(
             Map.of(
                 "array",
-                identity.uuid().toString(),
+                properties.uuid().toString(),
                 "protocol",
                 PROTOCOL,
                 "minimum block size",
-                Integer.toString(identity.unit()),
+                Integer.toString(properties.maxSectorBytes()),
                 "bitmap chunk",
-                Long.toString(identity.chunkBytes()),
+                Long.toString(properties.chunkBytes()),
                 "read policy",
                 READ_POLICY,
                 "coherent",
-                rangesOf(identity)
+                lockRangeBytes(properties)
                     .map(bytes -> "in ranges of %d MiB".formatted(bytes >> 20))
                     .orElse("no"),
                 "I/O margin",
@@ -229,15 +231,15 @@ final class ClusteredArrayJoiner {
       // Nodes without reservations could not write.
       parameters.put("--fence reservations", "in use");
     }
-    DlmClusterCoordinator.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
-        .ifPresent(text -> parameters.put(DlmClusterCoordinator.REDO, text));
-    boolean checksums = identity.keepsChecksums();
+    DlmClusterCoordinator.settingValue(properties.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
+        .ifPresent(text -> parameters.put(DlmClusterCoordinator.REDO_SETTING, text));
+    boolean checksums = properties.keepsChecksums();
     for (int attempt = 1; channel == null; attempt++) {
       parameters.remove(ClusterChecksumCoordinator.SETTING);
       ClusterChecksumCoordinator.setting(checksums)
           .ifPresent(text -> parameters.put(ClusterChecksumCoordinator.SETTING, text));
-      var settings = new LockspaceSettings(identity.slots(), parameters);
-      boolean mayRetry = attempt < FULL_RETRIES;
+      var settings = new LockspaceSettings(properties.slots(), parameters);
+      boolean mayRetry = attempt < MAX_JOIN_ATTEMPTS;
       switch (join(lockspace, settings)) {
         case JoinOutcome.Joined _ -> {}
         case JoinOutcome.Full(int members, int needTakeover) -> {
@@ -245,7 +247,7 @@ final class ClusteredArrayJoiner {
           if (!mayChange || !mayRetry) {
             throw new IOException(
                 "%s has %d bitmap slots, and none is free: %d are used by nodes, and %d are waiting for a takeover"
-                    .formatted(name, identity.slots(), members, needTakeover));
+                    .formatted(name, properties.slots(), members, needTakeover));
           }
           sleepBeforeRetry();
         }
@@ -274,9 +276,10 @@ final class ClusteredArrayJoiner {
   /** Returns whether a node of the cluster is unreachable but has not been declared dead yet. */
   private boolean isAnyNodeUnreachable() throws IOException {
     ClusterInfo cluster =
-        Await.done(node.membership().clusterInfo(), "querying the cluster membership");
+        Await.uninterruptibly(node.membership().clusterInfo(), "querying the cluster membership");
     for (Incarnation member : cluster.active()) {
-      if (!Await.done(node.membership().isNodeUp(member.node()), "querying which nodes are up")) {
+      if (!Await.uninterruptibly(
+          node.membership().isNodeUp(member.node()), "querying which nodes are up")) {
         return true;
       }
     }
@@ -285,7 +288,7 @@ final class ClusteredArrayJoiner {
 
   private void sleepBeforeRetry() throws IOException {
     try {
-      node.env().sleep(FULL_RETRY);
+      node.env().sleep(JOIN_RETRY_DELAY);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException(
@@ -296,10 +299,10 @@ final class ClusteredArrayJoiner {
   /**
    * Returns the size in bytes of each locked range, or empty if the array does not use range locks.
    */
-  private Optional<Long> rangesOf(SharedArrayProperties identity) {
+  private Optional<Long> lockRangeBytes(SharedArrayProperties properties) {
     return switch (coherence) {
       case CLIENTS -> Optional.empty();
-      case RANGE_LOCKS -> Optional.of(ClusterRangeLockManager.rangeBytes(identity.sizeBytes()));
+      case RANGE_LOCKS -> Optional.of(ClusterRangeLockManager.rangeBytes(properties.sizeBytes()));
     };
   }
 
@@ -308,14 +311,15 @@ final class ClusteredArrayJoiner {
     // Run on the loop, so that no callback arrives before everything is set up.
     node.loop()
         .execute(() -> {
-          var binding =
-              new BroadcastChannelWiring(node.membership(), node.lockspaces(), events, inbox);
+          var wiring =
+              new BroadcastChannelWiring(
+                  node.membership(), node.lockspaceContext(), lockspaceListener, messageHandler);
           BackgroundTasks.onCompletion(
-              binding.join(lockspace, settings, ANSWER_LIMIT),
+              wiring.join(lockspace, settings, REPLY_TIMEOUT),
               (result, failure) -> {
                 if (result instanceof JoinOutcome.Joined(var joined)) {
-                  channel = binding.channel();
-                  deaths.start(joined.view());
+                  channel = wiring.channel();
+                  pendingTakeovers.start(joined.view());
                 }
                 if (failure == null) {
                   outcome.complete(result);
@@ -324,71 +328,76 @@ final class ClusteredArrayJoiner {
                 }
               });
         });
-    return Await.done(outcome, "joining the nodes that have %s in use".formatted(name));
+    return Await.uninterruptibly(outcome, "joining the nodes that have %s in use".formatted(name));
   }
 
   private ClusterArray assemble(
-      UUID uuid, Optional<Long> rangeBytes, List<PostLeaseWriteRange> late) throws IOException {
+      UUID uuid, Optional<Long> rangeBytes, List<PostLeaseWriteRange> lateWrites)
+      throws IOException {
     Lockspace lockspace = channel.lockspace();
     var slots = new BitmapSlotLocks(lockspace);
-    slots.takeOwn();
+    slots.acquireOwn();
     var token = new ArrayTokenLock(channel.channel(), slots);
-    var registry = new InSyncDiskRecordStore(node.lockspaces(), uuid, start);
+    var inSyncStore = new InSyncDiskRecordStore(node.lockspaceContext(), uuid, startOptions);
     var changes =
-        new MemberChangeCoordinator(token, inbox, paths, registry, node.env(), node::halt);
-    var looks = new DiskPathFailureDiagnoser(slots, token, inbox, paths, node.env());
-    var turns = new ClusterResyncPermitIssuer(lockspace, slots, channel.channel());
-    var fence =
+        new MemberChangeCoordinator(
+            token, messageHandler, pathCheck, inSyncStore, node.env(), node::halt);
+    var diagnoser =
+        new DiskPathFailureDiagnoser(slots, token, messageHandler, pathCheck, node.env());
+    var permits = new ClusterResyncPermitIssuer(lockspace, slots, channel.channel());
+    var fencer =
         new DiskServerNodeFencer(
             devices, node.membership(), node.settings().maxNodes(), node.env().io());
     var checksums =
-        new ClusterChecksumCoordinator(lockspace, slots, token, changes, inbox, node.env());
+        new ClusterChecksumCoordinator(
+            lockspace, slots, token, changes, messageHandler, node.env());
     var takeover =
-        new DeadNodeTakeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
+        new DeadNodeTakeover(
+            lockspace, slots, token, changes, messageHandler, fencer, checksums, node.env());
     var port =
         new DlmClusterCoordinator(
             lockspace,
             slots,
             token,
-            deaths,
-            takeover::finish,
+            pendingTakeovers,
+            takeover::runPending,
             changes,
-            registry,
-            paths,
-            looks,
+            inSyncStore,
+            pathCheck,
+            diagnoser,
             new LostConnectionHandler(
-                slots, token, inbox, paths, node.membership().store(), node.env()),
-            turns,
+                slots, token, messageHandler, pathCheck, node.membership().store(), node.env()),
+            permits,
             checksums,
             node.claimant(),
             rangeBytes);
 
-    guarded = Optional.of(fence);
-    incoming.fencedBy(fence);
-    node.guard(fence);
+    registeredFencer = Optional.of(fencer);
+    newDiskGuard.setFencer(fencer);
+    node.registerFencer(fencer);
     ClusterArray array;
-    try (ArrayTokenLock.Held held = token.join()) {
-      BitmapSlotLocks.Snapshot seen = slots.seen();
-      fence.fenceEndedIncarnations();
-      if (!late.isEmpty()) {
+    try (ArrayTokenLock.Handle held = token.join()) {
+      BitmapSlotLocks.Snapshot snapshot = slots.lastSnapshot();
+      fencer.fenceEndedIncarnations();
+      if (!lateWrites.isEmpty()) {
         boolean takenOver =
-            slots.waiting().values().stream()
+            slots.slotsAwaitingTakeover().values().stream()
                 .noneMatch(gone -> gone.node() == node.settings().node());
-        port.late(PostLeaseWriteAnalyzer.effectsOf(late, devices, takenOver));
-        repairMetadata(port, seen, held);
+        port.late(PostLeaseWriteAnalyzer.analyze(lateWrites, devices, takenOver));
+        repairMetadata(port, snapshot, held);
       }
-      MirrorArray mirror = open(port, seen);
+      MirrorArray mirror = open(port, snapshot);
       slots.publish(new BitmapSlotLockValueBlock(true, List.of()));
-      boolean alone = seen.active().isEmpty();
+      boolean alone = snapshot.active().isEmpty();
       if (alone) {
         takeover.freeAll();
       }
-      changes.settleIfInterrupted(held);
-      ArrayControl control = inbox.control().orElseThrow();
+      changes.recoverInterruptedChange(held);
+      ArrayControl control = messageHandler.control().orElseThrow();
       var sync = new SyncThread(mirror, port, node.env());
       array =
           new ClusterArray(
-              new ClusterArray.Parts(
+              new ClusterArray.Components(
                   mirror,
                   control,
                   port,
@@ -397,27 +406,27 @@ final class ClusteredArrayJoiner {
                   slots,
                   token,
                   changes,
-                  looks,
-                  turns,
+                  diagnoser,
+                  permits,
                   takeover,
-                  inbox,
-                  incoming,
-                  new ClusterDiskFailureStore(node.lockspaces(), uuid),
+                  messageHandler,
+                  newDiskGuard,
+                  new ClusterDiskFailureStore(node.lockspaceContext(), uuid),
                   rangeBytes.map(bytes ->
                       new ClusterRangeLockManager(
                           lockspace,
                           mirror.device()::sizeBytes,
                           bytes,
-                          () -> mirror.redo().isReserved() && deaths.answer() < 0,
+                          () -> mirror.redo().isReserved() && pendingTakeovers.value() < 0,
                           node::halt))),
               node.settings().ioMargin(),
               node.env(),
               node::halt);
-      node.add(array, fence);
-      paths.listen(array::abandon);
+      node.add(array, fencer);
+      pathCheck.setListener(array::abandon);
     }
     array.sync().start();
-    events.begin(takeover, array::takenOver);
+    lockspaceListener.enableTakeovers(takeover, array::onSlotTakenOver);
     return array;
   }
 
@@ -428,16 +437,16 @@ final class ClusteredArrayJoiner {
    * in memory.
    */
   private void repairMetadata(
-      DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayTokenLock.Held held)
+      DlmClusterCoordinator port, BitmapSlotLocks.Snapshot snapshot, ArrayTokenLock.Handle held)
       throws IOException {
     boolean metadata = port.late().filter(PostLeaseWriteImpact::metadata).isPresent();
-    Optional<Integer> first = seen.active().stream().findFirst();
+    Optional<Integer> first = snapshot.active().stream().findFirst();
     if (!metadata || first.isEmpty()) {
       return;
     }
     // No node may write until the other nodes have finished recovering the interrupted change of
     // members.
-    if (held.interrupted()) {
+    if (held.hasInterruptedChange()) {
       throw new IOException(
           name
               + ": a change of the members is being recovered after the death of a node; try again");
@@ -454,7 +463,7 @@ final class ClusteredArrayJoiner {
    * Assembles the array, and suspends writes to ranges that are being copied. The suspension covers
    * the ranges that live nodes are copying, and the ranges that dead nodes may have been copying.
    */
-  private MirrorArray open(ClusterPort port, BitmapSlotLocks.Snapshot seen) throws IOException {
+  private MirrorArray open(ClusterPort port, BitmapSlotLocks.Snapshot snapshot) throws IOException {
     assembling = true;
     MirrorArray mirror;
     try {
@@ -466,14 +475,15 @@ final class ClusteredArrayJoiner {
     }
     assembled = Optional.of(mirror);
     ArrayControl control = mirror.control();
-    seen.blocks()
+    snapshot
+        .blocks()
         .forEach((slot, block) -> {
           if (!block.windows().isEmpty()) {
             control.suspend(slot, block.windows());
           }
         });
-    seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));
-    inbox.open(control);
+    snapshot.unknown().forEach(slot -> control.suspend(slot, List.of(ALL_SECTORS)));
+    messageHandler.open(control);
     return mirror;
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import static java.util.Objects.requireNonNullElse;
+
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Await;
@@ -22,20 +23,19 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Recovers the state left behind by dead nodes (docs/protocols/array.md,
- * Deaths). A dead node can leave an incomplete change of members, and dirty bits in its bitmap
- * slot. Every surviving node attempts the takeover. The first survivor to acquire the array's
- * {@code token} lock performs the takeover, and the others find it already done. The survivor holds
- * the {@code token} lock throughout the takeover, so that member changes and joining nodes cannot
- * interfere.
+ * Recovers the state left behind by dead nodes (docs/protocols/array.md, Deaths). A dead node can
+ * leave an incomplete change of members, and dirty bits in its bitmap slot. Every surviving node
+ * attempts the takeover. The first survivor to acquire the array's {@code token} lock performs the
+ * takeover, and the others find it already done. The survivor holds the {@code token} lock
+ * throughout the takeover, so that member changes and joining nodes cannot interfere.
  */
 final class DeadNodeTakeover {
   private static final System.Logger LOG = DlmLogger.of(DeadNodeTakeover.class);
 
   /**
-   * The delays between takeover attempts. They are short because clients wait for the
-   * takeover. A quick retry can also succeed, because a disk that failed during one attempt is out
-   * of the array by the next.
+   * The delays between takeover attempts. They are short because clients wait for the takeover. A
+   * quick retry can also succeed, because a disk that failed during one attempt is out of the array
+   * by the next.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
@@ -43,15 +43,15 @@ final class DeadNodeTakeover {
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
   private final MemberChangeCoordinator changes;
-  private final ArrayMessageHandler inbox;
-  private final DiskServerNodeFencer fence;
+  private final ArrayMessageHandler messageHandler;
+  private final DiskServerNodeFencer fencer;
   private final ClusterChecksumCoordinator checksums;
   private final Env env;
   private final Executor sequence;
-  private final AtomicBoolean due = new AtomicBoolean();
+  private final AtomicBoolean scheduled = new AtomicBoolean();
   private final ReentrantLock lock = new ReentrantLock();
   private boolean stopped;
-  private Duration pause = BACKOFF.first();
+  private Duration retryDelay = BACKOFF.first();
 
   /** The reason why the last attempt failed. */
   private volatile Optional<String> lastFailure = Optional.empty();
@@ -61,16 +61,16 @@ final class DeadNodeTakeover {
       BitmapSlotLocks slots,
       ArrayTokenLock token,
       MemberChangeCoordinator changes,
-      ArrayMessageHandler inbox,
-      DiskServerNodeFencer fence,
+      ArrayMessageHandler messageHandler,
+      DiskServerNodeFencer fencer,
       ClusterChecksumCoordinator checksums,
       Env env) {
     this.lockspace = lockspace;
     this.slots = slots;
     this.token = token;
     this.changes = changes;
-    this.inbox = inbox;
-    this.fence = fence;
+    this.messageHandler = messageHandler;
+    this.fencer = fencer;
     this.checksums = checksums;
     this.env = env;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
@@ -80,7 +80,7 @@ final class DeadNodeTakeover {
    * Starts a takeover in the background, in case there is anything to recover. Returns immediately.
    */
   void start() {
-    if (due.compareAndSet(false, true)) {
+    if (scheduled.compareAndSet(false, true)) {
       sequence.execute(this::run);
     }
   }
@@ -89,8 +89,8 @@ final class DeadNodeTakeover {
    * Performs all pending takeovers. This method returns when the takeovers are complete, or when it
    * finds that they cannot be completed yet.
    */
-  void finish() {
-    if (!slots.waiting().isEmpty()) {
+  void runPending() {
+    if (!slots.slotsAwaitingTakeover().isEmpty()) {
       run();
     }
   }
@@ -113,24 +113,24 @@ final class DeadNodeTakeover {
   private void run() {
     lock.lock();
     try {
-      due.set(false);
-      if (stopped || inbox.control().isEmpty()) {
+      scheduled.set(false);
+      if (stopped || messageHandler.control().isEmpty()) {
         return;
       }
-      try (ArrayTokenLock.Held held = token.take()) {
-        Optional<ArrayControl> array = inbox.control();
+      try (ArrayTokenLock.Handle held = token.acquire()) {
+        Optional<ArrayControl> array = messageHandler.control();
         if (array.isPresent()) {
-          changes.settleIfInterrupted(held);
+          changes.recoverInterruptedChange(held);
           adoptAll(array.get());
           lastFailure = Optional.empty();
-          pause = BACKOFF.first();
+          retryDelay = BACKOFF.first();
         }
       } catch (IOException e) {
-        if (inbox.control().isPresent()) {
-          tryAgain(requireNonNullElse(e.getMessage(), e.toString()));
+        if (messageHandler.control().isPresent()) {
+          scheduleRetry(requireNonNullElse(e.getMessage(), e.toString()));
         }
       } catch (RuntimeException | Error e) {
-        tryAgain(e.toString());
+        scheduleRetry(e.toString());
         throw e;
       }
     } finally {
@@ -138,35 +138,35 @@ final class DeadNodeTakeover {
     }
   }
 
-  private void tryAgain(String why) {
- if (!lastFailure.equals(Optional.of(why))) {
+  private void scheduleRetry(String reason) {
+    if (!lastFailure.equals(Optional.of(reason))) {
       LOG.log(
           Level.WARNING,
           "{0}: a takeover failed and will be retried: {1}",
           lockspace.name(),
-          why);
+          reason);
     }
-    lastFailure = Optional.of(why);
-    Future<?> _ = env.after(pause, this::start);
-    pause = BACKOFF.after(pause);
+    lastFailure = Optional.of(reason);
+    Future<?> _ = env.after(retryDelay, this::start);
+    retryDelay = BACKOFF.after(retryDelay);
   }
 
   private void adoptAll(ArrayControl array) throws IOException {
-    Map<Integer, SlotState.NeedsTakeover> waiting = slots.waiting();
-    for (SlotState.NeedsTakeover gone : waiting.values()) {
+    Map<Integer, SlotState.NeedsTakeover> waiting = slots.slotsAwaitingTakeover();
+    for (SlotState.NeedsTakeover departed : waiting.values()) {
       // The node may have been declared dead by another survivor, which may use other disks.
-      fence.fence(gone);
+      fencer.fence(departed);
     }
-    for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : waiting.entrySet()) {
-      array.adopt(gone.getKey());
-      array.finishWrite(gone.getKey(), waiting.keySet());
+    for (Map.Entry<Integer, SlotState.NeedsTakeover> departed : waiting.entrySet()) {
+      array.adopt(departed.getKey());
+      array.finishWrite(departed.getKey(), waiting.keySet());
       checksums.restoreSetting(array);
-      free(gone.getKey(), gone.getValue().generation());
+      free(departed.getKey(), departed.getValue().generation());
       LOG.log(
           Level.INFO,
           "{0}: this node has taken over bitmap slot {1}",
           lockspace.name(),
-          gone.getKey());
+          departed.getKey());
     }
   }
 
@@ -175,15 +175,16 @@ final class DeadNodeTakeover {
    * already copied them from those slots when it assembled the array.
    */
   void freeAll() throws IOException {
-    for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : slots.waiting().entrySet()) {
-      free(gone.getKey(), gone.getValue().generation());
+    for (Map.Entry<Integer, SlotState.NeedsTakeover> departed :
+        slots.slotsAwaitingTakeover().entrySet()) {
+      free(departed.getKey(), departed.getValue().generation());
     }
   }
 
   private void free(int slot, long generation) throws IOException {
     LeaveOutcome outcome =
-        Await.done(
-            lockspace.takenOver(slot, generation, Set.of(BitmapSlotLockValueBlock.resource(slot))),
+        Await.uninterruptibly(
+            lockspace.takenOver(slot, generation, Set.of(BitmapSlotLockValueBlock.lockName(slot))),
             "freeing slot " + slot);
     if (!(outcome instanceof LeaveOutcome.Done)) {
       throw new IOException("slot %d was not freed: %s".formatted(slot, outcome));

@@ -35,23 +35,25 @@ import java.util.UUID;
  * unreachable.
  */
 public final class DegradedStartSafetyCheck {
-  private static final String WHAT = "exchanging votes on the in-sync disks";
+  private static final String VOTE_ACTION = "exchanging votes on the in-sync disks";
 
   private final Lockspace.Node node;
   private final UUID array;
-  private final LocalInSyncRecordStore witness;
-  private final InSyncDiskRecordStore registry;
+  private final LocalInSyncRecordStore localStore;
+  private final InSyncDiskRecordStore inSyncStore;
 
-  public DegradedStartSafetyCheck(Lockspace.Node node, UUID array, LocalInSyncRecordStore witness) {
+  public DegradedStartSafetyCheck(
+      Lockspace.Node node, UUID array, LocalInSyncRecordStore localStore) {
     this.node = node;
     this.array = array;
-    this.witness = witness;
-    this.registry = new InSyncDiskRecordStore(node, array, new ClusterNode.Start(witness, false));
+    this.localStore = localStore;
+    this.inSyncStore =
+        new InSyncDiskRecordStore(node, array, new ClusterNode.StartOptions(localStore, false));
   }
 
   /** Excludes an ejected node from votes on which disks are in sync, until the node joins again. */
-  public static void retire(Lockspace.Node node, int ejected) throws IOException {
-    new ClusterJoinCounter(node).retire(ejected);
+  public static void excludeVoter(Lockspace.Node node, int ejected) throws IOException {
+    new ClusterJoinCounter(node).markEjected(ejected);
   }
 
   /**
@@ -60,17 +62,17 @@ public final class DegradedStartSafetyCheck {
    */
   public void vote() throws IOException {
     String key = key(node.standing().node());
-    String text = node.standing().incarnation() + "\n" + witness.load(array).orElse("");
-    Optional<ClusterTextRecord> stored = Await.done(votes().read(key), WHAT);
+    String text = node.standing().incarnation() + "\n" + localStore.load(array).orElse("");
+    Optional<ClusterTextRecord> stored = Await.uninterruptibly(votes().read(key), VOTE_ACTION);
     if (!stored.map(ClusterTextRecord::text).equals(Optional.of(text))) {
       OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      RecordUpdateResult _ = Await.done(votes().put(key, text, version), WHAT);
+      RecordUpdateResult _ = Await.uninterruptibly(votes().put(key, text, version), VOTE_ACTION);
     }
   }
 
   /** Records that an operator has stopped the array on its last node. */
-  public void revoke() throws IOException {
-    registry.unseal();
+  public void recordOperatorStop() throws IOException {
+    inSyncStore.unseal();
   }
 
   /**
@@ -80,12 +82,12 @@ public final class DegradedStartSafetyCheck {
    * @throws ArrayException if the record may be incomplete; the message gives the reason
    */
   public Set<UUID> currentDisks() throws IOException {
-    Optional<InSyncDisksRecord> known = registry.current();
-    if (known.isEmpty() || known.get().seal().isEmpty()) {
+    Optional<InSyncDisksRecord> stored = inSyncStore.current();
+    if (stored.isEmpty() || stored.get().seal().isEmpty()) {
       throw ArrayException.refused(
           "the array was stopped by an operator, or was last used with an earlier release or outside this cluster");
     }
-    InSyncDisksRecord record = known.get();
+    InSyncDisksRecord record = stored.get();
     ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();
     if (!joins.uncounted().equals(record.seal())) {
       throw ArrayException.refused("a node of an earlier release may have used the array");
@@ -116,7 +118,9 @@ public final class DegradedStartSafetyCheck {
    */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
     String text =
-        Await.done(votes().read(key(voter)), WHAT).map(ClusterTextRecord::text).orElse("");
+        Await.uninterruptibly(votes().read(key(voter)), VOTE_ACTION)
+            .map(ClusterTextRecord::text)
+            .orElse("");
     int end = text.indexOf('\n');
     Long incarnation = Longs.tryParse(text.substring(0, Math.max(0, end)));
     if (incarnation == null || !node.standing().view().contains(incarnation)) {

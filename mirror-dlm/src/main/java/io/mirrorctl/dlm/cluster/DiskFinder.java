@@ -36,8 +36,8 @@ public interface DiskFinder {
   record NotFound() implements Result {}
 
   /**
-   * This node cannot find the disk, and further searching will not help. The
-   * disk must not be added to the array.
+   * This node cannot find the disk, and further searching will not help. The disk must not be added
+   * to the array.
    */
   record Missing() implements Result {}
 

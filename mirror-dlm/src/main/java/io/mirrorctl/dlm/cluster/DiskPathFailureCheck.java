@@ -38,9 +38,10 @@ import java.util.concurrent.ConcurrentMap;
  */
 final class DiskPathFailureCheck {
   /**
-   * The reply to a probe request from a node that can still reach the member. It is sent as the reason of a refusal.
+   * The reply to a probe request from a node that can still reach the member. It is sent as the
+   * reason of a refusal.
    */
-  static final String REACHED = "reached";
+  static final String REACHABLE_REASON = "reached";
 
   private static final System.Logger LOG = DlmLogger.of(DiskPathFailureCheck.class);
 
@@ -49,7 +50,7 @@ final class DiskPathFailureCheck {
    * called, this node holds the array's {@code token} lock or has suspended its I/O.
    */
   interface Listener {
-    void lost(Loss loss);
+    void onPathLost(PathLoss loss);
   }
 
   /**
@@ -59,41 +60,42 @@ final class DiskPathFailureCheck {
    * @param number the number of the member; empty if the loss does not concern a single member
    * @param reachedBy the slot of the node that can reach the member; empty if no node was asked
    */
-  record Loss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
+  record PathLoss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
 
   private final PathPolicy policy;
-  private final MemberDiskPathProber probes;
+  private final MemberDiskPathProber prober;
 
   /**
    * The members that this node has just failed to reach, each with the cause of the failure. A
    * member stays in this map while a membership change that affects it is pending.
    */
-  private final ConcurrentMap<Integer, String> unreached = new ConcurrentHashMap<>();
+  private final ConcurrentMap<Integer, String> unreachable = new ConcurrentHashMap<>();
 
   private final Object lock = new Object();
   private Optional<Listener> listener = Optional.empty();
-  private Optional<Loss> loss = Optional.empty();
+  private Optional<PathLoss> loss = Optional.empty();
 
   DiskPathFailureCheck(PathPolicy policy, Env env) {
     this.policy = policy;
-    this.probes = new MemberDiskPathProber(policy.limit(), env);
+    this.prober = new MemberDiskPathProber(policy.limit(), env);
   }
 
   /**
-   * Returns whether path checking is enabled: before failing a member, this node asks whether other nodes can still reach it.
+   * Returns whether path checking is enabled: before failing a member, this node asks whether other
+   * nodes can still reach it.
    */
-  boolean areChecked() {
+  boolean isEnabled() {
     return policy.leaves();
   }
 
   /** Sets the listener, which is notified immediately if a path has already been lost. */
-  void listen(Listener next) {
-    Optional<Loss> before;
+  void setListener(Listener next) {
+    Optional<PathLoss> before;
     synchronized (lock) {
       listener = Optional.of(next);
       before = loss;
     }
-    before.ifPresent(next::lost);
+    before.ifPresent(next::onPathLost);
   }
 
   /**
@@ -104,24 +106,25 @@ final class DiskPathFailureCheck {
     if (array.isEmpty() || suspects.isEmpty()) {
       return;
     }
-    reach(array.get(), suspects)
-        .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreached.put(number, c)));
+    probeMembers(array.get(), suspects)
+        .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreachable.put(number, c)));
   }
 
   /** Probes whether this node can reach each member that receives writes. */
-  Map<Integer, Reachability> reach(ArrayControl array) throws IOException {
-    return reach(array, array.receiving());
+  Map<Integer, Reachability> probeMembers(ArrayControl array) throws IOException {
+    return probeMembers(array, array.receiving());
   }
 
   /**
-   * Returns the members that {@link #probeSuspects} found unreachable and whose failure is still being processed.
+   * Returns the members that {@link #probeSuspects} found unreachable and whose failure is still
+   * being processed.
    */
-  Set<Integer> unreached() {
-    return Set.copyOf(unreached.keySet());
+  Set<Integer> unreachableMembers() {
+    return Set.copyOf(unreachable.keySet());
   }
 
   /** Returns whether this node is abandoning the array or has abandoned it. */
-  boolean isLost() {
+  boolean isAbandoned() {
     synchronized (lock) {
       return loss.isPresent();
     }
@@ -131,24 +134,24 @@ final class DiskPathFailureCheck {
    * Throws if this node has abandoned the array. A node must not change an array that it has
    * abandoned.
    */
-  void checkNotLost() throws IOException {
-    if (isLost()) {
+  void checkNotAbandoned() throws IOException {
+    if (isAbandoned()) {
       throw new IOException("this node has abandoned the array");
     }
   }
 
   /** Discards the results of {@link #probeSuspects} for the given members. */
   void forget(Set<Integer> suspects) {
-    unreached.keySet().removeAll(suspects);
+    unreachable.keySet().removeAll(suspects);
   }
 
   /** Returns whether this node can reach a member, in response to another node's query. */
-  boolean isReached(ArrayControl array, int number) {
-    if (unreached.containsKey(number) || isWaitingForConnection(array, number)) {
+  boolean isReachable(ArrayControl array, int number) {
+    if (unreachable.containsKey(number) || isWaitingForConnection(array, number)) {
       return false;
     }
     try {
-      return Await.done(probes.reach(array, number), "reaching member " + number)
+      return Await.uninterruptibly(prober.probe(array, number), "reaching member " + number)
           instanceof Reachability.Reached;
     } catch (IOException e) {
       throw new IllegalStateException(e); // A probe always produces a result.
@@ -164,9 +167,10 @@ final class DiskPathFailureCheck {
    *     abandons the array
    */
   @CanIgnoreReturnValue
-  Set<Integer> check(ArrayTokenLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
+  Set<Integer> check(
+      ArrayTokenLock.Handle held, Optional<ArrayControl> array, Set<Integer> suspects)
       throws IOException {
-    if (!policy.leaves() || held.others().isEmpty()) {
+    if (!policy.leaves() || held.peerSlots().isEmpty()) {
       return Set.of();
     }
     if (array.isEmpty()) {
@@ -177,26 +181,27 @@ final class DiskPathFailureCheck {
     }
     var unknown = new TreeSet<>(suspects);
     unknown.addAll(array.get().receiving());
-    unknown.removeAll(unreached.keySet());
-    Map<Integer, Reachability> found = reach(array.get(), unknown);
-    boolean none = !array.get().canDoWithout(unreached(found));
+    unknown.removeAll(unreachable.keySet());
+    Map<Integer, Reachability> found = probeMembers(array.get(), unknown);
+    boolean arrayUnusable = !array.get().canDoWithout(unreachableMembers(found));
     var lost = new TreeMap<Integer, String>();
     found.forEach((number, reach) ->
-        cause(reach, none || suspects.contains(number)).ifPresent(c -> lost.put(number, c)));
+        cause(reach, arrayUnusable || suspects.contains(number))
+            .ifPresent(c -> lost.put(number, c)));
     for (int number : suspects) {
-      String before = unreached.get(number);
+      String before = unreachable.get(number);
       if (before != null) {
         lost.put(number, before);
       }
     }
-    var reachedByNobody = new TreeSet<Integer>();
+    var unreachableFromAll = new TreeSet<Integer>();
     for (Map.Entry<Integer, String> member : lost.entrySet()) {
       int number = member.getKey();
       if (!askOtherNodes(held, array.get(), number, member.getValue(), suspects.contains(number))) {
-        reachedByNobody.add(number);
+        unreachableFromAll.add(number);
       }
     }
-    return reachedByNobody;
+    return unreachableFromAll;
   }
 
   /**
@@ -204,20 +209,20 @@ final class DiskPathFailureCheck {
    * reconnect, a probe would reveal nothing new and would prolong the stall.
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
-    return array.sessions(number).flatMap(DiskServerSessionRecovery::lost).isPresent()
+    return array.sessions(number).flatMap(DiskServerSessionRecovery::lostSession).isPresent()
         && array.isUnresponsive(number);
   }
 
-  static Set<Integer> unreached(Map<Integer, Reachability> found) {
+  static Set<Integer> unreachableMembers(Map<Integer, Reachability> found) {
     return found.entrySet().stream()
-        .filter(one -> !(one.getValue() instanceof Reachability.Reached))
+        .filter(entry -> !(entry.getValue() instanceof Reachability.Reached))
         .map(Map.Entry::getKey)
         .collect(toImmutableSet());
   }
 
   /** Asks the other nodes about a member, and returns whether any node can reach it. */
   private boolean askOtherNodes(
-      ArrayTokenLock.Held held, ArrayControl array, int number, String cause, boolean suspect)
+      ArrayTokenLock.Handle held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
     LOG.log(
         Level.WARNING,
@@ -225,8 +230,9 @@ final class DiskPathFailureCheck {
         number,
         cause);
     Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));
-    if (refused.isPresent() && refused.get().reason().equals(REACHED)) {
-      if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reachability.Reached) {
+    if (refused.isPresent() && refused.get().reason().equals(REACHABLE_REASON)) {
+      if (!suspect
+          && probeMembers(array, Set.of(number)).get(number) instanceof Reachability.Reached) {
         LOG.log(Level.INFO, "member {0} is reachable again after a brief outage", number);
         return true;
       }
@@ -246,7 +252,7 @@ final class DiskPathFailureCheck {
             number);
         return true;
       }
-      lose(new Loss(Optional.of(number), Optional.of(refused.get().slot()), cause));
+      abandonArray(new PathLoss(Optional.of(number), Optional.of(refused.get().slot()), cause));
       throw new DeviceException(
           IoFailure.GONE,
           "member %d is reachable from another node but not from this one: %s"
@@ -256,16 +262,16 @@ final class DiskPathFailureCheck {
   }
 
   /** Makes this node abandon the array. */
-  void lose(Loss found) {
-    Optional<Listener> told;
+  void abandonArray(PathLoss found) {
+    Optional<Listener> currentListener;
     synchronized (lock) {
       if (loss.isPresent()) {
         return;
       }
       loss = Optional.of(found);
-      told = listener;
+      currentListener = listener;
     }
-    told.ifPresent(hears -> hears.lost(found));
+    currentListener.ifPresent(target -> target.onPathLost(found));
   }
 
   /**
@@ -273,23 +279,26 @@ final class DiskPathFailureCheck {
    * timeout counts as a failure only if there are other signs of failure, because the disk may
    * merely be slow.
    */
-  private static Optional<String> cause(Reachability reach, boolean doubtful) {
+  private static Optional<String> cause(Reachability reach, boolean suspect) {
     return switch (reach) {
       case Reachability.Reached _ -> Optional.empty();
       case Reachability.Failed(var cause) -> Optional.of(cause);
-      case Reachability.Silent _ -> doubtful ? Optional.of("it does not answer") : Optional.empty();
+      case Reachability.TimedOut _ ->
+          suspect ? Optional.of("it does not answer") : Optional.empty();
     };
   }
 
-  private Map<Integer, Reachability> reach(ArrayControl array, Set<Integer> numbers)
+  private Map<Integer, Reachability> probeMembers(ArrayControl array, Set<Integer> numbers)
       throws IOException {
-    var asked = new TreeMap<Integer, CompletableFuture<Reachability>>();
+    var pending = new TreeMap<Integer, CompletableFuture<Reachability>>();
     for (int number : numbers) {
-      asked.put(number, probes.reach(array, number));
+      pending.put(number, prober.probe(array, number));
     }
     var found = new TreeMap<Integer, Reachability>();
-    for (Map.Entry<Integer, CompletableFuture<Reachability>> one : asked.entrySet()) {
-      found.put(one.getKey(), Await.done(one.getValue(), "reaching member " + one.getKey()));
+    for (Map.Entry<Integer, CompletableFuture<Reachability>> entry : pending.entrySet()) {
+      found.put(
+          entry.getKey(),
+          Await.uninterruptibly(entry.getValue(), "reaching member " + entry.getKey()));
     }
     return found;
   }

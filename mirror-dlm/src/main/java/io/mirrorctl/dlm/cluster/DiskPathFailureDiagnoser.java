@@ -41,120 +41,123 @@ final class DiskPathFailureDiagnoser {
 
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
-  private final ArrayMessageHandler inbox;
-  private final DiskPathFailureCheck paths;
+  private final ArrayMessageHandler messageHandler;
+  private final DiskPathFailureCheck pathCheck;
   private final Env env;
 
   /** The probe that has not started yet. Guarded by this. */
-  private Optional<CompletableFuture<Outlook>> next = Optional.empty();
+  private Optional<CompletableFuture<RetryDiagnosis>> queuedProbe = Optional.empty();
 
   /** Whether a probe is in progress. Guarded by this. */
-  private boolean busy;
+  private boolean probing;
 
   /**
-   * The cached result of the last probe, which says whether and where a failed request can be retried. Empty if there is no diagnosis. Guarded by this.
+   * The cached result of the last probe, which says whether and where a failed request can be
+   * retried. Empty if there is no diagnosis. Guarded by this.
    */
-  private Optional<Outlook> known = Optional.empty();
+  private Optional<RetryDiagnosis> cachedDiagnosis = Optional.empty();
 
   /**
    * The time at which this node began asking clients to retry the requests that failed during a
    * brief disk outage. Guarded by this.
    */
-  private long repeatedSince;
+  private long firstRetryMillis;
 
   /** The last time at which clients were asked to retry. Guarded by this. */
-  private long repeatedLast;
+  private long lastRetryMillis;
 
   DiskPathFailureDiagnoser(
       BitmapSlotLocks slots,
       ArrayTokenLock token,
-      ArrayMessageHandler inbox,
-      DiskPathFailureCheck paths,
+      ArrayMessageHandler messageHandler,
+      DiskPathFailureCheck pathCheck,
       Env env) {
     this.slots = slots;
     this.token = token;
-    this.inbox = inbox;
-    this.paths = paths;
+    this.messageHandler = messageHandler;
+    this.pathCheck = pathCheck;
     this.env = env;
-    this.repeatedLast = env.millis() - RETRY_WINDOW_MILLIS;
+    this.lastRetryMillis = env.millis() - RETRY_WINDOW_MILLIS;
   }
 
   /** Returns whether this node is abandoning the array or has abandoned it. */
-  boolean isLost() {
-    return paths.isLost();
+  boolean isAbandoned() {
+    return pathCheck.isAbandoned();
   }
 
   /**
    * Determines where the failed requests could still succeed: on this node, on another node, or
    * nowhere. The result applies to the requests that failed before this call.
    */
-  CompletableFuture<Outlook> diagnose() {
-    if (!paths.areChecked() || isLost()) {
-      return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
+  CompletableFuture<RetryDiagnosis> diagnose() {
+    if (!pathCheck.isEnabled() || isAbandoned()) {
+      return CompletableFuture.completedFuture(
+          isAbandoned() ? RetryDiagnosis.RETRY_ELSEWHERE : RetryDiagnosis.NO_RETRY);
     }
-    CompletableFuture<Outlook> answer = begun().copy();
-    Future<?> limit =
+    CompletableFuture<RetryDiagnosis> answer = requestProbe().copy();
+    Future<?> timeoutTask =
         env.after(
             TIMEOUT,
             () -> {
-              overdue();
-              answer.complete(Outlook.AGAIN);
+              onTimeout();
+              answer.complete(RetryDiagnosis.RETRY_NOW);
             });
-    return answer.whenComplete((_, _) -> limit.cancel(false));
+    return answer.whenComplete((_, _) -> timeoutTask.cancel(false));
   }
 
-  private synchronized CompletableFuture<Outlook> begun() {
-    if (known.isPresent()) {
-      return CompletableFuture.completedFuture(known.get());
+  private synchronized CompletableFuture<RetryDiagnosis> requestProbe() {
+    if (cachedDiagnosis.isPresent()) {
+      return CompletableFuture.completedFuture(cachedDiagnosis.get());
     }
-    CompletableFuture<Outlook> look = next.orElseGet(CompletableFuture::new);
-    next = Optional.of(look);
-    if (!busy) {
-      begin();
+    CompletableFuture<RetryDiagnosis> probe = queuedProbe.orElseGet(CompletableFuture::new);
+    queuedProbe = Optional.of(probe);
+    if (!probing) {
+      startProbe();
     }
-    return look;
+    return probe;
   }
 
   /**
    * Records that the other nodes have not replied to the current probe in time. Until the probe
-   * ends, new callers do not wait for it and immediately receive {@link Outlook#AGAIN}.
+   * ends, new callers do not wait for it and immediately receive {@link RetryDiagnosis#RETRY_NOW}.
    */
-  private synchronized void overdue() {
-    if (busy) {
-      known = Optional.of(Outlook.AGAIN);
+  private synchronized void onTimeout() {
+    if (probing) {
+      cachedDiagnosis = Optional.of(RetryDiagnosis.RETRY_NOW);
     }
   }
 
   /** Starts a probe. The caller must hold the lock. */
-  private void begin() {
-    busy = true;
+  private void startProbe() {
+    probing = true;
     try {
       env.io().execute(this::run);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       LOG.log(Level.WARNING, "cannot probe the members: {0}", noThread.toString());
-      busy = false;
-      take().complete(Outlook.AGAIN);
+      probing = false;
+      takeQueuedProbe().complete(RetryDiagnosis.RETRY_NOW);
     }
   }
 
-  private synchronized CompletableFuture<Outlook> take() {
-    CompletableFuture<Outlook> look = next.orElseThrow();
-    next = Optional.empty();
-    return look;
+  private synchronized CompletableFuture<RetryDiagnosis> takeQueuedProbe() {
+    CompletableFuture<RetryDiagnosis> probe = queuedProbe.orElseThrow();
+    queuedProbe = Optional.empty();
+    return probe;
   }
 
   private void run() {
-    CompletableFuture<Outlook> look = take();
-    Optional<Outlook> found = Optional.empty();
+    CompletableFuture<RetryDiagnosis> probe = takeQueuedProbe();
+    Optional<RetryDiagnosis> found = Optional.empty();
     try {
       found = probeMembers();
     } catch (IOException | RuntimeException | OutOfMemoryError e) {
       LOG.log(Level.WARNING, "cannot probe the members: {0}", e.toString());
-      found = Optional.of(Outlook.AGAIN);
+      found = Optional.of(RetryDiagnosis.RETRY_NOW);
     } finally {
-      Optional<Outlook> told = isLost() ? Optional.of(Outlook.ELSEWHERE) : found;
-      look.complete(told.orElse(Outlook.NOBODY));
-      ended(told).ifPresent(later -> later.complete(told.orElseThrow()));
+      Optional<RetryDiagnosis> diagnosis =
+          isAbandoned() ? Optional.of(RetryDiagnosis.RETRY_ELSEWHERE) : found;
+      probe.complete(diagnosis.orElse(RetryDiagnosis.NO_RETRY));
+      finishProbe(diagnosis).ifPresent(later -> later.complete(diagnosis.orElseThrow()));
     }
   }
 
@@ -162,42 +165,47 @@ final class DiskPathFailureDiagnoser {
    * Records the end of a probe. Returns the future of the next queued probe if the result of the
    * finished probe can also complete it.
    */
-  private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
-    busy = false;
-    known = told;
-    if (told.isPresent()) {
-      Future<?> _ = env.after(RESULT_TTL, this::forget);
-      return next.map(_ -> take());
+  private synchronized Optional<CompletableFuture<RetryDiagnosis>> finishProbe(
+      Optional<RetryDiagnosis> diagnosis) {
+    probing = false;
+    cachedDiagnosis = diagnosis;
+    if (diagnosis.isPresent()) {
+      Future<?> _ = env.after(RESULT_TTL, this::clearCache);
+      return queuedProbe.map(_ -> takeQueuedProbe());
     }
-    if (next.isPresent()) {
-      begin();
+    if (queuedProbe.isPresent()) {
+      startProbe();
     }
     return Optional.empty();
   }
 
-  private synchronized void forget() {
-    known = Optional.empty();
+  private synchronized void clearCache() {
+    cachedDiagnosis = Optional.empty();
   }
 
   /**
    * Probes the members. Returns an empty result if every member is reached on the first attempt.
    */
-  private Optional<Outlook> probeMembers() throws IOException {
-    Optional<ArrayControl> array = inbox.control();
-    Map<Integer, Reachability> found = array.isEmpty() ? Map.of() : paths.reach(array.get());
-    Set<Integer> away =
+  private Optional<RetryDiagnosis> probeMembers() throws IOException {
+    Optional<ArrayControl> array = messageHandler.control();
+    Map<Integer, Reachability> found =
+        array.isEmpty() ? Map.of() : pathCheck.probeMembers(array.get());
+    Set<Integer> affected =
         Maps.filterValues(found, reach -> !reach.equals(REACHED_IMMEDIATELY)).keySet();
-    if (away.isEmpty()) {
+    if (affected.isEmpty()) {
       return Optional.empty();
     }
-    Set<Integer> unreached = DiskPathFailureCheck.unreached(found);
-    Set<Integer> gone =
-        unreached.isEmpty() || slots.members().isEmpty() ? unreached : reachedByNobody(unreached);
-    if (!array.get().canDoWithout(gone)) {
-      return Optional.of(Outlook.LATER);
+    Set<Integer> unreached = DiskPathFailureCheck.unreachableMembers(found);
+    Set<Integer> unreachableFromAll =
+        unreached.isEmpty() || slots.peerSlots().isEmpty()
+            ? unreached
+            : findUnreachableFromAll(unreached);
+    if (!array.get().canDoWithout(unreachableFromAll)) {
+      return Optional.of(RetryDiagnosis.RETRY_LATER);
     }
-    boolean isAnyBack = !gone.containsAll(away);
-    return Optional.of(isAnyBack && mayRetry() ? Outlook.AGAIN : Outlook.NOBODY);
+    boolean isAnyBack = !unreachableFromAll.containsAll(affected);
+    return Optional.of(
+        isAnyBack && mayRetry() ? RetryDiagnosis.RETRY_NOW : RetryDiagnosis.NO_RETRY);
   }
 
   /**
@@ -208,14 +216,14 @@ final class DiskPathFailureDiagnoser {
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
-    if (now - repeatedLast >= RETRY_WINDOW_MILLIS) {
-      repeatedSince = now;
+    if (now - lastRetryMillis >= RETRY_WINDOW_MILLIS) {
+      firstRetryMillis = now;
     }
-    boolean may = now - repeatedSince < RETRY_WINDOW_MILLIS;
-    if (may) {
-      repeatedLast = now;
+    boolean allowed = now - firstRetryMillis < RETRY_WINDOW_MILLIS;
+    if (allowed) {
+      lastRetryMillis = now;
     }
-    return may;
+    return allowed;
   }
 
   /**
@@ -224,9 +232,11 @@ final class DiskPathFailureDiagnoser {
    * @param unreached the members that this node cannot reach. The method returns this set if there
    *     are no other nodes
    */
-  private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
-      return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
+  private Set<Integer> findUnreachableFromAll(Set<Integer> unreached) throws IOException {
+    try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
+      return held.peerSlots().isEmpty()
+          ? unreached
+          : pathCheck.check(held, messageHandler.control(), Set.of());
     }
   }
 
@@ -234,23 +244,23 @@ final class DiskPathFailureDiagnoser {
    * Whether a request that failed on this node can still succeed. Each constant states which nodes
    * may still be able to execute the request.
    */
-  enum Outlook {
+  enum RetryDiagnosis {
     /** No node can execute the request, because the disks have responded and rejected it. */
-    NOBODY,
+    NO_RETRY,
     /**
      * Any node can execute the request once the disks are back. No disk with all the data is
      * currently reachable.
      */
-    LATER,
+    RETRY_LATER,
     /**
      * A retry of the request may succeed, on this node or on another node. Either the paths to the
      * disks were lost only briefly, or the cause of the failure is unknown.
      */
-    AGAIN,
+    RETRY_NOW,
     /**
      * Another node can execute the request. This node stops using the array, but the other node
      * continues.
      */
-    ELSEWHERE
+    RETRY_ELSEWHERE
   }
 }

@@ -29,9 +29,10 @@ final class DiskServerNodeFencer {
 
   /**
    * The number of consecutive ZooKeeper reads needed to refresh this node's view of the cluster.
-   * After two reads, the view is at least as recent as anything that this node has read from ZooKeeper before.
+   * After two reads, the view is at least as recent as anything that this node has read from
+   * ZooKeeper before.
    */
-  private static final int READS = 2;
+  private static final int VIEW_REFRESH_READS = 2;
 
   private final List<FenceableDevice> disks;
   private final Membership membership;
@@ -56,24 +57,24 @@ final class DiskServerNodeFencer {
    *
    * @throws IOException if the nodes could not be fenced yet
    */
-  void admit(FenceableDevice disk) throws IOException {
+  void registerAndFence(FenceableDevice disk) throws IOException {
     disks.add(disk); // Add the disk before fencing, so that a node that dies now is not missed.
-    boolean told = false;
+    boolean fenced = false;
     try {
       awaitView();
       fence(disk, endedIncarnations(), "every node that is not in the cluster");
-      told = true;
+      fenced = true;
     } catch (CompletionException e) {
       throw new IOException(e.getCause().getMessage(), e.getCause());
     } finally {
-      if (!told) {
-        dismiss(disk);
+      if (!fenced) {
+        unregister(disk);
       }
     }
   }
 
   /** Unregisters a disk that was not added to the array. */
-  void dismiss(FenceableDevice disk) {
+  void unregister(FenceableDevice disk) {
     disks.remove(disk);
   }
 
@@ -93,21 +94,23 @@ final class DiskServerNodeFencer {
    * Schedules the fencing of the given nodes, and returns without waiting. This node's further
    * requests to a disk wait until that disk has fenced the given nodes.
    */
-  void fenceFirst(Map<Integer, Long> victims) {
-    disks.forEach(disk -> disk.fenceFirst(victims));
+  void fenceBeforeNextIo(Map<Integer, Long> victims) {
+    disks.forEach(disk -> disk.fenceBeforeNextRequest(victims));
   }
 
   /**
    * Fences the node that last used the slot, if that node has died. A live node is not fenced,
    * because it may still hold other slots.
    */
-  void fence(SlotState.NeedsTakeover gone) throws IOException {
+  void fence(SlotState.NeedsTakeover departed) throws IOException {
     awaitView();
     boolean isMember =
-        Await.done(membership.clusterInfo(), "querying the cluster membership").active().stream()
-            .anyMatch(member -> member.number() == gone.incarnation());
+        Await.uninterruptibly(membership.clusterInfo(), "querying the cluster membership")
+            .active()
+            .stream()
+            .anyMatch(member -> member.number() == departed.incarnation());
     if (!isMember) {
-      fence(new Incarnation(gone.node(), gone.incarnation()));
+      fence(new Incarnation(departed.node(), departed.incarnation()));
     }
   }
 
@@ -124,28 +127,29 @@ final class DiskServerNodeFencer {
   private Map<Integer, Long> endedIncarnations() throws IOException {
     Standing standing = membership.standing();
     long next = standing.nextIncarnation();
-    var gone = new TreeMap<Integer, Long>();
+    var departed = new TreeMap<Integer, Long>();
     for (int node = 1; node <= highestNode; node++) {
-      gone.put(node, next - 1);
+      departed.put(node, next - 1);
     }
     for (Incarnation member :
-        Await.done(membership.clusterInfo(), "querying the cluster membership").active()) {
-      gone.merge(member.node(), member.number() - 1, Math::min);
+        Await.uninterruptibly(membership.clusterInfo(), "querying the cluster membership")
+            .active()) {
+      departed.merge(member.node(), member.number() - 1, Math::min);
     }
-    gone.merge(standing.node(), standing.incarnation() - 1, Math::min);
-    gone.values().removeIf(incarnation -> incarnation < 0);
-    return gone;
+    departed.merge(standing.node(), standing.incarnation() - 1, Math::min);
+    departed.values().removeIf(incarnation -> incarnation < 0);
+    return departed;
   }
 
-  private void fence(Map<Integer, Long> victims, String who) throws IOException {
+  private void fence(Map<Integer, Long> victims, String description) throws IOException {
     List<CompletableFuture<Void>> all =
         disks.stream()
-            .map(disk -> CompletableFuture.runAsync(() -> fence(disk, victims, who), io))
+            .map(disk -> CompletableFuture.runAsync(() -> fence(disk, victims, description), io))
             .toList();
     List<String> failures = new ArrayList<>();
     for (CompletableFuture<Void> one : all) {
       try {
-        Void _ = Await.done(one, "fencing " + who);
+        Void _ = Await.uninterruptibly(one, "fencing " + description);
       } catch (IOException e) {
         failures.add(e.getMessage());
       }
@@ -155,16 +159,16 @@ final class DiskServerNodeFencer {
     }
   }
 
-  private static void fence(FenceableDevice disk, Map<Integer, Long> victims, String who) {
+  private static void fence(FenceableDevice disk, Map<Integer, Long> victims, String description) {
     try {
       switch (disk.fence(victims)) {
-        case DONE -> LOG.log(Level.INFO, "{0}: {1} is fenced", disk.name(), who);
+        case DONE -> LOG.log(Level.INFO, "{0}: {1} is fenced", disk.name(), description);
         case BEFORE_USE ->
             LOG.log(
                 Level.INFO,
                 "{0} is unreachable; {1} will be fenced on that disk before the disk is used again",
                 disk.name(),
-                who);
+                description);
         case NOT_POSSIBLE -> {}
       }
     } catch (IOException e) {
@@ -173,9 +177,10 @@ final class DiskServerNodeFencer {
   }
 
   private void awaitView() throws IOException {
-    for (int read = 0; read < READS; read++) {
+    for (int read = 0; read < VIEW_REFRESH_READS; read++) {
       var _ =
-          Await.done(membership.store().read(ClusterId.PATH), "querying the cluster membership");
+          Await.uninterruptibly(
+              membership.store().read(ClusterId.PATH), "querying the cluster membership");
     }
   }
 }

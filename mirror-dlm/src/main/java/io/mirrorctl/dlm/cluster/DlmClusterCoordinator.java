@@ -27,23 +27,23 @@ final class DlmClusterCoordinator implements ClusterPort {
    * The name of the lockspace setting that stores the state of the redo area; see {@link #redo}.
    * Nodes that do not support the redo area omit this setting.
    */
-  static final String REDO = "atomic writes";
+  static final String REDO_SETTING = "atomic writes";
 
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
-  private final PendingTakeoverCounter deaths;
+  private final PendingTakeoverCounter pendingTakeovers;
   private final ClusterRedoAreaCoordinator redo;
   private final MemberChangeCoordinator changes;
-  private final InSyncDiskRecordStore registry;
-  private final DiskPathFailureCheck paths;
-  private final DiskPathFailureDiagnoser looks;
-  private final LostConnectionHandler ways;
-  private final ClusterResyncPermitIssuer turns;
+  private final InSyncDiskRecordStore inSyncStore;
+  private final DiskPathFailureCheck pathCheck;
+  private final DiskPathFailureDiagnoser diagnoser;
+  private final LostConnectionHandler lostConnections;
+  private final ClusterResyncPermitIssuer permits;
   private final ClusterChecksumCoordinator checksums;
   private final Claimant claimant;
   private final Optional<Long> rangeBytes;
-  private volatile Optional<PostLeaseWriteImpact> late = Optional.empty();
+  private volatile Optional<PostLeaseWriteImpact> lateWriteImpact = Optional.empty();
 
   /**
    * Creates the port.
@@ -56,28 +56,28 @@ final class DlmClusterCoordinator implements ClusterPort {
       Lockspace lockspace,
       BitmapSlotLocks slots,
       ArrayTokenLock token,
-      PendingTakeoverCounter deaths,
+      PendingTakeoverCounter pendingTakeovers,
       Runnable takeover,
       MemberChangeCoordinator changes,
-      InSyncDiskRecordStore registry,
-      DiskPathFailureCheck paths,
-      DiskPathFailureDiagnoser looks,
-      LostConnectionHandler ways,
-      ClusterResyncPermitIssuer turns,
+      InSyncDiskRecordStore inSyncStore,
+      DiskPathFailureCheck pathCheck,
+      DiskPathFailureDiagnoser diagnoser,
+      LostConnectionHandler lostConnections,
+      ClusterResyncPermitIssuer permits,
       ClusterChecksumCoordinator checksums,
       Claimant claimant,
       Optional<Long> rangeBytes) {
     this.lockspace = lockspace;
     this.slots = slots;
     this.token = token;
-    this.deaths = deaths;
-    this.redo = new ClusterRedoAreaCoordinator(lockspace, deaths, takeover);
+    this.pendingTakeovers = pendingTakeovers;
+    this.redo = new ClusterRedoAreaCoordinator(lockspace, pendingTakeovers, takeover);
     this.changes = changes;
-    this.registry = registry;
-    this.paths = paths;
-    this.looks = looks;
-    this.ways = ways;
-    this.turns = turns;
+    this.inSyncStore = inSyncStore;
+    this.pathCheck = pathCheck;
+    this.diagnoser = diagnoser;
+    this.lostConnections = lostConnections;
+    this.permits = permits;
     this.checksums = checksums;
     this.claimant = claimant;
     this.rangeBytes = rangeBytes;
@@ -99,38 +99,38 @@ final class DlmClusterCoordinator implements ClusterPort {
    */
   @Override
   public Set<Integer> otherSlots() {
-    Set<Integer> known = token.known();
-    return known != null ? known : slots.members();
+    Set<Integer> known = token.activePeerSlots();
+    return known != null ? known : slots.peerSlots();
   }
 
   @Override
   public long deaths() {
-    return deaths.answer();
+    return pendingTakeovers.value();
   }
 
   @Override
   public boolean checksPaths() {
-    return paths.areChecked();
+    return pathCheck.isEnabled();
   }
 
   @Override
   public void allFailed() {
-    var _ = looks.diagnose();
+    var _ = diagnoser.diagnose();
   }
 
   @Override
   public void serverUnreachable() {
-    ways.check();
+    lostConnections.requestTermination();
   }
 
   @Override
   public Duration unreachableDiskTimeout() {
-    return ways.unreachableDiskTimeout();
+    return lostConnections.unreachableDiskTimeout();
   }
 
   @Override
   public void confirmUnreachable(int number, Runnable confirmed) {
-    ways.confirmUnreachable(number, confirmed);
+    lostConnections.confirmUnreachable(number, confirmed);
   }
 
   @Override
@@ -140,22 +140,22 @@ final class DlmClusterCoordinator implements ClusterPort {
 
   @Override
   public void refuseStale(AvailableDisks disks) throws IOException {
-    registry.refuseStale(disks);
+    inSyncStore.refuseStale(disks);
   }
 
   @Override
   public void recordStart(InSyncMembers members) throws IOException {
-    registry.recordStart(members);
+    inSyncStore.recordStart(members);
   }
 
   @Override
   public void recordPeerChange(InSyncMembers members) throws IOException {
-    registry.recordIfNewer(members);
+    inSyncStore.recordIfNewer(members);
   }
 
   @Override
   public void exclusively(Work work) throws IOException {
-    changes.exclusively(work);
+    changes.runExclusively(work);
   }
 
   @Override
@@ -172,7 +172,7 @@ final class DlmClusterCoordinator implements ClusterPort {
    * Returns the state of the redo area or the checksums as the text of a lockspace parameter. All
    * nodes that start the array must have the same value for that parameter.
    */
-  static Optional<String> text(RedoUse use) {
+  static Optional<String> settingValue(RedoUse use) {
     return switch (use) {
       case NONE -> Optional.empty();
       case CHANGING -> Optional.of("being changed");
@@ -207,22 +207,22 @@ final class DlmClusterCoordinator implements ClusterPort {
 
   @Override
   public Permit beginResync() throws IOException, InterruptedException {
-    return turns.resync();
+    return permits.acquireForResync();
   }
 
   @Override
   public Permit beginCheck() throws IOException, InterruptedException {
-    return turns.check();
+    return permits.acquireForCheck();
   }
 
   @Override
   public Permit beginFill() throws IOException, InterruptedException {
-    return turns.fill();
+    return permits.acquireForChecksums();
   }
 
   @Override
   public Permit beginRepair() throws IOException, InterruptedException {
-    return turns.repair();
+    return permits.acquireForRepair();
   }
 
   @Override
@@ -231,8 +231,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   @Override
-  public OptionalLong incarnation(int of) {
-    return slots.incarnation(of);
+  public OptionalLong incarnation(int slot) {
+    return slots.incarnation(slot);
   }
 
   /**
@@ -240,11 +240,11 @@ final class DlmClusterCoordinator implements ClusterPort {
    * this node's lease had expired. Must be called before the array is assembled.
    */
   void late(PostLeaseWriteImpact effects) {
-    late = Optional.of(effects);
+    lateWriteImpact = Optional.of(effects);
   }
 
   @Override
   public Optional<PostLeaseWriteImpact> late() {
-    return late;
+    return lateWriteImpact;
   }
 }

@@ -23,8 +23,8 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It prevents
- * the array from starting from stale disks.
+ * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It prevents the array
+ * from starting from stale disks.
  *
  * <p>A caller must either hold the array's token lock or be handling a message from the node that
  * holds it. The token lock guarantees that the caller's ZooKeeper session has seen every earlier
@@ -40,14 +40,14 @@ final class InSyncDiskRecordStore {
 
   private final Lockspace.Node node;
   private final UUID array;
-  private final ClusterNode.Start start;
+  private final ClusterNode.StartOptions startOptions;
   private final ClusterTextRecordStore records;
   private final String key;
 
-  InSyncDiskRecordStore(Lockspace.Node node, UUID array, ClusterNode.Start start) {
+  InSyncDiskRecordStore(Lockspace.Node node, UUID array, ClusterNode.StartOptions startOptions) {
     this.node = node;
     this.array = array;
-    this.start = start;
+    this.startOptions = startOptions;
 
     this.records = new ClusterTextRecordStore(node, KIND);
     this.key = array.toString();
@@ -55,12 +55,12 @@ final class InSyncDiskRecordStore {
 
   /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
   void refuseStale(AvailableDisks disks) throws IOException {
-    if (start.needsProof() && disks.membersMissing()) {
-      requireProof(disks);
+    if (startOptions.needsSafetyCheck() && disks.membersMissing()) {
+      checkDegradedStart(disks);
     }
-    Optional<InSyncDisksRecord> known;
+    Optional<InSyncDisksRecord> existing;
     try {
-      known = read().map(ClusterTextRecord::text).map(InSyncDisksRecord::decode);
+      existing = read().map(ClusterTextRecord::text).map(InSyncDisksRecord::decode);
     } catch (IllegalArgumentException e) {
       if (!disks.membersMissing()) {
         return;
@@ -70,20 +70,21 @@ final class InSyncDiskRecordStore {
                   .formatted(e.getMessage()))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
-    if (known.isPresent() && known.get().forbids(disks)) {
+    if (existing.isPresent() && existing.get().forbidsStartFrom(disks)) {
       throw ArrayException.refused(
               "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
                   .formatted(
                       String.join(" and ", disks.inSync().keySet()),
                       disks.inSync().size() == 1 ? "is" : "are",
-                      String.join(" and ", known.get().members().disks().values()),
-                      known.get().members().events()))
+                      String.join(" and ", existing.get().members().disks().values()),
+                      existing.get().members().events()))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
 
-  private void requireProof(AvailableDisks disks) throws IOException {
-    Set<UUID> current = new DegradedStartSafetyCheck(node, array, start.witness()).currentDisks();
+  private void checkDegradedStart(AvailableDisks disks) throws IOException {
+    Set<UUID> current =
+        new DegradedStartSafetyCheck(node, array, startOptions.localRecordStore()).currentDisks();
     for (Map.Entry<String, Superblock> disk : disks.inSync().entrySet()) {
       if (!current.contains(disk.getValue().deviceUuid())) {
         throw ArrayException.refused(
@@ -106,7 +107,7 @@ final class InSyncDiskRecordStore {
     record(members);
     OptionalLong uncounted = new ClusterJoinCounter(node).read().uncounted();
     if (uncounted.isPresent()) {
-      replace(known -> known.map(record -> record.withSeal(uncounted)));
+      replace(existing -> existing.map(record -> record.withSeal(uncounted)));
     }
   }
 
@@ -115,7 +116,7 @@ final class InSyncDiskRecordStore {
    * have to hold the lock that serializes changes to the array (the token).
    */
   void unseal() throws IOException {
-    replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
+    replace(existing -> existing.map(record -> record.withSeal(OptionalLong.empty())));
   }
 
   /**
@@ -123,7 +124,7 @@ final class InSyncDiskRecordStore {
    * decrease, for example after a forced start.
    */
   void record(InSyncMembers members) throws IOException {
-    update(members, known -> known.describes(members));
+    update(members, existing -> existing.matches(members));
   }
 
   /**
@@ -131,34 +132,37 @@ final class InSyncDiskRecordStore {
    * than the stored one.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {
-    update(members, known -> known.members().events() >= members.events());
+    update(members, existing -> existing.members().events() >= members.events());
   }
 
   private void update(InSyncMembers members, Predicate<InSyncDisksRecord> isUpToDate)
       throws IOException {
-    replace(known -> {
-      if (known.filter(isUpToDate).isPresent()) {
-        return known;
+    replace(existing -> {
+      if (existing.filter(isUpToDate).isPresent()) {
+        return existing;
       }
-      return Optional.of(known.map(old -> old.with(members)).orElse(InSyncDisksRecord.of(members)));
+      return Optional.of(
+          existing.map(old -> old.with(members)).orElse(InSyncDisksRecord.of(members)));
     });
-    start.witness().save(array, InSyncDisksRecord.of(members).encode());
+    startOptions.localRecordStore().save(array, InSyncDisksRecord.of(members).encode());
   }
 
   private void replace(UnaryOperator<Optional<InSyncDisksRecord>> change) throws IOException {
     RecordUpdateResult outcome;
     do {
       Optional<ClusterTextRecord> stored = read();
-      Optional<InSyncDisksRecord> known = stored.flatMap(this::decodeLeniently);
-      Optional<InSyncDisksRecord> changed = change.apply(known);
-      if (changed.equals(known)) {
+      Optional<InSyncDisksRecord> existing = stored.flatMap(this::decodeLeniently);
+      Optional<InSyncDisksRecord> changed = change.apply(existing);
+      if (changed.equals(existing)) {
         return;
       }
       InSyncDisksRecord next = changed.orElseThrow();
       OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      outcome = Await.done(records.put(key, next.encode(), version), "recording the in-sync disks");
-    } while (outcome instanceof RecordUpdateResult.Outdated);
-    if (outcome instanceof RecordUpdateResult.Over) {
+      outcome =
+          Await.uninterruptibly(
+              records.put(key, next.encode(), version), "recording the in-sync disks");
+    } while (outcome instanceof RecordUpdateResult.VersionConflict);
+    if (outcome instanceof RecordUpdateResult.NotMember) {
       throw new IOException(
           "the in-sync disks cannot be recorded, because this node is no longer in the cluster");
     }
@@ -189,11 +193,11 @@ final class InSyncDiskRecordStore {
   private Optional<ClusterTextRecord> read() throws IOException {
     String what = "reading the record of in-sync disks";
     try {
-      return Await.done(records.read(key), what);
+      return Await.uninterruptibly(records.read(key), what);
     } catch (IOException e) {
       if (e.getCause() instanceof StoreException cause
           && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
-        return Await.done(node.store().read("/" + KIND + "/" + key), what)
+        return Await.uninterruptibly(node.store().read("/" + KIND + "/" + key), what)
             .map(entry -> new ClusterTextRecord("", entry.version()));
       }
       throw e;

@@ -90,16 +90,18 @@ record InSyncDisksRecord(
    * Returns whether this record has the same event count and the same members, regardless of their
    * names.
    */
-  boolean describes(InSyncMembers other) {
+  boolean matches(InSyncMembers other) {
     return members.events() == other.events() && hasSameDisks(other);
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. This record is ignored if no member is missing and its event count is higher than that of every listed disk. The record can be newer than all disks if a start of the array failed, or if the whole
-   * array was restored from a backup. After a failed start or a full restore, no newer disk exists,
-   * so the superblocks determine which disks are current.
+   * Returns whether starting the array from these disks would serve stale data. This record is
+   * ignored if no member is missing and its event count is higher than that of every listed disk.
+   * The record can be newer than all disks if a start of the array failed, or if the whole array
+   * was restored from a backup. After a failed start or a full restore, no newer disk exists, so
+   * the superblocks determine which disks are current.
    */
-  boolean forbids(AvailableDisks disks) {
+  boolean forbidsStartFrom(AvailableDisks disks) {
     boolean obsolete =
         !disks.membersMissing()
             && members.disks().keySet().stream()
@@ -150,7 +152,9 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Parses a record. Later releases may append further lines with the key {@code extension}. Unknown extensions are ignored, and are dropped when the record is replaced, because this release cannot keep them up to date.
+   * Parses a record. Later releases may append further lines with the key {@code extension}.
+   * Unknown extensions are ignored, and are dropped when the record is replaced, because this
+   * release cannot keep them up to date.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */
@@ -165,19 +169,21 @@ record InSyncDisksRecord(
       List<String> words = lines.words("member");
       String name = String.join(" ", words.subList(1, words.size()));
       disks.put(UUID.fromString(words.getFirst()), printable(name));
-    } while (lines.at("member"));
+    } while (lines.nextKeyIs("member"));
     var dropped = ImmutableMap.<UUID, Long>builder();
-    while (lines.at("dropped")) {
+    while (lines.nextKeyIs("dropped")) {
       List<String> words = lines.words("dropped", 2);
-      dropped.put(UUID.fromString(words.get(0)), lines.parsed(words.get(1), 0, Long.MAX_VALUE));
+      dropped.put(
+          UUID.fromString(words.get(0)), lines.parseNumber(words.get(1), 0, Long.MAX_VALUE));
     }
     long since = events;
     OptionalLong seal = OptionalLong.empty();
-    while (lines.at("extension")) {
+    while (lines.nextKeyIs("extension")) {
       List<String> words = lines.words("extension");
       switch (words.getFirst()) {
-        case "since" -> since = lines.parsed(words.getLast(), 0, events);
-        case "seal" -> seal = OptionalLong.of(lines.parsed(words.getLast(), 0, Long.MAX_VALUE));
+        case "since" -> since = lines.parseNumber(words.getLast(), 0, events);
+        case "seal" ->
+            seal = OptionalLong.of(lines.parseNumber(words.getLast(), 0, Long.MAX_VALUE));
         default -> {}
       }
     }

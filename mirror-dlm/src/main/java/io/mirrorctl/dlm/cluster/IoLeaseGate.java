@@ -38,7 +38,7 @@ final class IoLeaseGate implements IoLease {
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
-  private final List<PostLeaseWriteRange> late = new ArrayList<>();
+  private final List<PostLeaseWriteRange> lateWrites = new ArrayList<>();
 
   /** The number of requests, across all arrays, that have been submitted and have not completed. */
   private final AtomicInteger inFlight = new AtomicInteger();
@@ -47,7 +47,7 @@ final class IoLeaseGate implements IoLease {
    * The number of abandoned requests to unresponsive disks. An abandoned request may still take
    * effect.
    */
-  private final AtomicInteger leftBehind = new AtomicInteger();
+  private final AtomicInteger abandonedRequests = new AtomicInteger();
 
   private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
@@ -55,10 +55,10 @@ final class IoLeaseGate implements IoLease {
    * The futures that complete when no request is in flight. The thread that finds the in-flight
    * count at zero completes and removes the futures. Guarded by the lock.
    */
-  private final List<CompletableFuture<Void>> drained = new ArrayList<>();
+  private final List<CompletableFuture<Void>> drainWaiters = new ArrayList<>();
 
-  private volatile boolean held;
-  private volatile String ended;
+  private volatile boolean paused;
+  private volatile String endReason;
 
   /**
    * Creates a guard that initially allows I/O.
@@ -79,20 +79,20 @@ final class IoLeaseGate implements IoLease {
   }
 
   @Override
-  public void submit() throws DeviceException {
+  public void admit() throws DeviceException {
     inFlight.incrementAndGet();
-    while (held || ended != null || !isValid.getAsBoolean()) {
-      returned(); // A waiting request must not be counted as in flight.
+    while (paused || endReason != null || !isValid.getAsBoolean()) {
+      onCompleted(); // A waiting request must not be counted as in flight.
       awaitOpen();
       inFlight.incrementAndGet();
     }
   }
 
   @Override
-  public boolean trySubmit() {
+  public boolean tryAdmit() {
     inFlight.incrementAndGet();
-    if (held || !isValid()) {
-      returned();
+    if (paused || !isValid()) {
+      onCompleted();
       return false;
     }
     return true;
@@ -100,24 +100,24 @@ final class IoLeaseGate implements IoLease {
 
   @Override
   public boolean isValid() {
-    return ended == null && isValid.getAsBoolean();
+    return endReason == null && isValid.getAsBoolean();
   }
 
   @Override
-  public void returned() {
-    if (inFlight.decrementAndGet() == 0 && (held || ended != null)) {
+  public void onCompleted() {
+    if (inFlight.decrementAndGet() == 0 && (paused || endReason != null)) {
       completeDrained();
     }
   }
 
   @Override
-  public void abandoned(int requests) {
-    leftBehind.addAndGet(requests);
+  public void onAbandoned(int requests) {
+    abandonedRequests.addAndGet(requests);
   }
 
   @Override
-  public void abandonedReturned() {
-    if (leftBehind.decrementAndGet() == 0) {
+  public void onAbandonedCompleted() {
+    if (abandonedRequests.decrementAndGet() == 0) {
       completeIfQuiescent();
     }
   }
@@ -127,14 +127,14 @@ final class IoLeaseGate implements IoLease {
    * request can still take effect. The future also waits for abandoned requests to unresponsive
    * disks, because those disks may recover.
    */
-  CompletableFuture<Void> quiescent() {
+  CompletableFuture<Void> whenQuiescent() {
     completeIfQuiescent();
     return quiescent;
   }
 
   private void completeIfQuiescent() {
     // Check in this order, because an abandoned request is first counted as in flight.
-    if (ended != null && inFlight.get() == 0 && leftBehind.get() == 0) {
+    if (endReason != null && inFlight.get() == 0 && abandonedRequests.get() == 0) {
       quiescent.complete(null);
     }
   }
@@ -143,16 +143,16 @@ final class IoLeaseGate implements IoLease {
    * Blocks new requests until {@link #resume}. The future completes when no request is in flight,
    * except for abandoned requests.
    */
-  CompletableFuture<Void> hold() {
-    held = true;
-    return drained();
+  CompletableFuture<Void> pause() {
+    paused = true;
+    return whenDrained();
   }
 
   /** Allows requests to be submitted again, provided that the lease is valid. */
   void resume() {
     lock.lock();
     try {
-      held = false;
+      paused = false;
       changed.signalAll();
     } finally {
       lock.unlock();
@@ -161,13 +161,13 @@ final class IoLeaseGate implements IoLease {
 
   /**
    * Returns a future that completes when no request is in flight. The caller must first stop new
-   * requests with {@link #hold} or {@link #end(String)}.
+   * requests with {@link #pause} or {@link #end(String)}.
    */
-  CompletableFuture<Void> drained() {
+  CompletableFuture<Void> whenDrained() {
     var result = new CompletableFuture<Void>();
     lock.lock();
     try {
-      drained.add(result);
+      drainWaiters.add(result);
     } finally {
       lock.unlock();
     }
@@ -181,8 +181,8 @@ final class IoLeaseGate implements IoLease {
     List<CompletableFuture<Void>> all;
     lock.lock();
     try {
-      all = List.copyOf(drained);
-      drained.clear();
+      all = List.copyOf(drainWaiters);
+      drainWaiters.clear();
     } finally {
       lock.unlock();
     }
@@ -191,7 +191,7 @@ final class IoLeaseGate implements IoLease {
   }
 
   private void awaitOpen() throws DeviceException {
-    awaitUntil(() -> !held && isValid.getAsBoolean());
+    awaitUntil(() -> !paused && isValid.getAsBoolean());
   }
 
   private void awaitRenewal() throws DeviceException {
@@ -222,7 +222,7 @@ final class IoLeaseGate implements IoLease {
   }
 
   private void checkNotEnded() throws DeviceException {
-    String reason = ended;
+    String reason = endReason;
     if (reason != null) {
       throw new DeviceException(IoFailure.CLOSED, "the node left the cluster: " + reason);
     }
@@ -232,8 +232,8 @@ final class IoLeaseGate implements IoLease {
   void end(String reason) {
     lock.lock();
     try {
-      if (ended == null) {
-        ended = reason;
+      if (endReason == null) {
+        endReason = reason;
       }
       changed.signalAll();
     } finally {
@@ -248,9 +248,9 @@ final class IoLeaseGate implements IoLease {
         "{0}: a write of sectors {1} completed after the node''s lease had expired",
         device,
         range);
-    synchronized (late) {
-      if (late.size() < MAX_LATE_WRITES) {
-        late.add(new PostLeaseWriteRange(device, range));
+    synchronized (lateWrites) {
+      if (lateWrites.size() < MAX_LATE_WRITES) {
+        lateWrites.add(new PostLeaseWriteRange(device, range));
       }
     }
   }
@@ -260,8 +260,8 @@ final class IoLeaseGate implements IoLease {
    * #MAX_LATE_WRITES} writes are recorded.
    */
   List<PostLeaseWriteRange> lateWrites() {
-    synchronized (late) {
-      return List.copyOf(late);
+    synchronized (lateWrites) {
+      return List.copyOf(lateWrites);
     }
   }
 }

@@ -54,7 +54,7 @@ final class LostConnectionHandler {
    * The reply to a {@link Cut} message, confirming that the disk server session was terminated. The
    * reply is encoded as a refusal, with this text as the reason.
    */
-  private static final String CUT = "cut";
+  private static final String TERMINATED_REPLY = "cut";
 
   /** The minimum interval between two queries to the other nodes. */
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
@@ -63,13 +63,13 @@ final class LostConnectionHandler {
    * A lost session that the disk server has confirmed as terminated. The {@code slot} field
    * identifies a node that can still reach the server's disk.
    */
-  private record Confirmed(
+  private record TerminatedSession(
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
 
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
-  private final ArrayMessageHandler inbox;
-  private final DiskPathFailureCheck paths;
+  private final ArrayMessageHandler messageHandler;
+  private final DiskPathFailureCheck pathCheck;
   private final Store store;
   private final Env env;
   private final AtomicBoolean busy = new AtomicBoolean();
@@ -78,14 +78,14 @@ final class LostConnectionHandler {
   LostConnectionHandler(
       BitmapSlotLocks slots,
       ArrayTokenLock token,
-      ArrayMessageHandler inbox,
-      DiskPathFailureCheck paths,
+      ArrayMessageHandler messageHandler,
+      DiskPathFailureCheck pathCheck,
       Store store,
       Env env) {
     this.slots = slots;
     this.token = token;
-    this.inbox = inbox;
-    this.paths = paths;
+    this.messageHandler = messageHandler;
+    this.pathCheck = pathCheck;
     this.store = store;
     this.env = env;
   }
@@ -94,14 +94,14 @@ final class LostConnectionHandler {
    * Terminates the disk server session that another node has lost, and returns the reply to that
    * node. Blocks for at most a few seconds.
    */
-  static Answer answer(Cut cut, ArrayControl array, DiskPathFailureCheck paths) {
+  static Answer answer(Cut cut, ArrayControl array, DiskPathFailureCheck pathCheck) {
     Optional<DiskServerSessionRecovery> sessions = array.sessions(cut.number());
-    if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
+    if (sessions.isEmpty() || !array.canDoWithout(disconnectedMembers(array))) {
       // The requesting node may be the only one that can reach all data.
       return new Answer.Accepted();
     }
     try {
-      sessions.get().cut(cut.session());
+      sessions.get().terminate(cut.session());
     } catch (IOException e) {
       LOG.log(
           Level.DEBUG,
@@ -110,13 +110,15 @@ final class LostConnectionHandler {
           e.getMessage());
       return new Answer.Accepted();
     }
-    return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
+    return pathCheck.isReachable(array, cut.number())
+        ? Answer.refused(TERMINATED_REPLY)
+        : new Answer.Accepted();
   }
 
-  private static Set<Integer> lostHere(ArrayControl array) {
+  private static Set<Integer> disconnectedMembers(ArrayControl array) {
     return array.receiving().stream()
-        .filter(
-            number -> array.sessions(number).flatMap(DiskServerSessionRecovery::lost).isPresent())
+        .filter(number ->
+            array.sessions(number).flatMap(DiskServerSessionRecovery::lostSession).isPresent())
         .collect(toImmutableSet());
   }
 
@@ -128,24 +130,24 @@ final class LostConnectionHandler {
    * Runs the given action unless another node can reach the member. If path checking is disabled,
    * the other nodes are not asked. This method does not block.
    */
-  void confirmUnreachable(int number, Runnable confirmed) {
-    if (paths.isLost()) {
+  void confirmUnreachable(int number, Runnable onConfirmed) {
+    if (pathCheck.isAbandoned()) {
       return;
     }
-    if (!paths.areChecked()) {
-      env.ioWhenPossible(confirmed);
+    if (!pathCheck.isEnabled()) {
+      env.ioWhenPossible(onConfirmed);
     } else if (probing.add(number)) {
-      env.ioWhenPossible(() -> probe(number, confirmed));
+      env.ioWhenPossible(() -> probe(number, onConfirmed));
     }
   }
 
-  private void probe(int number, Runnable confirmed) {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
-      paths.checkNotLost();
+  private void probe(int number, Runnable onConfirmed) {
+    try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
+      pathCheck.checkNotAbandoned();
       boolean inUse =
-          inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
+          messageHandler.control().filter(array -> array.receiving().contains(number)).isPresent();
       if (inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()) {
-        confirmed.run();
+        onConfirmed.run();
       }
     } catch (IOException e) {
       LOG.log(
@@ -159,16 +161,16 @@ final class LostConnectionHandler {
    * Asks the other nodes to terminate the sessions that this node has lost with disk servers. The
    * request is skipped if one was sent very recently. This method returns immediately.
    */
-  void check() {
-    if (paths.areChecked() && busy.compareAndSet(false, true)) {
+  void requestTermination() {
+    if (pathCheck.isEnabled() && busy.compareAndSet(false, true)) {
       env.ioWhenPossible(this::run);
     }
   }
 
   private void run() {
     try {
-      if (!paths.isLost() && !slots.members().isEmpty()) {
-        askWithToken();
+      if (!pathCheck.isAbandoned() && !slots.peerSlots().isEmpty()) {
+        terminateAndAbandon();
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot ask the other nodes about a disk server: {0}", e.getMessage());
@@ -177,12 +179,14 @@ final class LostConnectionHandler {
     }
   }
 
-  private void askWithToken() throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
-      paths.checkNotLost();
-      Optional<ArrayControl> array = inbox.control();
-      if (array.isPresent() && array.get().withAbandonedWrites().isEmpty() && allKnowCut()) {
-        abandon(cutAll(held, array.get()));
+  private void terminateAndAbandon() throws IOException {
+    try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
+      pathCheck.checkNotAbandoned();
+      Optional<ArrayControl> array = messageHandler.control();
+      if (array.isPresent()
+          && array.get().withAbandonedWrites().isEmpty()
+          && allPeersSupportCut()) {
+        abandon(terminateLostSessions(held, array.get()));
       }
     }
   }
@@ -193,9 +197,10 @@ final class LostConnectionHandler {
    * to redeliver it if the sender dies. A node halts if it cannot decode a message that it must
    * redeliver.
    */
-  private boolean allKnowCut() throws IOException {
-    for (Incarnation other : slots.nodes()) {
-      if (!Await.done(ClusterRoster.knowsCut(store, other), "reading the entry of " + other)) {
+  private boolean allPeersSupportCut() throws IOException {
+    for (Incarnation other : slots.peerNodes()) {
+      if (!Await.uninterruptibly(
+          ClusterRoster.supportsCut(store, other), "reading the entry of " + other)) {
         return false;
       }
     }
@@ -207,19 +212,20 @@ final class LostConnectionHandler {
    * empty list if a session cannot be terminated or another member is unresponsive. In either case,
    * this node could not abandon the array without waiting for that member.
    */
-  private static List<Confirmed> cutAll(ArrayTokenLock.Held held, ArrayControl array)
-      throws IOException {
-    List<Confirmed> all = new ArrayList<>();
+  private static List<TerminatedSession> terminateLostSessions(
+      ArrayTokenLock.Handle held, ArrayControl array) throws IOException {
+    List<TerminatedSession> all = new ArrayList<>();
     for (int number : array.receiving()) {
       Optional<DiskServerSessionRecovery> sessions = array.sessions(number);
-      Optional<LostSession> lost = sessions.flatMap(DiskServerSessionRecovery::lost);
+      Optional<LostSession> lost = sessions.flatMap(DiskServerSessionRecovery::lostSession);
       if (lost.isPresent()) {
         Optional<Delivery.Refused> cut =
-            held.propose(new Cut(number, lost.get())).filter(one -> one.reason().equals(CUT));
+            held.propose(new Cut(number, lost.get()))
+                .filter(one -> one.reason().equals(TERMINATED_REPLY));
         if (cut.isEmpty()) {
           return List.of();
         }
-        all.add(new Confirmed(number, sessions.get(), lost.get(), cut.get().slot()));
+        all.add(new TerminatedSession(number, sessions.get(), lost.get(), cut.get().slot()));
       } else if (array.isUnresponsive(number)) {
         return List.of();
       }
@@ -227,16 +233,16 @@ final class LostConnectionHandler {
     return all;
   }
 
-  private void abandon(List<Confirmed> all) {
-    Optional<Confirmed> abandoned = Optional.empty();
-    for (Confirmed one : all) {
+  private void abandon(List<TerminatedSession> all) {
+    Optional<TerminatedSession> abandoned = Optional.empty();
+    for (TerminatedSession one : all) {
       if (one.sessions().abandon(one.session())) {
         abandoned = Optional.of(one);
       }
     }
     abandoned.ifPresent(one ->
-        paths.lose(
-            new DiskPathFailureCheck.Loss(
+        pathCheck.abandonArray(
+            new DiskPathFailureCheck.PathLoss(
                 Optional.of(one.number()),
                 Optional.of(one.slot()),
                 "there is no connection to its server")));

@@ -38,16 +38,16 @@ import java.util.function.Supplier;
  */
 final class MemberChangeCoordinator {
   /**
-   * The timeout for disk I/O during a change of members. It equals the timeout for
-   * replies from other nodes. Without it, a node with hung I/O could hold the lock that serializes
-   * changes to the array (the token) indefinitely.
+   * The timeout for disk I/O during a change of members. It equals the timeout for replies from
+   * other nodes. Without it, a node with hung I/O could hold the lock that serializes changes to
+   * the array (the token) indefinitely.
    */
-  private static final Duration LIMIT = ClusteredArrayJoiner.ANSWER_LIMIT;
+  private static final Duration IO_TIMEOUT = ClusteredArrayJoiner.REPLY_TIMEOUT;
 
   private final ArrayTokenLock token;
-  private final ArrayMessageHandler inbox;
-  private final DiskPathFailureCheck paths;
-  private final InSyncDiskRecordStore registry;
+  private final ArrayMessageHandler messageHandler;
+  private final DiskPathFailureCheck pathCheck;
+  private final InSyncDiskRecordStore inSyncStore;
   private final Env env;
   private final Consumer<String> halt;
 
@@ -58,15 +58,15 @@ final class MemberChangeCoordinator {
    */
   MemberChangeCoordinator(
       ArrayTokenLock token,
-      ArrayMessageHandler inbox,
-      DiskPathFailureCheck paths,
-      InSyncDiskRecordStore registry,
+      ArrayMessageHandler messageHandler,
+      DiskPathFailureCheck pathCheck,
+      InSyncDiskRecordStore inSyncStore,
       Env env,
       Consumer<String> halt) {
     this.token = token;
-    this.inbox = inbox;
-    this.paths = paths;
-    this.registry = registry;
+    this.messageHandler = messageHandler;
+    this.pathCheck = pathCheck;
+    this.inSyncStore = inSyncStore;
     this.env = env;
     this.halt = halt;
   }
@@ -80,16 +80,17 @@ final class MemberChangeCoordinator {
    * own I/O to the member disks.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
-    Future<?> limit =
+    Future<?> timeoutTask =
         env.after(
-            LIMIT,
+            IO_TIMEOUT,
             () ->
                 halt.accept(
-                    "%s: member I/O has not returned in %d s".formatted(what, LIMIT.toSeconds())));
+                    "%s: member I/O has not returned in %d s"
+                        .formatted(what, IO_TIMEOUT.toSeconds())));
     try {
       return work.run();
     } finally {
-      limit.cancel(false);
+      timeoutTask.cancel(false);
     }
   }
 
@@ -106,28 +107,28 @@ final class MemberChangeCoordinator {
   void transact(SetChange change) throws IOException {
     Set<Integer> suspects = change.suspects();
     try {
-      paths.probeSuspects(inbox.control(), suspects);
+      pathCheck.probeSuspects(messageHandler.control(), suspects);
       transactWithToken(change);
     } catch (IOException e) {
-      if (inbox.control().isPresent() && !paths.isLost()) {
+      if (messageHandler.control().isPresent() && !pathCheck.isAbandoned()) {
         halt.accept("a change of the members failed: " + e.getMessage());
       }
       throw e;
     } finally {
-      paths.forget(suspects);
+      pathCheck.forget(suspects);
     }
   }
 
   private void transactWithToken(SetChange change) throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
       prepare(held);
-      boolean made = false;
-      while (!made && !change.isDone() && isPossible(held, change)) {
-        paths.checkNotLost();
+      boolean applied = false;
+      while (!applied && !change.isDone() && obtainConsent(held, change)) {
+        pathCheck.checkNotAbandoned();
         Set<Integer> suspects = change.suspects();
-        paths.check(held, inbox.control(), suspects);
+        pathCheck.check(held, messageHandler.control(), suspects);
         change.confirm(suspects);
-        made = apply(held, change);
+        applied = apply(held, change);
       }
     }
   }
@@ -136,10 +137,10 @@ final class MemberChangeCoordinator {
    * Prepares a change: checks that this node still uses the array, and recovers any change that a
    * dead node left unfinished.
    */
-  private void prepare(ArrayTokenLock.Held held) throws IOException {
-    paths.checkNotLost();
-    if (inbox.control().isPresent()) {
-      settle(held);
+  private void prepare(ArrayTokenLock.Handle held) throws IOException {
+    pathCheck.checkNotAbandoned();
+    if (messageHandler.control().isPresent()) {
+      recoverChangeLocked(held);
     }
   }
 
@@ -147,7 +148,7 @@ final class MemberChangeCoordinator {
    * Returns whether all nodes can access the incoming disks and agree to remove the departing
    * members.
    */
-  private boolean isPossible(ArrayTokenLock.Held held, SetChange change) throws IOException {
+  private boolean obtainConsent(ArrayTokenLock.Handle held, SetChange change) throws IOException {
     List<Incoming> incoming =
         withTimeout("probing an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
@@ -172,12 +173,12 @@ final class MemberChangeCoordinator {
       }
     }
     Optional<BitmapGeometry> resized = change.resized();
-    return resized.isEmpty() || isPossible(held, change, resized.get());
+    return resized.isEmpty() || obtainConsent(held, change, resized.get());
   }
 
   /** Returns whether all nodes can resize the array. */
-  private static boolean isPossible(ArrayTokenLock.Held held, SetChange change, BitmapGeometry next)
-      throws IOException {
+  private static boolean obtainConsent(
+      ArrayTokenLock.Handle held, SetChange change, BitmapGeometry next) throws IOException {
     Optional<Delivery.Refused> refused =
         held.propose(new BitmapResize(next.syncSizeSectors(), next.chunkSectors()));
     if (refused.isEmpty()) {
@@ -193,7 +194,7 @@ final class MemberChangeCoordinator {
     return false;
   }
 
-  private static Optional<Delivery.Refused> announce(ArrayTokenLock.Held held, Incoming member)
+  private static Optional<Delivery.Refused> announce(ArrayTokenLock.Handle held, Incoming member)
       throws IOException {
     for (DiskName part : DiskName.of(member.disk())) {
       Optional<Delivery.Refused> refused = held.propose(part);
@@ -208,8 +209,8 @@ final class MemberChangeCoordinator {
    * Runs a task while holding the array's token. A timeout applies, because the task may perform
    * I/O.
    */
-  void exclusively(Work work) throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+  void runExclusively(Work work) throws IOException {
+    try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
       prepare(held);
       runWithTimeout("writing to an incoming disk", work);
     }
@@ -219,24 +220,24 @@ final class MemberChangeCoordinator {
    * Performs the change of members. Returns false if an additional member has failed in the
    * meantime, because the other nodes must first be asked about that failure.
    */
-  private boolean apply(ArrayTokenLock.Held held, SetChange change) throws IOException {
+  private boolean apply(ArrayTokenLock.Handle held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
       change.resume();
       return false;
     }
-    boolean made = false;
+    boolean applied = false;
     try {
-      holdOthers(
+      pausePeers(
           held,
           () -> hold(Change.OTHER, change.events(), change.failing()),
-          told -> applyReport(change, told));
+          report -> applyReport(change, report));
       Committed done = withTimeout("a change of the members", change::commit);
       held.finish(new Resume(publish(held, done, change::conclude)));
-      made = true;
+      applied = true;
       return true;
     } finally {
-      if (!made) {
+      if (!applied) {
         halt.accept("a change to the members of the array could not be completed");
       }
       change.resume();
@@ -245,14 +246,14 @@ final class MemberChangeCoordinator {
 
   private static Hold hold(Change other, long events, Set<Integer> failing) {
     return new Hold(
-        failing.isEmpty() ? other : Change.FAILED, events, ArrayMessageHandler.bits(failing));
+        failing.isEmpty() ? other : Change.FAILED, events, ArrayMessageHandler.toBits(failing));
   }
 
-  private static void applyReport(SetChange change, MemberFailureReport told) {
-    if (!told.failing().isEmpty()) {
-      change.alsoFailing(ArrayMessageHandler.set(told.failing()));
+  private static void applyReport(SetChange change, MemberFailureReport report) {
+    if (!report.failing().isEmpty()) {
+      change.alsoFailing(ArrayMessageHandler.toSet(report.failing()));
     }
-    if (told.missed()) {
+    if (report.missed()) {
       change.missed();
     }
   }
@@ -264,15 +265,15 @@ final class MemberChangeCoordinator {
    * cannot simply be ignored. This method therefore repeats the pause request until no node reports
    * another unresponsive disk.
    */
-  private static void holdOthers(
-      ArrayTokenLock.Held held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
+  private static void pausePeers(
+      ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
       throws IOException {
     var known = new HashSet<Integer>();
-    boolean news = true;
-    while (news) {
-      MemberFailureReport told = held.send(message.get());
-      listener.accept(told);
-      news = known.addAll(ArrayMessageHandler.set(told.failing()));
+    boolean hasNewFailures = true;
+    while (hasNewFailures) {
+      MemberFailureReport report = held.send(message.get());
+      listener.accept(report);
+      hasNewFailures = known.addAll(ArrayMessageHandler.toSet(report.failing()));
     }
   }
 
@@ -280,7 +281,7 @@ final class MemberChangeCoordinator {
    * Agrees on the set of members with the other nodes. If no other in-sync member would remain, the
    * failing members stay in the array, and all nodes must wait for them to respond.
    */
-  private Committed agree(ArrayTokenLock.Held held, ArrayControl array, Set<Integer> failing)
+  private Committed agree(ArrayTokenLock.Handle held, ArrayControl array, Set<Integer> failing)
       throws IOException {
     var _ = hold(array, failing, true);
     Optional<Committed> agreed = withTimeout("agreeing on the members", () -> array.agree(failing));
@@ -290,7 +291,7 @@ final class MemberChangeCoordinator {
     if (failing.isEmpty()) {
       throw new IOException("no in-sync member is reachable");
     }
-    holdOthers(held, () -> hold(Change.REGROUPED, 0, Set.of()), _ -> {});
+    pausePeers(held, () -> hold(Change.REGROUPED, 0, Set.of()), _ -> {});
     return agree(held, array, Set.of());
   }
 
@@ -316,50 +317,52 @@ final class MemberChangeCoordinator {
    * @return the final event count of the superblocks
    */
   private long publish(
-      ArrayTokenLock.Held held, Committed first, Task<Optional<Committed>> conclude)
+      ArrayTokenLock.Handle held, Committed first, Task<Optional<Committed>> conclude)
       throws IOException {
-    Committed told = first;
+    Committed latest = first;
     Optional<Committed> next = Optional.of(first);
     while (next.isPresent()) {
-      told = next.get();
-      registry.record(told.inSync());
-      var _ = held.send(new MetadataUpdated(told.events(), told.source()));
+      latest = next.get();
+      inSyncStore.record(latest.inSync());
+      var _ = held.send(new MetadataUpdated(latest.events(), latest.source()));
       next = withTimeout("finalizing a change of the members", conclude);
     }
-    return told.events();
+    return latest.events();
   }
 
   /** Recovers a change of members that a dead node left unfinished, if there is one. */
-  void settleIfInterrupted(ArrayTokenLock.Held held) throws IOException {
-    ReentrantLock alone = held.changing();
-    alone.lock();
+  void recoverInterruptedChange(ArrayTokenLock.Handle held) throws IOException {
+    ReentrantLock changeLock = held.memberChangeLock();
+    changeLock.lock();
     try {
-      settle(held);
+      recoverChangeLocked(held);
     } finally {
-      alone.unlock();
+      changeLock.unlock();
     }
   }
 
-  private void settle(ArrayTokenLock.Held held) throws IOException {
-    if (!held.interrupted()) {
+  private void recoverChangeLocked(ArrayTokenLock.Handle held) throws IOException {
+    if (!held.hasInterruptedChange()) {
       return;
     }
     ArrayControl array =
-        inbox.control().orElseThrow(() -> new IOException("the array is closed on this node"));
-    paths.check(held, Optional.of(array), paths.unreached());
-    boolean settled = false;
+        messageHandler
+            .control()
+            .orElseThrow(() -> new IOException("the array is closed on this node"));
+    pathCheck.check(held, Optional.of(array), pathCheck.unreachableMembers());
+    boolean recovered = false;
     try {
       Set<Integer> lost = new HashSet<>(hold(array, Set.of(), false));
-      holdOthers(
+      pausePeers(
           held,
           () -> hold(Change.REGROUPED, 0, expendable(array, lost)),
-          told -> lost.addAll(ArrayMessageHandler.set(told.failing())));
+          report -> lost.addAll(ArrayMessageHandler.toSet(report.failing())));
       Committed agreed = agree(held, array, expendable(array, lost));
       var _ = held.send(new Resume(publish(held, agreed, array::conclude)));
-      held.settled();
-      settled = true;
+      held.markResolved();
+      recovered = true;
     } finally {
-      if (!settled) {
+      if (!recovered) {
         halt.accept("the unfinished change of a dead node could not be recovered");
       }
       array.resume();

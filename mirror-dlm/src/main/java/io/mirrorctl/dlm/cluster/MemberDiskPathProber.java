@@ -24,32 +24,32 @@ final class MemberDiskPathProber {
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
 
-  private final Duration limit;
+  private final Duration timeout;
   private final Env env;
   private final ConcurrentMap<Integer, CompletableFuture<Reachability>> inFlight =
       new ConcurrentHashMap<>();
 
-  MemberDiskPathProber(Duration limit, Env env) {
-    this.limit = limit;
+  MemberDiskPathProber(Duration timeout, Env env) {
+    this.timeout = timeout;
     this.env = env;
   }
 
   /** Probes a member. The future completes within the time limit. */
-  CompletableFuture<Reachability> reach(ArrayControl array, int number) {
+  CompletableFuture<Reachability> probe(ArrayControl array, int number) {
     CompletableFuture<Reachability> answer =
-        inFlight.computeIfAbsent(number, _ -> begin(array, number)).copy();
-    Future<?> end = env.after(limit, () -> answer.complete(new Reachability.Silent()));
-    return answer.whenComplete((_, _) -> end.cancel(false));
+        inFlight.computeIfAbsent(number, _ -> startProbe(array, number)).copy();
+    Future<?> timeoutTask = env.after(timeout, () -> answer.complete(new Reachability.TimedOut()));
+    return answer.whenComplete((_, _) -> timeoutTask.cancel(false));
   }
 
-  private CompletableFuture<Reachability> begin(ArrayControl array, int number) {
+  private CompletableFuture<Reachability> startProbe(ArrayControl array, int number) {
     var result = new CompletableFuture<Reachability>();
-    long end = env.millis() + limit.toMillis();
+    long deadline = env.millis() + timeout.toMillis();
     env.io()
         .execute(() -> {
           Reachability found;
           try {
-            found = tryUntil(end, array, number);
+            found = tryUntil(deadline, array, number);
           } catch (RuntimeException | Error e) {
             found = new Reachability.Failed("bug: " + e);
           }
@@ -59,25 +59,25 @@ final class MemberDiskPathProber {
     return result;
   }
 
-  private Reachability tryUntil(long end, ArrayControl array, int number) {
-    Duration pause = BACKOFF.first();
+  private Reachability tryUntil(long deadline, ArrayControl array, int number) {
+    Duration delay = BACKOFF.first();
     while (true) {
       try {
         array.probe(number);
-        return new Reachability.Reached(pause.equals(BACKOFF.first()));
+        return new Reachability.Reached(delay.equals(BACKOFF.first()));
       } catch (IOException e) {
         boolean failedForAll = !array.receiving().contains(number);
-        if (failedForAll || env.millis() + pause.toMillis() >= end || !sleep(pause)) {
+        if (failedForAll || env.millis() + delay.toMillis() >= deadline || !sleep(delay)) {
           return new Reachability.Failed(e.getMessage());
         }
-        pause = BACKOFF.after(pause);
+        delay = BACKOFF.after(delay);
       }
     }
   }
 
-  private boolean sleep(Duration pause) {
+  private boolean sleep(Duration delay) {
     try {
-      env.sleep(pause);
+      env.sleep(delay);
       return true;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -90,14 +90,14 @@ final class MemberDiskPathProber {
     /**
      * The member was reached.
      *
-     * @param atOnce whether the first attempt succeeded
+     * @param onFirstAttempt whether the first attempt succeeded
      */
-    record Reached(boolean atOnce) implements Reachability {}
+    record Reached(boolean onFirstAttempt) implements Reachability {}
 
     /** The member, or something on the path to it, failed repeatedly. */
     record Failed(String cause) implements Reachability {}
 
     /** There was no response within the time limit. The last request may still be in flight. */
-    record Silent() implements Reachability {}
+    record TimedOut() implements Reachability {}
   }
 }

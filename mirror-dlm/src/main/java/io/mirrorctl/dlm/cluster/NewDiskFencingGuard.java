@@ -56,7 +56,7 @@ final class NewDiskFencingGuard {
   private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
 
-  private volatile DiskServerNodeFencer fence;
+  private volatile DiskServerNodeFencer fencer;
 
   /**
    * Creates the handler for the incoming disks of one array.
@@ -74,41 +74,41 @@ final class NewDiskFencingGuard {
    * Sets the object that fences dead nodes on the array's disks. Must be called before the first
    * disk is admitted.
    */
-  void fencedBy(DiskServerNodeFencer guard) {
-    fence = guard;
+  void setFencer(DiskServerNodeFencer newFencer) {
+    fencer = newFencer;
   }
 
   /**
    * Wraps a disk so that every access requires a valid lease. Closing the wrapper also removes the
    * disk from the set of disks on which dead nodes are fenced.
    */
-  LeasedDevice leased(BlockDevice disk) {
+  LeasedDevice withLease(BlockDevice disk) {
     return new LeasedDevice(
         disk,
         lease,
         closed -> {
-          if (fence != null) {
-            fence.dismiss(closed);
+          if (fencer != null) {
+            fencer.unregister(closed);
           }
         });
   }
 
   /** An action that adds a disk to the array. When the action returns, the array owns the disk. */
   interface DiskConsumer {
-    void take(LeasedDevice disk) throws IOException;
+    void accept(LeasedDevice disk) throws IOException;
   }
 
   /** Hands a disk over to the array. If the action throws, the disk still belongs to the caller. */
-  void admit(BlockDevice disk, DiskConsumer taker) throws IOException {
-    LeasedDevice leased = leased(disk);
-    fence.admit(leased);
+  void admit(BlockDevice disk, DiskConsumer consumer) throws IOException {
+    LeasedDevice leased = withLease(disk);
+    fencer.registerAndFence(leased);
     boolean taken = false;
     try {
-      taker.take(leased);
+      consumer.accept(leased);
       taken = true;
     } finally {
       if (!taken) {
-        fence.dismiss(leased);
+        fencer.unregister(leased);
       }
     }
   }
@@ -150,28 +150,30 @@ final class NewDiskFencingGuard {
         searches.computeIfAbsent(
             device, _ -> Await.start(env.io(), () -> finder.find(announcement)));
     CompletableFuture<DiskFinder.Result> inTime = search.copy();
-    Future<?> end = env.after(SEARCH_TIMEOUT, () -> inTime.complete(new DiskFinder.NotFound()));
+    Future<?> timeoutTask =
+        env.after(SEARCH_TIMEOUT, () -> inTime.complete(new DiskFinder.NotFound()));
     DiskFinder.Result found;
     try {
-      found = Await.done(inTime, "looking for " + announcement.disk());
+      found = Await.uninterruptibly(inTime, "looking for " + announcement.disk());
     } finally {
-      end.cancel(false);
+      timeoutTask.cancel(false);
       if (search.isCompletedExceptionally()) {
         searches.remove(device, search);
       }
     }
     if (search.isDone()) { // The thread that removes the search from the map owns its result.
       return searches.remove(device, search)
-          ? Await.done(search, "looking for " + announcement.disk())
+          ? Await.uninterruptibly(search, "looking for " + announcement.disk())
           : new DiskFinder.NotFound();
     }
     Future<?> _ =
-        env.after(RESULT_RETENTION, () -> env.ioOrHere().execute(() -> drop(device, search)));
+        env.after(
+            RESULT_RETENTION, () -> env.ioOrHere().execute(() -> discardResult(device, search)));
     return found;
   }
 
   /** Discards the result of a search if the adding node has not asked for it. */
-  private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
+  private void discardResult(UUID device, CompletableFuture<DiskFinder.Result> search) {
     if (searches.remove(device, search)) {
       BackgroundTasks.onSuccess(search, this::close);
     }

@@ -24,7 +24,10 @@ public record PathPolicy(boolean leaves, Duration limit) {
    */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
-  /** The policy that fails a member on all nodes as soon as one node cannot reach it, as Linux md does. */
+  /**
+   * The policy that fails a member on all nodes as soon as one node cannot reach it, as Linux md
+   * does.
+   */
   public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
   /**

@@ -10,44 +10,47 @@ import java.util.TreeSet;
  * over. The counter is updated on the event loop and may be read by any thread.
  */
 final class PendingTakeoverCounter {
-  private final Set<Integer> waiting = new TreeSet<>();
+  private final Set<Integer> pendingSlots = new TreeSet<>();
   private boolean purging;
   private long count;
-  private volatile long answer;
+  private volatile long published;
 
   /** Initializes the counter when this node joins. */
   void start(LockspaceView view) {
-    view.slotsIn(SlotState.NeedsTakeover.class).keySet().forEach(this::began);
+    view.slotsIn(SlotState.NeedsTakeover.class).keySet().forEach(this::onTakeoverNeeded);
   }
 
-  void prep() {
+  void onPurgeStarted() {
     purging = true;
     publish();
   }
 
   /** Records that the slot has started to wait for a takeover. */
-  void began(int slot) {
+  void onTakeoverNeeded(int slot) {
     count++;
-    waiting.add(slot);
+    pendingSlots.add(slot);
     publish();
   }
 
-  void done() {
+  void onPurgeFinished() {
     purging = false;
     publish();
   }
 
-  void freed(int slot) {
-    waiting.remove(slot);
+  void onSlotFreed(int slot) {
+    pendingSlots.remove(slot);
     publish();
   }
 
   private void publish() {
-    answer = purging || !waiting.isEmpty() ? -1 - count : count;
+    published = purging || !pendingSlots.isEmpty() ? -1 - count : count;
   }
 
-  /** Returns the count, encoded as a negative number while a takeover is pending; see {@link io.mirrorctl.core.array.ClusterPort#deaths}. */
-  long answer() {
-    return answer;
+  /**
+   * Returns the count, encoded as a negative number while a takeover is pending; see {@link
+   * io.mirrorctl.core.array.ClusterPort#deaths}.
+   */
+  long value() {
+    return published;
   }
 }

@@ -52,15 +52,15 @@ public final class PostLeaseWriteRegistry {
     }
   }
 
-  synchronized List<PostLeaseWriteRange> of(UUID array) {
+  synchronized List<PostLeaseWriteRange> rangesOf(UUID array) {
     return List.copyOf(byArray.getOrDefault(array, List.of()));
   }
 
   /** Removes the ranges that have been repaired. */
-  synchronized void settled(UUID array, List<PostLeaseWriteRange> done) {
+  synchronized void removeRepaired(UUID array, List<PostLeaseWriteRange> repaired) {
     List<PostLeaseWriteRange> late = byArray.get(array);
     if (late != null) {
-      late.removeAll(done);
+      late.removeAll(repaired);
     }
   }
 }

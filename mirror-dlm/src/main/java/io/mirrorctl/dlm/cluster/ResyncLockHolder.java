@@ -18,10 +18,10 @@ public record ResyncLockHolder(int slot, Work work) {
    * The annotation that a node attaches to the resync lock during a consistency check. Nodes of
    * earlier releases attach no annotation.
    */
-  static final Bytes CHECKS = Bytes.utf8("check");
+  static final Bytes CHECK_NOTE = Bytes.utf8("check");
 
   /** The annotation that a node attaches to the resync lock during the computation of checksums. */
-  static final Bytes FILLS = Bytes.utf8("checksums");
+  static final Bytes CHECKSUM_NOTE = Bytes.utf8("checksums");
 
   /** The kind of work that a node does while it holds the resync lock. */
   public enum Work {
@@ -38,16 +38,17 @@ public record ResyncLockHolder(int slot, Work work) {
    *
    * @param table a lock table that contains {@link ClusterResyncPermitIssuer#RESOURCE}
    */
-  static Optional<ResyncLockHolder> in(LockTable table) {
+  static Optional<ResyncLockHolder> findIn(LockTable table) {
     return table.resources().stream()
         .filter(lock -> lock.name().equals(ClusterResyncPermitIssuer.RESOURCE))
         .flatMap(lock ->
-            inTurns(lock).map(owner -> new ResyncLockHolder(owner.slot(), work(lock, owner))))
+            holdersThenWaiters(lock)
+                .map(owner -> new ResyncLockHolder(owner.slot(), work(lock, owner))))
         .sorted(Comparator.comparing(copier -> copier.work() == Work.FILL))
         .findFirst();
   }
 
-  private static Stream<LockOwner> inTurns(LockTable.Resource lock) {
+  private static Stream<LockOwner> holdersThenWaiters(LockTable.Resource lock) {
     return Stream.concat(
         lock.held().stream().filter(held -> held.mode() == LockMode.PW).map(LockTable.Held::owner),
         lock.waiting().stream()
@@ -67,6 +68,8 @@ public record ResyncLockHolder(int slot, Work work) {
             .map(LockTable.Held::note)
             .findFirst()
             .orElse(Bytes.EMPTY);
-    return note.equals(FILLS) ? Work.FILL : note.equals(CHECKS) ? Work.CHECK : Work.COPY;
+    return note.equals(CHECKSUM_NOTE)
+        ? Work.FILL
+        : note.equals(CHECK_NOTE) ? Work.CHECK : Work.COPY;
   }
 }

@@ -20,19 +20,19 @@ import java.util.concurrent.RejectedExecutionException;
 final class StorageFenceAgent implements FenceAgent {
   private static final System.Logger LOG = DlmLogger.of(StorageFenceAgent.class);
 
-  private final Collection<DiskServerNodeFencer> arrays;
+  private final Collection<DiskServerNodeFencer> fencers;
   private final FenceAgent agent;
   private final Executor io;
 
   /**
    * Creates the agent.
    *
-   * @param arrays the arrays that this node has in use; the collection is read on each call and may
-   *     change concurrently
+   * @param fencers the arrays that this node has in use; the collection is read on each call and
+   *     may change concurrently
    * @param agent the agent that is called once all disks have confirmed the fence
    */
-  StorageFenceAgent(Collection<DiskServerNodeFencer> arrays, FenceAgent agent, Executor io) {
-    this.arrays = arrays;
+  StorageFenceAgent(Collection<DiskServerNodeFencer> fencers, FenceAgent agent, Executor io) {
+    this.fencers = fencers;
     this.agent = agent;
     this.io = io;
   }
@@ -56,7 +56,7 @@ final class StorageFenceAgent implements FenceAgent {
    * connections, this node either fences the dead node or records the fence as pending. Returns
    * immediately.
    */
-  void died(Incarnation victim) {
+  void onNodeDown(Incarnation victim) {
     try {
       io.execute(() -> {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
@@ -73,9 +73,9 @@ final class StorageFenceAgent implements FenceAgent {
 
   private Answer fenceAtDisks(Incarnation victim) {
     Answer answer = new Answer.Fenced();
-    for (DiskServerNodeFencer array : arrays) {
+    for (DiskServerNodeFencer fencer : fencers) {
       try {
-        array.fence(victim);
+        fencer.fence(victim);
       } catch (IOException e) {
         LOG.log(Level.WARNING, "{0} is not fenced yet: {1}", victim, e.getMessage());
         answer = new Answer.NotYet(e.getMessage());

@@ -16,58 +16,59 @@ import java.util.function.Consumer;
  * LockOperationBatch}, a sequence of lock operations.
  */
 final class ActiveLockBatches {
-  private final DefaultLockspace member;
-  private final Set<LockOperationBatch> runs = new LinkedHashSet<>();
+  private final DefaultLockspace lockspace;
+  private final Set<LockOperationBatch> batches = new LinkedHashSet<>();
   private Optional<Runnable> whenIdle = Optional.empty();
-  private long requests;
+  private long lastRequestId;
 
-  ActiveLockBatches(DefaultLockspace member) {
-    this.member = member;
+  ActiveLockBatches(DefaultLockspace lockspace) {
+    this.lockspace = lockspace;
   }
 
   /**
    * Starts executing the given steps as one batch of lock operations. Any thread may call this
    * method.
    */
-  CompletableFuture<RunOutcome> ask(List<Step> steps) {
-    return ask(List.copyOf(steps), false);
+  CompletableFuture<RunOutcome> submit(List<Step> steps) {
+    return submit(List.copyOf(steps), false);
   }
 
   /**
    * Starts a batch of lock operations for a single lock. When the lock is later released, this node
    * may cache it.
    */
-  CompletableFuture<RunOutcome> ask(DefaultLock lock, LockRequest request) {
-    return ask(List.of(new Step(lock, request)), true);
+  CompletableFuture<RunOutcome> submit(DefaultLock lock, LockRequest request) {
+    return submit(List.of(new Step(lock, request)), true);
   }
 
-  private CompletableFuture<RunOutcome> ask(List<Step> steps, boolean mayKeep) {
-    Optional<LockOutcome> over = member.over();
-    if (over.isPresent()) {
+  private CompletableFuture<RunOutcome> submit(List<Step> steps, boolean cacheable) {
+    Optional<LockOutcome> terminal = lockspace.terminalOutcome();
+    if (terminal.isPresent()) {
       // Complete the request here, because the event loop may already be closed.
-      return ended(over.get());
+      return ended(terminal.get());
     }
     CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
-    eachLock(steps, CachedExclusiveLockGrant::leave);
-    member.onLoop(() -> {
-      eachLock(steps, CachedExclusiveLockGrant::arrived);
-      Optional<RuntimeException> wrong =
-          member.over().isEmpty() ? validationError(steps) : Optional.empty();
-      if (wrong.isPresent()) {
-        outcome.completeExceptionally(wrong.get());
+    eachLock(steps, CachedExclusiveLockGrant::beginBypass);
+    lockspace.onLoop(() -> {
+      eachLock(steps, CachedExclusiveLockGrant::endBypass);
+      Optional<RuntimeException> error =
+          lockspace.terminalOutcome().isEmpty() ? validationError(steps) : Optional.empty();
+      if (error.isPresent()) {
+        outcome.completeExceptionally(error.get());
         return;
       }
-      List<LockOperationBatch.Work> works = new ArrayList<>();
+      List<LockOperationBatch.Operation> operations = new ArrayList<>();
       for (Step step : steps) {
         DefaultLock lock = (DefaultLock) step.lock();
-        works.add(
-            new LockOperationBatch.Work(
+        operations.add(
+            new LockOperationBatch.Operation(
                 lock,
                 new LockRecordOperation.Acquire(step.request()),
-                number(
-                    step.request(), mayKeep && member.keptLocks().mayKeep(lock, step.request()))));
+                flaggedRequestId(
+                    step.request(),
+                    cacheable && lockspace.lockCache().isCacheable(lock, step.request()))));
       }
-      BackgroundTasks.onSuccess(begin(works), outcome::complete);
+      BackgroundTasks.onSuccess(begin(operations), outcome::complete);
     });
     return outcome;
   }
@@ -75,39 +76,39 @@ final class ActiveLockBatches {
   private static void eachLock(List<Step> steps, Consumer<CachedExclusiveLockGrant> action) {
     for (Step step : steps) {
       if (step.lock() instanceof DefaultLock lock) {
-        action.accept(lock.kept());
+        action.accept(lock.cachedGrant());
       }
     }
   }
 
-  private long number(LockRequest request, boolean mayKeep) {
-    long number = next();
-    number = mayKeep ? LockRequestIdFlags.mayBeKept(number) : number;
-    return request.noQueue() ? LockRequestIdFlags.doesNotWait(number) : number;
+  private long flaggedRequestId(LockRequest request, boolean cacheable) {
+    long number = nextRequestId();
+    number = cacheable ? LockRequestIdFlags.withCacheableFlag(number) : number;
+    return request.noQueue() ? LockRequestIdFlags.withNoWaitFlag(number) : number;
   }
 
   /** Returns the ID for a new request. */
-  long next() {
-    return ++requests;
+  long nextRequestId() {
+    return ++lastRequestId;
   }
 
-  CompletableFuture<RunOutcome> begin(List<LockOperationBatch.Work> works) {
-    Optional<LockOutcome> over = member.over();
-    if (over.isPresent()) {
-      return ended(over.get());
+  CompletableFuture<RunOutcome> begin(List<LockOperationBatch.Operation> operations) {
+    Optional<LockOutcome> terminal = lockspace.terminalOutcome();
+    if (terminal.isPresent()) {
+      return ended(terminal.get());
     }
-    LockOperationBatch run = new LockOperationBatch(member, works);
-    runs.add(run);
-    run.start();
-    return run.outcome();
+    LockOperationBatch batch = new LockOperationBatch(lockspace, operations);
+    batches.add(batch);
+    batch.start();
+    return batch.outcome();
   }
 
-  private static CompletableFuture<RunOutcome> ended(LockOutcome with) {
-    return CompletableFuture.completedFuture(new RunOutcome(List.of(), with));
+  private static CompletableFuture<RunOutcome> ended(LockOutcome outcome) {
+    return CompletableFuture.completedFuture(new RunOutcome(List.of(), outcome));
   }
 
-  void ended(LockOperationBatch run) {
-    runs.remove(run);
+  void ended(LockOperationBatch batch) {
+    batches.remove(batch);
     continueIfIdle();
   }
 
@@ -115,23 +116,23 @@ final class ActiveLockBatches {
    * Ends each batch of lock operations as soon as its current commit has completed. The {@code
    * then} callback runs after the last batch has ended.
    */
-  void abandon(LockOutcome with, Runnable then) {
-    List.copyOf(runs).forEach(run -> run.abandon(with));
+  void abandonAll(LockOutcome outcome, Runnable then) {
+    List.copyOf(batches).forEach(batch -> batch.abandon(outcome));
     whenIdle = Optional.of(then);
     continueIfIdle();
   }
 
   private void continueIfIdle() {
-    if (runs.isEmpty() && whenIdle.isPresent()) {
+    if (batches.isEmpty() && whenIdle.isPresent()) {
       Runnable next = whenIdle.get();
       whenIdle = Optional.empty();
-      member.loop().execute(() -> member.guarded(next));
+      lockspace.loop().execute(() -> lockspace.runUnlessEnded(next));
     }
   }
 
   /** Ends all batches of lock operations immediately. */
-  void end(LockOutcome with) {
-    List.copyOf(runs).forEach(run -> run.end(with));
+  void endAll(LockOutcome outcome) {
+    List.copyOf(batches).forEach(batch -> batch.end(outcome));
   }
 
   /** Returns the first validation error in the steps, if any. */
@@ -139,9 +140,9 @@ final class ActiveLockBatches {
     Map<Lock, Optional<LockMode>> held = new HashMap<>();
     for (Step step : steps) {
       Optional<LockMode> before = held.getOrDefault(step.lock(), held(step.lock()));
-      Optional<RuntimeException> wrong = validationError(step, before);
-      if (wrong.isPresent()) {
-        return wrong;
+      Optional<RuntimeException> error = validationError(step, before);
+      if (error.isPresent()) {
+        return error;
       }
       held.put(step.lock(), Optional.of(step.request().mode()));
     }
@@ -157,10 +158,10 @@ final class ActiveLockBatches {
 
   private Optional<RuntimeException> validationError(Step step, Optional<LockMode> before) {
     String resource = step.lock().resource();
-    if (!(step.lock() instanceof DefaultLock lock) || !lock.isOf(member)) {
+    if (!(step.lock() instanceof DefaultLock lock) || !lock.belongsTo(lockspace)) {
       return Optional.of(
           new IllegalArgumentException(
-              "lock %s does not belong to lockspace %s".formatted(resource, member.name())));
+              "lock %s does not belong to lockspace %s".formatted(resource, lockspace.name())));
     }
     if (lock.isClosed()) {
       return Optional.of(new IllegalStateException("lock %s was unlocked".formatted(resource)));
@@ -171,7 +172,7 @@ final class ActiveLockBatches {
     }
     LockMode mode = step.request().mode();
     if (step.request().value().isPresent()
-        && before.filter(from -> LockGrantRules.writes(from, mode)).isEmpty()) {
+        && before.filter(from -> LockGrantRules.writesValueBlock(from, mode)).isEmpty()) {
       return Optional.of(
           new IllegalArgumentException(
               "lock %s: a conversion from %s to %s cannot write the value block"

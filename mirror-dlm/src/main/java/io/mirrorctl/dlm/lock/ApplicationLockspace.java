@@ -11,24 +11,25 @@ import java.util.concurrent.CompletableFuture;
  * withdrawn when its future is cancelled or times out.
  */
 public final class ApplicationLockspace implements Lockspace {
-  private final DefaultLockspace member;
+  private final DefaultLockspace delegate;
   private final CallbackExecutor callbacks;
 
   /** Wraps a lockspace that {@link Lockspace#join} returned. */
   public ApplicationLockspace(Lockspace joined, CallbackExecutor callbacks) {
-    this.member = (DefaultLockspace) joined;
+    this.delegate = (DefaultLockspace) joined;
     this.callbacks = callbacks;
   }
 
   @Override
   public Lock lock(String resource) {
-    return new CallbackDispatchingLock(member, (DefaultLock) member.lock(resource), callbacks);
+    return new CallbackDispatchingLock(delegate, (DefaultLock) delegate.lock(resource), callbacks);
   }
 
   @Override
   public Lock lock(String resource, BlockingCallback blocking) {
-    Lock lock = member.lock(resource, wanted -> callbacks.execute(() -> blocking.blocking(wanted)));
-    return new CallbackDispatchingLock(member, (DefaultLock) lock, callbacks);
+    Lock lock =
+        delegate.lock(resource, wanted -> callbacks.execute(() -> blocking.blocking(wanted)));
+    return new CallbackDispatchingLock(delegate, (DefaultLock) lock, callbacks);
   }
 
   @Override
@@ -40,77 +41,77 @@ public final class ApplicationLockspace implements Lockspace {
                     ? new Step(lock.internal(), step.request())
                     : step)
             .toList();
-    return new WithdrawableLockRequest<>(member.loop(), steps, () -> member.run(unwrapped))
+    return new WithdrawableLockRequest<>(delegate.loop(), steps, () -> delegate.run(unwrapped))
         .submit(callbacks);
   }
 
   @Override
   public String name() {
-    return member.name();
+    return delegate.name();
   }
 
   @Override
   public int slot() {
-    return member.slot();
+    return delegate.slot();
   }
 
   @Override
   public boolean isOver() {
-    return member.isOver();
+    return delegate.isOver();
   }
 
   @Override
   public LockspaceView view() {
-    return member.view();
+    return delegate.view();
   }
 
   @Override
   public CompletableFuture<Void> catchUp() {
-    return callbacks.relay(member.catchUp());
+    return callbacks.relay(delegate.catchUp());
   }
 
   @Override
   public CompletableFuture<LeaveOutcome> leave(Leaving how) {
-    return callbacks.relay(member.leave(how));
+    return callbacks.relay(delegate.leave(how));
   }
 
   @Override
   public CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed) {
-    return callbacks.relay(member.takenOver(slot, generation, zeroed));
+    return callbacks.relay(delegate.takenOver(slot, generation, zeroed));
   }
 
   @Override
   public CompletableFuture<Boolean> agree(String parameter, Optional<String> text) {
-    return callbacks.relay(member.agree(parameter, text));
+    return callbacks.relay(delegate.agree(parameter, text));
   }
 
   @Override
   public CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
-    return callbacks.relay(member.redefine(parameter, text));
+    return callbacks.relay(delegate.redefine(parameter, text));
   }
 
   @Override
   public void removeUnused() {
-    member.removeUnused();
+    delegate.removeUnused();
   }
 
   @Override
   public void keepLocks() {
-    member.keepLocks();
+    delegate.keepLocks();
   }
 
   @Override
   public void nodesGone() {
-    member.nodesGone();
+    delegate.nodesGone();
   }
 
   @Override
   public CompletableFuture<LockTable> table() {
-    return callbacks.relay(member.table());
+    return callbacks.relay(delegate.table());
   }
 
   @Override
   public CompletableFuture<LockTable> table(String resource) {
-    return callbacks.relay(member.table(resource));
+    return callbacks.relay(delegate.table(resource));
   }
 }

@@ -14,33 +14,34 @@ final class BinaryRecordReader {
     in = bytes.buffer().order(ByteOrder.LITTLE_ENDIAN);
   }
 
-  private void need(String field, int bytes) throws MalformedRecordException {
+  private void requireBytes(String field, int bytes) throws MalformedRecordException {
     if (in.remaining() < bytes) {
       throw new MalformedRecordException(field, bytes + " bytes", in.remaining() + ", the end");
     }
   }
 
   int u8(String field) throws MalformedRecordException {
-    need(field, 1);
+    requireBytes(field, 1);
     return Byte.toUnsignedInt(in.get());
   }
 
   int u16(String field) throws MalformedRecordException {
-    need(field, 2);
+    requireBytes(field, 2);
     return Short.toUnsignedInt(in.getShort());
   }
 
   /** Reads an unsigned byte in the range 0 to {@code limit}. */
   int u8(String field, int limit) throws MalformedRecordException {
-    return within(field, u8(field), limit);
+    return checkAtMost(field, u8(field), limit);
   }
 
   /** Reads an unsigned 16-bit number in the range 0 to {@code limit}. */
   int u16(String field, int limit) throws MalformedRecordException {
-    return within(field, u16(field), limit);
+    return checkAtMost(field, u16(field), limit);
   }
 
-  private static int within(String field, int value, int limit) throws MalformedRecordException {
+  private static int checkAtMost(String field, int value, int limit)
+      throws MalformedRecordException {
     if (value > limit) {
       throw new MalformedRecordException(field, "at most " + limit, value);
     }
@@ -48,7 +49,7 @@ final class BinaryRecordReader {
   }
 
   int u31(String field) throws MalformedRecordException {
-    need(field, 4);
+    requireBytes(field, 4);
     int value = in.getInt();
     if (value < 0) {
       throw new MalformedRecordException(field, "below 2^31", Integer.toUnsignedString(value));
@@ -57,7 +58,7 @@ final class BinaryRecordReader {
   }
 
   long u63(String field) throws MalformedRecordException {
-    need(field, 8);
+    requireBytes(field, 8);
     long value = in.getLong();
     if (value < 0) {
       throw new MalformedRecordException(field, "below 2^63", Long.toUnsignedString(value));
@@ -66,7 +67,7 @@ final class BinaryRecordReader {
   }
 
   Bytes bytes(String field, int size) throws MalformedRecordException {
-    need(field, size);
+    requireBytes(field, size);
     byte[] content = new byte[size];
     in.get(content);
     return Bytes.of(content);
@@ -88,7 +89,7 @@ final class BinaryRecordReader {
     }
   }
 
-  void end() throws MalformedRecordException {
+  void expectEnd() throws MalformedRecordException {
     if (in.hasRemaining()) {
       throw new MalformedRecordException("the end", "here", in.remaining() + " bytes away");
     }

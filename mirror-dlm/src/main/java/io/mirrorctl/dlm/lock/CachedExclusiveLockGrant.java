@@ -11,9 +11,9 @@ import java.util.Optional;
  * EX and that no node is waiting. While the cache is open, any thread may acquire and release the
  * lock without accessing the store. To the other nodes, the lock appears to be held continuously.
  *
- * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
- * methods run on the event loop. Threads other than the event loop can change the lock's mode only
- * while the cache is open.
+ * <p>Threading: any thread may call {@link #convert}, {@link #beginBypass} and {@link #isIdle}. The
+ * other methods run on the event loop. Threads other than the event loop can change the lock's mode
+ * only while the cache is open.
  */
 final class CachedExclusiveLockGrant {
   /**
@@ -23,18 +23,18 @@ final class CachedExclusiveLockGrant {
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
   /** A placeholder for "no version", which never equals a real version of a lock record. */
-  private static final long NEVER = Long.MIN_VALUE;
+  private static final long NO_VERSION = Long.MIN_VALUE;
 
   private final DefaultLock lock;
 
   /** The ID of the request that last obtained the lock. */
-  private long request;
+  private long requestId;
 
   /**
    * The version of the lock record just after this node released its exclusive (EX) lock. The field
    * {@code releasedMillis} holds the time of the release.
    */
-  private long releasedVersion = NEVER;
+  private long releasedVersion = NO_VERSION;
 
   private long releasedMillis;
 
@@ -42,21 +42,21 @@ final class CachedExclusiveLockGrant {
    * The version that the lock record had just after this node last obtained the lock or gave up a
    * cached grant.
    */
-  private long version = NEVER;
+  private long version = NO_VERSION;
 
   /**
    * The version of the lock record after this node's last commit. This field holds no version if
    * that commit was not confirmed, or if it granted the lock to another node.
    */
-  private long written = NEVER;
+  private long writtenVersion = NO_VERSION;
 
-  private boolean again;
+  private boolean reacquired;
 
   private boolean open;
-  private int left;
-  private long number;
-  private long seen;
-  private long lastNumber;
+  private int pendingBypasses;
+  private long grantNumber;
+  private long numberAtIdleCheck;
+  private long maxGrantNumber;
   private long generation;
   private ValueBlock value = ValueBlock.ZERO;
 
@@ -68,23 +68,23 @@ final class CachedExclusiveLockGrant {
    * Acquires or releases the lock locally. Returns empty if the request requires a change of the
    * stored lock record.
    */
-  synchronized Optional<Grant> convert(LockRequest asked) {
-    if (!open || !isPlain(asked) || number >= lastNumber || !lock.hasLease()) {
+  synchronized Optional<Grant> convert(LockRequest conversion) {
+    if (!open || !isPlain(conversion) || grantNumber >= maxGrantNumber || !lock.hasLease()) {
       return Optional.empty();
     }
-    LockMode mode = asked.mode();
+    LockMode mode = conversion.mode();
     Optional<LockMode> held = lock.mode();
-    boolean takes = mode == LockMode.EX && held.equals(Optional.of(LockMode.NL));
-    boolean givesUp = mode == LockMode.NL && held.equals(Optional.of(LockMode.EX));
-    if (!takes && !givesUp) {
+    boolean acquires = mode == LockMode.EX && held.equals(Optional.of(LockMode.NL));
+    boolean releases = mode == LockMode.NL && held.equals(Optional.of(LockMode.EX));
+    if (!acquires && !releases) {
       return Optional.empty();
     }
-    lock.uses(mode);
-    return Optional.of(new Grant(mode, value, generation, ++number, Map.of()));
+    lock.setLocalMode(mode);
+    return Optional.of(new Grant(mode, value, generation, ++grantNumber, Map.of()));
   }
 
-  private static boolean isPlain(LockRequest asked) {
-    return asked.value().isEmpty() && asked.note().size() == 0;
+  private static boolean isPlain(LockRequest conversion) {
+    return conversion.value().isEmpty() && conversion.note().size() == 0;
   }
 
   /**
@@ -92,17 +92,17 @@ final class CachedExclusiveLockGrant {
    * in the store. The lock cannot be converted locally until that next request has reached the
    * event loop.
    */
-  synchronized void leave() {
-    left++;
+  synchronized void beginBypass() {
+    pendingBypasses++;
     open = false;
   }
 
   /**
    * Records that a lock request has reached the event loop. Each call must match an earlier call to
-   * {@link #leave}.
+   * {@link #beginBypass}.
    */
-  synchronized void arrived() {
-    left--;
+  synchronized void endBypass() {
+    pendingBypasses--;
   }
 
   synchronized void close() {
@@ -117,70 +117,72 @@ final class CachedExclusiveLockGrant {
    *     have higher numbers
    * @return whether any grant numbers remain for local grants
    */
-  synchronized boolean open(long last, long ofGeneration, ValueBlock shown) {
-    lastNumber = last;
+  synchronized boolean open(long last, long ofGeneration, ValueBlock currentValue) {
+    maxGrantNumber = last;
     generation = ofGeneration;
-    value = shown;
-    open = left == 0 && number < last;
-    return number < last;
+    value = currentValue;
+    open = pendingBypasses == 0 && grantNumber < last;
+    return grantNumber < last;
   }
 
   /** Returns whether the lock has not been used since this method was last called. */
   synchronized boolean isIdle() {
-    boolean used = number != seen || !lock.mode().equals(Optional.of(LockMode.NL));
-    seen = number;
+    boolean used =
+        grantNumber != numberAtIdleCheck || !lock.mode().equals(Optional.of(LockMode.NL));
+    numberAtIdleCheck = grantNumber;
     return !used;
   }
 
   /**
    * Records that a lock request was granted, just before the requester is notified.
    *
-   * @param now the version of the lock record
+   * @param recordVersion the version of the lock record
    * @return the grant to report. If no other node has changed the record since this node's last
    *     grant, the new grant number is the previous number plus one. Local grants may use the
    *     unused numbers up to the grant number in the lock record
    */
-  synchronized Grant granted(long by, Grant grant, int now) {
-    boolean byThisNode = now == written;
-    boolean goesOn = byThisNode && now - 1 == version && number < grant.version();
-    request = by;
-    version = byThisNode ? now : NEVER;
-    number = goesOn ? number + 1 : grant.version();
-    return new Grant(grant.mode(), grant.value(), grant.generation(), number, grant.notes());
+  synchronized Grant onGranted(long grantedRequestId, Grant grant, int recordVersion) {
+    boolean byThisNode = recordVersion == writtenVersion;
+    boolean consecutive =
+        byThisNode && recordVersion - 1 == version && grantNumber < grant.version();
+    requestId = grantedRequestId;
+    version = byThisNode ? recordVersion : NO_VERSION;
+    grantNumber = consecutive ? grantNumber + 1 : grant.version();
+    return new Grant(grant.mode(), grant.value(), grant.generation(), grantNumber, grant.notes());
   }
 
   /**
    * Returns whether the lock record contains this owner's exclusive (EX) grant, with the flag that
    * allows caching.
    */
-  boolean isIn(LockRecord record) {
+  boolean isRecordedIn(LockRecord record) {
     return record
-        .of(lock.owner())
-        .filter(entry -> entry.request() == request && LockRequestIdFlags.mayBeUnused(entry))
+        .entryOf(lock.owner())
+        .filter(entry -> entry.request() == requestId && LockRequestIdFlags.mayBeCached(entry))
         .isPresent();
   }
 
   /** Updates the cached state after this node has committed a change to the lock record. */
-  void wrote(LockRecord before, LockRecord after, int made) {
+  void onCommitted(LockRecord before, LockRecord after, int newVersion) {
     boolean held = isExclusive(before);
     boolean holds = isExclusive(after);
-    written = isAlone(after) ? made : NEVER;
-    again = holds && (held ? again : isWithinReuseWindow(made - 1));
+    writtenVersion = hasNoOtherHolder(after) ? newVersion : NO_VERSION;
+    reacquired = holds && (held ? reacquired : isWithinReuseWindow(newVersion - 1));
     if (held && !holds) {
-      releasedVersion = made;
+      releasedVersion = newVersion;
       releasedMillis = lock.millis();
     }
   }
 
   private boolean isExclusive(LockRecord record) {
     return record
-        .of(lock.owner())
+        .entryOf(lock.owner())
         .filter(entry -> entry.state().equals(new State.Granted(LockMode.EX)))
         .isPresent();
   }
 
   /** Returns whether no other node holds the lock in a mode stronger than NL. */
-  private boolean isAlone(LockRecord record) {
+  private boolean hasNoOtherHolder(LockRecord record) {
     return record.entries().stream()
         .filter(entry -> !entry.owner().equals(lock.owner()))
         .allMatch(entry -> entry.state().heldMode().orElse(LockMode.NL) == LockMode.NL);
@@ -195,22 +197,23 @@ final class CachedExclusiveLockGrant {
    * holder in between. The result applies to the current or pending acquisition.
    */
   boolean isReacquired() {
-    return again;
+    return reacquired;
   }
 
   /**
-   * Returns whether an exclusive (EX) grant now would count as a quick reacquisition; see {@link #isReacquired}.
+   * Returns whether an exclusive (EX) grant now would count as a quick reacquisition; see {@link
+   * #isReacquired}.
    */
-  boolean wouldBeReacquired(LockRecord record, int now) {
-    return isExclusive(record) ? again : isWithinReuseWindow(now);
+  boolean wouldBeReacquired(LockRecord record, int recordVersion) {
+    return isExclusive(record) ? reacquired : isWithinReuseWindow(recordVersion);
   }
 
   /**
    * Records that this node no longer has a cached grant, because its last commit either released
    * the lock or marked it as in use.
    */
-  void recordReturned() {
-    releasedVersion = NEVER;
-    version = written;
+  void onEvicted() {
+    releasedVersion = NO_VERSION;
+    version = writtenVersion;
   }
 }

@@ -15,9 +15,9 @@ import java.util.concurrent.CompletableFuture;
 /**
  * This node's cached copy of one store entry. The cache also tracks whether the copy may be stale.
  * By counting change notifications, the cache knows the minimum version that the stored entry has
- * reached. The copy is stale if it is older than that version. This node
- * need not reread the entry after its own commits, because it knows which versions they produce. If
- * an entry is deleted and recreated, its version starts again at 0; see {@link LockRecordCleaner}.
+ * reached. The copy is stale if it is older than that version. This node need not reread the entry
+ * after its own commits, because it knows which versions they produce. If an entry is deleted and
+ * recreated, its version starts again at 0; see {@link LockRecordCleaner}.
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */
@@ -28,15 +28,15 @@ final class CachedStoreEntry<T> {
     T decode(Bytes bytes) throws MalformedRecordException;
   }
 
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final String path;
   private final Decoder<T> decoder;
-  private final T none;
-  private final List<Runnable> waiting = new ArrayList<>();
+  private final T defaultContent;
+  private final List<Runnable> readCallbacks = new ArrayList<>();
   private T content;
   private boolean wasRead;
   private int version = ABSENT;
-  private int atLeast = ABSENT;
+  private int minVersion = ABSENT;
   private int invalidations;
   private int invalidationsRead;
   private int writes;
@@ -45,21 +45,21 @@ final class CachedStoreEntry<T> {
   /**
    * Creates an empty cache for an entry.
    *
-   * @param none the content that is assumed while the entry does not exist
+   * @param defaultContent the content that is assumed while the entry does not exist
    */
-  CachedStoreEntry(DefaultLockspace member, String path, Decoder<T> decoder, T none) {
-    this.member = member;
+  CachedStoreEntry(DefaultLockspace lockspace, String path, Decoder<T> decoder, T defaultContent) {
+    this.lockspace = lockspace;
     this.path = path;
     this.decoder = decoder;
-    this.none = none;
-    this.content = none;
+    this.defaultContent = defaultContent;
+    this.content = defaultContent;
   }
 
   /**
    * Reads an entry once. Fails with a {@link StoreException} on an error, or if the entry is
    * malformed.
    */
-  static <T> CompletableFuture<Optional<T>> once(Store store, String path, Decoder<T> decoder) {
+  static <T> CompletableFuture<Optional<T>> readOnce(Store store, String path, Decoder<T> decoder) {
     return store
         .read(path)
         .thenCompose(entry -> {
@@ -90,7 +90,7 @@ final class CachedStoreEntry<T> {
   boolean isFresh() {
     return wasRead
         && invalidationsRead == invalidations
-        && !EntryVersionArithmetic.isBefore(version, atLeast);
+        && !EntryVersionArithmetic.isBefore(version, minVersion);
   }
 
   boolean wasRead() {
@@ -98,10 +98,10 @@ final class CachedStoreEntry<T> {
   }
 
   /** Records that a change was reported. */
-  void changed() {
-    atLeast =
+  void onChanged() {
+    minVersion =
         EntryVersionArithmetic.next(
-            EntryVersionArithmetic.isBefore(atLeast, version) ? version : atLeast);
+            EntryVersionArithmetic.isBefore(minVersion, version) ? version : minVersion);
   }
 
   /** Marks the copy as stale, because changes may have been missed. */
@@ -110,7 +110,7 @@ final class CachedStoreEntry<T> {
   }
 
   /** Updates the cache with the content that this node has just committed. */
-  void wrote(T next) {
+  void onCommitted(T next) {
     writes++;
     content = next;
     version = EntryVersionArithmetic.next(version);
@@ -122,7 +122,7 @@ final class CachedStoreEntry<T> {
    * Returns the operation that writes the given data, provided that the entry is still at the
    * cached version.
    */
-  StoreOp write(Bytes data) {
+  StoreOp writeOp(Bytes data) {
     return version == ABSENT
         ? new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT)
         : new StoreOp.Put(path, data, version);
@@ -130,7 +130,7 @@ final class CachedStoreEntry<T> {
 
   /** Rereads the entry, and then runs the continuation. */
   void read(Runnable then) {
-    waiting.add(then);
+    readCallbacks.add(then);
     if (!reading) {
       reading = true;
       read(true);
@@ -138,35 +138,35 @@ final class CachedStoreEntry<T> {
   }
 
   private void read(boolean mayRepeat) {
-    int doubtsBefore = invalidations;
+    int invalidationsBefore = invalidations;
     int writesBefore = writes;
-    member.onResult(
-        member.store().read(path),
+    lockspace.onResult(
+        lockspace.store().read(path),
         entry -> {
-          take(entry, writes != writesBefore);
-          invalidationsRead = Math.max(invalidationsRead, doubtsBefore);
+          applyRead(entry, writes != writesBefore);
+          invalidationsRead = Math.max(invalidationsRead, invalidationsBefore);
           if (invalidationsRead != invalidations
-              || (EntryVersionArithmetic.isBefore(version, atLeast) && mayRepeat)) {
+              || (EntryVersionArithmetic.isBefore(version, minVersion) && mayRepeat)) {
             read(invalidationsRead != invalidations);
           } else {
-            atLeast = version;
+            minVersion = version;
             reading = false;
-            List<Runnable> ready = List.copyOf(waiting);
-            waiting.clear();
+            List<Runnable> ready = List.copyOf(readCallbacks);
+            readCallbacks.clear();
             ready.forEach(Runnable::run);
           }
         });
   }
 
-  private void take(Optional<StoreEntry> entry, boolean mayBeOlder) {
+  private void applyRead(Optional<StoreEntry> entry, boolean mayBeOlder) {
     int found = entry.map(StoreEntry::version).orElse(ABSENT);
     if (mayBeOlder && EntryVersionArithmetic.isBefore(found, version)) {
       return;
     }
     try {
-      content = entry.isPresent() ? decoder.decode(entry.get().data()) : none;
+      content = entry.isPresent() ? decoder.decode(entry.get().data()) : defaultContent;
     } catch (MalformedRecordException e) {
-      member.halt(
+      lockspace.halt(
           "%s, version %d: %s; it was written by another program or another version of this one"
               .formatted(path, found, e.getMessage()));
       return;

@@ -7,15 +7,19 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** The wrapper through which an application uses a lock of an {@link ApplicationLockspace}. It runs callbacks outside the event loop. */
+/**
+ * The wrapper through which an application uses a lock of an {@link ApplicationLockspace}. It runs
+ * callbacks outside the event loop.
+ */
 final class CallbackDispatchingLock implements Lock {
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final DefaultLock lock;
   private final CallbackExecutor callbacks;
   private CompletableFuture<?> ready = CompletableFuture.completedFuture(null);
 
-  CallbackDispatchingLock(DefaultLockspace member, DefaultLock lock, CallbackExecutor callbacks) {
-    this.member = member;
+  CallbackDispatchingLock(
+      DefaultLockspace lockspace, DefaultLock lock, CallbackExecutor callbacks) {
+    this.lockspace = lockspace;
     this.lock = lock;
     this.callbacks = callbacks;
   }
@@ -29,7 +33,7 @@ final class CallbackDispatchingLock implements Lock {
    * earlier requests have been submitted, and any abandoned ones have been withdrawn.
    */
   synchronized CompletableFuture<?> ready() {
-    return member.isEnded() ? CompletableFuture.completedFuture(null) : ready;
+    return lockspace.isEnded() ? CompletableFuture.completedFuture(null) : ready;
   }
 
   /**
@@ -53,7 +57,7 @@ final class CallbackDispatchingLock implements Lock {
   @Override
   public CompletableFuture<LockOutcome> convert(LockRequest request) {
     return new WithdrawableLockRequest<>(
-            member.loop(), List.of(new Step(this, request)), () -> lock.convert(request))
+            lockspace.loop(), List.of(new Step(this, request)), () -> lock.convert(request))
         .submit(callbacks);
   }
 

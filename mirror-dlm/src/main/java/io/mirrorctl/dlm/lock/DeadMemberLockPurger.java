@@ -21,77 +21,77 @@ import java.util.Set;
  * idempotent.
  */
 final class DeadMemberLockPurger {
-  private static final int BATCH = 32;
+  private static final int BATCH_SIZE = 32;
   private static final Duration TAKEOVER_DELAY = Duration.ofMillis(500);
   private static final Duration TAKEOVER_DELAY_PER_SLOT = Duration.ofMillis(50);
 
   /** A value outside the range of versions. */
-  private static final long NONE = Long.MIN_VALUE;
+  private static final long NO_VERSION = Long.MIN_VALUE;
 
-  private final DefaultLockspace member;
-  private final LockspaceViewTracker follower;
+  private final DefaultLockspace lockspace;
+  private final LockspaceViewTracker viewTracker;
   private Optional<Loop.Timer> timer = Optional.empty();
 
   /**
    * The version of the lockspace view in which this node froze lock grants, in order to purge the
    * locks of dead members.
    */
-  private long frozenByUs = NONE;
+  private long ownFreezeVersion = NO_VERSION;
 
   /** The version of the view for which a freeze or purge is in progress. */
-  private long working = NONE;
+  private long activeVersion = NO_VERSION;
 
-  DeadMemberLockPurger(DefaultLockspace member, LockspaceViewTracker follower) {
-    this.member = member;
-    this.follower = follower;
+  DeadMemberLockPurger(DefaultLockspace lockspace, LockspaceViewTracker viewTracker) {
+    this.lockspace = lockspace;
+    this.viewTracker = viewTracker;
   }
 
   void stop() {
     timer.ifPresent(Loop.Timer::cancel);
     timer = Optional.empty();
-    working = NONE;
+    activeVersion = NO_VERSION;
   }
 
   /** Performs the next step of the purge, according to the latest view that this node has read. */
   void step() {
-    int version = follower.tracked().version();
-    if (version == CachedStoreEntry.ABSENT || version == working) {
+    int version = viewTracker.viewEntry().version();
+    if (version == CachedStoreEntry.ABSENT || version == activeVersion) {
       return;
     }
     stop();
-    LockspaceMembershipRecord now = follower.now();
-    Set<Integer> dead = now.dead(member::isGone);
-    if (!dead.equals(now.dying())) {
-      freeze(now.recovering(dead), version);
-    } else if (now.isRecovering()) {
-      if (version == frozenByUs) {
+    LockspaceMembershipRecord view = viewTracker.current();
+    Set<Integer> dead = view.deadSlots(lockspace::isGone);
+    if (!dead.equals(view.dying())) {
+      freeze(view.beginRecovery(dead), version);
+    } else if (view.isRecovering()) {
+      if (version == ownFreezeVersion) {
         purge(version);
       } else {
-        Duration wait = TAKEOVER_DELAY.plus(TAKEOVER_DELAY_PER_SLOT.multipliedBy(member.rank()));
-        timer = Optional.of(member.loop().after(wait, () -> takeOverStalledPurge(version)));
+        Duration wait = TAKEOVER_DELAY.plus(TAKEOVER_DELAY_PER_SLOT.multipliedBy(lockspace.rank()));
+        timer = Optional.of(lockspace.loop().after(wait, () -> takeOverStalledPurge(version)));
       }
     }
   }
 
   private void takeOverStalledPurge(int version) {
-    if (!member.isEnded() && isCurrentVersion(version)) {
+    if (!lockspace.isEnded() && isCurrentVersion(version)) {
       purge(version);
     }
   }
 
   private boolean isCurrentVersion(int version) {
-    return follower.tracked().version() == version;
+    return viewTracker.viewEntry().version() == version;
   }
 
   private void freeze(LockspaceMembershipRecord next, int version) {
-    working = version;
-    changeView(version, next, () -> frozenByUs = EntryVersionArithmetic.next(version));
+    activeVersion = version;
+    changeView(version, next, () -> ownFreezeVersion = EntryVersionArithmetic.next(version));
   }
 
   private void purge(int version) {
-    working = version;
-    member.onResult(
-        member.store().children(member.paths().locks()),
+    activeVersion = version;
+    lockspace.onResult(
+        lockspace.store().children(lockspace.paths().locks()),
         names -> purge(version, names.stream().sorted().toList(), 0));
   }
 
@@ -103,10 +103,10 @@ final class DeadMemberLockPurger {
       thaw(version);
       return;
     }
-    int end = Math.min(names.size(), from + BATCH);
-    member.readAll(
+    int end = Math.min(names.size(), from + BATCH_SIZE);
+    lockspace.readAll(
         names.subList(from, end),
-        member.paths()::resource,
+        lockspace.paths()::resource,
         reads ->
             rewrite(
                 version,
@@ -116,75 +116,77 @@ final class DeadMemberLockPurger {
   }
 
   private void rewrite(
-      int version, Map<String, Optional<StoreEntry>> reads, Runnable again, Runnable next) {
+      int version, Map<String, Optional<StoreEntry>> reads, Runnable retry, Runnable next) {
     if (!isCurrentVersion(version)) {
       return;
     }
-    LockspaceMembershipRecord now = follower.now();
+    LockspaceMembershipRecord view = viewTracker.current();
     List<StoreOp> ops = new ArrayList<>();
-    ops.add(new StoreOp.Check(follower.tracked().path(), version));
+    ops.add(new StoreOp.Check(viewTracker.viewEntry().path(), version));
     for (Map.Entry<String, Optional<StoreEntry>> read : reads.entrySet()) {
       if (read.getValue().isEmpty()) {
         continue; // The record was removed after another member thawed the lockspace.
       }
       StoreEntry entry = read.getValue().get();
-      String path = member.paths().resource(read.getKey());
+      String path = lockspace.paths().resource(read.getKey());
       try {
         LockRecord record = LockRecordCodec.decode(entry.data());
-        LockRecord purged = LockGrantRules.purge(record, now::isDying, member.wallMillis());
+        LockRecord purged = LockGrantRules.purge(record, view::isDying, lockspace.wallMillis());
         LockRecord stamped =
-            purged.at(purged.equals(record) ? record.generation() : now.generation() + 1);
-        member.sweep().wrote(read.getKey(), stamped, entry.version());
+            purged.withGeneration(
+                purged.equals(record) ? record.generation() : view.generation() + 1);
+        lockspace.cleaner().onRecordWritten(read.getKey(), stamped, entry.version());
         if (!purged.equals(record)) {
           ops.add(new StoreOp.Put(path, LockRecordCodec.encode(stamped), entry.version()));
         }
       } catch (MalformedRecordException e) {
-        member.halt("%s: %s".formatted(path, e.getMessage()));
+        lockspace.halt("%s: %s".formatted(path, e.getMessage()));
         return;
       }
     }
     if (ops.size() == 1) {
       next.run();
     } else {
-      commit(version, ops, next, again);
+      commit(version, ops, next, retry);
     }
   }
 
   private void thaw(int version) {
-    changeView(version, follower.now().recovered(), () -> working = NONE);
+    changeView(version, viewTracker.current().finishRecovery(), () -> activeVersion = NO_VERSION);
   }
 
   private void changeView(int version, LockspaceMembershipRecord next, Runnable done) {
     commit(
         version,
         List.of(
-            new StoreOp.Put(follower.tracked().path(), LockspaceViewCodec.encode(next), version)),
+            new StoreOp.Put(
+                viewTracker.viewEntry().path(), LockspaceViewCodec.encode(next), version)),
         () -> {
           done.run();
-          follower.wrote(next);
-          follower.accept();
+          viewTracker.onCommitted(next);
+          viewTracker.processView();
         },
         this::rereadView);
   }
 
   private void rereadView() {
-    working = NONE;
-    follower.refresh();
+    activeVersion = NO_VERSION;
+    viewTracker.refresh();
   }
 
   /**
    * Commits the operations, after adding a check of this node's membership in front of them.
    *
    * @param ops the operations; the first one must concern the view
-   * @param again runs if the commit's outcome is not known, or if a record has changed since it was
+   * @param retry runs if the commit's outcome is not known, or if a record has changed since it was
    *     read
    */
-  private void commit(int version, List<StoreOp> ops, Runnable done, Runnable again) {
+  private void commit(int version, List<StoreOp> ops, Runnable done, Runnable retry) {
     List<StoreOp> all = new ArrayList<>();
-    all.add(member.standing().check());
+    all.add(lockspace.standing().check());
     all.addAll(ops);
-    member.onResult(
-        member.store().commit(all),
+    lockspace.onResult(
+        lockspace.store().commit(all),
         result -> {
           if (!isCurrentVersion(version)) {
             return;
@@ -192,11 +194,12 @@ final class DeadMemberLockPurger {
           switch (result) {
             case CommitResult.Committed _ -> done.run();
             case CommitResult.Refused refused when refused.index() == 0 ->
-                member.membershipRevoked("a purge of lockspace " + member.name() + " was refused");
+                lockspace.onMembershipRevoked(
+                    "a purge of lockspace " + lockspace.name() + " was refused");
             case CommitResult.Refused refused when refused.index() == 1 -> rereadView();
-            case CommitResult.Refused _ -> again.run();
+            case CommitResult.Refused _ -> retry.run();
           }
         },
-        again);
+        retry);
   }
 }

@@ -16,12 +16,12 @@ import java.util.function.Consumer;
  * of the resource's record.
  */
 final class DefaultLock implements Lock {
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final String resource;
-  private final Optional<BlockingCallback> blocking;
+  private final Optional<BlockingCallback> blockingCallback;
   private final CachedStoreEntry<LockRecord> record;
-  private final OnDemandStoreWatch watching;
-  private final CachedExclusiveLockGrant kept = new CachedExclusiveLockGrant(this);
+  private final OnDemandStoreWatch watch;
+  private final CachedExclusiveLockGrant cachedGrant = new CachedExclusiveLockGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
   /**
@@ -31,20 +31,21 @@ final class DefaultLock implements Lock {
   private volatile Optional<LockMode> guaranteedMode = Optional.empty();
 
   private Optional<LockMode> notifiedMode = Optional.empty();
-  private Optional<LockOperationBatch> run = Optional.empty();
+  private Optional<LockOperationBatch> batch = Optional.empty();
   private final List<CompletableFuture<ValueBlock>> reads = new ArrayList<>();
   private boolean contended;
-  private boolean givesBack;
+  private boolean evicting;
   private boolean unlocking;
   private boolean closed;
 
-  DefaultLock(DefaultLockspace member, String resource, Optional<BlockingCallback> blocking) {
-    this.member = member;
+  DefaultLock(
+      DefaultLockspace lockspace, String resource, Optional<BlockingCallback> blockingCallback) {
+    this.lockspace = lockspace;
     this.resource = resource;
-    this.blocking = blocking;
-    String path = member.paths().resource(resource);
-    record = new CachedStoreEntry<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
-    watching = new OnDemandStoreWatch(member, path, this::changed, this::watchIsInPlace);
+    this.blockingCallback = blockingCallback;
+    String path = lockspace.paths().resource(resource);
+    record = new CachedStoreEntry<>(lockspace, path, LockRecordCodec::decode, LockRecord.NEW);
+    watch = new OnDemandStoreWatch(lockspace, path, this::onRecordChanged, this::onWatchRegistered);
   }
 
   @Override
@@ -55,7 +56,7 @@ final class DefaultLock implements Lock {
   @Override
   public Optional<LockMode> granted() {
     Optional<LockMode> mode = guaranteedMode;
-    if (member.over().isPresent()) {
+    if (lockspace.terminalOutcome().isPresent()) {
       // The commit that releases the lock may already have granted it to another node.
       return Optional.empty();
     }
@@ -64,15 +65,15 @@ final class DefaultLock implements Lock {
   }
 
   boolean hasLease() {
-    return member.standing().hasLease();
+    return lockspace.standing().hasLease();
   }
 
   LockOwner owner() {
-    return member.owner();
+    return lockspace.owner();
   }
 
   long millis() {
-    return member.millis();
+    return lockspace.millis();
   }
 
   /**
@@ -85,33 +86,33 @@ final class DefaultLock implements Lock {
 
   @Override
   public CompletableFuture<LockOutcome> convert(LockRequest request) {
-    Optional<Grant> own = kept.convert(request);
+    Optional<Grant> own = cachedGrant.convert(request);
     return own.isPresent()
         ? CompletableFuture.completedFuture(new LockOutcome.Granted(own.get()))
-        : member.runs().ask(this, request).thenApply(RunOutcome::last);
+        : lockspace.batches().submit(this, request).thenApply(RunOutcome::last);
   }
 
   @Override
   public void convert(LockRequest request, Consumer<LockOutcome> done) {
     BackgroundTasks.onSuccess(
         convert(request),
-        outcome -> member.onLoop(() -> member.runCallback(() -> done.accept(outcome))));
+        outcome -> lockspace.onLoop(() -> lockspace.runCallback(() -> done.accept(outcome))));
   }
 
   @Override
   public void cancel() {
-    member.onLoop(() -> run.ifPresent(LockOperationBatch::cancel));
+    lockspace.onLoop(() -> batch.ifPresent(LockOperationBatch::cancel));
   }
 
   @Override
   public CompletableFuture<ValueBlock> read() {
-    if (member.isEnded()) {
-      return CompletableFuture.failedFuture(over());
+    if (lockspace.isEnded()) {
+      return CompletableFuture.failedFuture(closedException());
     }
     CompletableFuture<ValueBlock> value = new CompletableFuture<>();
-    member.onLoop(() -> {
-      if (closed || member.isEnded()) {
-        value.completeExceptionally(over());
+    lockspace.onLoop(() -> {
+      if (closed || lockspace.isEnded()) {
+        value.completeExceptionally(closedException());
       } else {
         reads.removeIf(CompletableFuture::isDone);
         reads.add(value);
@@ -122,9 +123,9 @@ final class DefaultLock implements Lock {
     return value;
   }
 
-  private StoreException over() {
+  private StoreException closedException() {
     return new StoreException(
-        "lock %s of lockspace %s is closed".formatted(resource, member.name()));
+        "lock %s of lockspace %s is closed".formatted(resource, lockspace.name()));
   }
 
   @Override
@@ -138,30 +139,30 @@ final class DefaultLock implements Lock {
   }
 
   private CompletableFuture<LockOutcome> unlock(Optional<Bytes> value) {
-    Optional<LockOutcome> over = member.over();
-    if (over.isPresent()) {
-      return CompletableFuture.completedFuture(over.get());
+    Optional<LockOutcome> terminal = lockspace.terminalOutcome();
+    if (terminal.isPresent()) {
+      return CompletableFuture.completedFuture(terminal.get());
     }
     CompletableFuture<LockOutcome> done = new CompletableFuture<>();
-    kept.leave();
-    member.onLoop(() -> unlock(value, done));
+    cachedGrant.beginBypass();
+    lockspace.onLoop(() -> unlock(value, done));
     return done;
   }
 
   private void unlock(Optional<Bytes> value, CompletableFuture<LockOutcome> done) {
-    if (run.isPresent()) {
-      CompletableFuture<RunOutcome> first = run.get().outcome();
-      run.get().cancel();
+    if (batch.isPresent()) {
+      CompletableFuture<RunOutcome> first = batch.get().outcome();
+      batch.get().cancel();
       BackgroundTasks.onSuccess(first, _ -> unlock(value, done));
       return;
     }
-    kept.arrived();
-    if (closed && !member.isEnded()) {
+    cachedGrant.endBypass();
+    if (closed && !lockspace.isEnded()) {
       done.completeExceptionally(
           new IllegalStateException("lock %s was unlocked".formatted(resource)));
     } else if (value.isPresent()
-        && member.over().isEmpty()
-        && granted.filter(LockGrantRules::isWriting).isEmpty()) {
+        && lockspace.terminalOutcome().isEmpty()
+        && granted.filter(LockGrantRules::isWriteMode).isEmpty()) {
       done.completeExceptionally(
           new IllegalArgumentException(
               "lock %s is held in mode %s, but writing the value block requires PW or EX"
@@ -170,12 +171,14 @@ final class DefaultLock implements Lock {
       unlocking = true;
       guaranteedMode = Optional.empty();
       BackgroundTasks.onSuccess(
-          member
-              .runs()
+          lockspace
+              .batches()
               .begin(
                   List.of(
-                      new LockOperationBatch.Work(
-                          this, new LockRecordOperation.Unlock(value), member.runs().next()))),
+                      new LockOperationBatch.Operation(
+                          this,
+                          new LockRecordOperation.Unlock(value),
+                          lockspace.batches().nextRequestId()))),
           outcome -> done.complete(outcome.last()));
     }
   }
@@ -186,33 +189,34 @@ final class DefaultLock implements Lock {
 
   /** Reads the records of one or more locks concurrently, and then runs the continuation. */
   static void readAll(List<DefaultLock> locks, Runnable then) {
-    int[] left = {locks.size()};
+    int[] remaining = {locks.size()};
     for (DefaultLock lock : locks) {
       lock.record.read(() -> {
-        if (--left[0] == 0) {
+        if (--remaining[0] == 0) {
           then.run();
         }
       });
     }
   }
 
-  OnDemandStoreWatch watching() {
-    return watching;
+  OnDemandStoreWatch watch() {
+    return watch;
   }
 
   /**
    * Returns the cached grant, which allows the lock to be converted locally, without the event
    * loop.
    */
-  CachedExclusiveLockGrant kept() {
-    return kept;
+  CachedExclusiveLockGrant cachedGrant() {
+    return cachedGrant;
   }
 
   /**
    * Returns whether the lock is cached: its user has released it, but its record still shows EX.
    */
-  boolean isKept() {
-    return granted.filter(LockMode.NL::equals).isPresent() && kept.isIn(record.content());
+  boolean isCached() {
+    return granted.filter(LockMode.NL::equals).isPresent()
+        && cachedGrant.isRecordedIn(record.content());
   }
 
   /**
@@ -221,35 +225,35 @@ final class DefaultLock implements Lock {
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
-    return isKept()
+    return isCached()
         ? LockGrantRules.apply(
                 now,
-                member.owner(),
-                member.runs().next(),
+                lockspace.owner(),
+                lockspace.batches().nextRequestId(),
                 new LockRecordOperation.Acquire(LockRequest.to(LockMode.NL)),
-                member.wallMillis())
+                lockspace.wallMillis())
             .record()
         : now;
   }
 
   /** Updates the cached lock record after this node has committed a change to it. */
-  void wrote(LockRecord next) {
+  void onCommitted(LockRecord next) {
     LockRecord before = record.content();
-    record.wrote(next);
-    kept.wrote(before, next, record.version());
+    record.onCommitted(next);
+    cachedGrant.onCommitted(before, next, record.version());
   }
 
   /**
-   * Sets whether this lock is being evicted from the node's lock cache. Eviction takes a commit, which lowers the mode in the lock record to the mode
-   * that is actually in use.
+   * Sets whether this lock is being evicted from the node's lock cache. Eviction takes a commit,
+   * which lowers the mode in the lock record to the mode that is actually in use.
    */
-  void givesBack(boolean now) {
-    givesBack = now;
+  void setEvicting(boolean value) {
+    evicting = value;
     dropWatchIfUnneeded();
   }
 
-  boolean isOf(DefaultLockspace other) {
-    return member == other;
+  boolean belongsTo(DefaultLockspace other) {
+    return lockspace == other;
   }
 
   boolean isClosed() {
@@ -257,16 +261,16 @@ final class DefaultLock implements Lock {
   }
 
   boolean isBusy() {
-    return run.isPresent();
+    return batch.isPresent();
   }
 
   /** Returns whether the lock's owner must be notified when the lock blocks other owners. */
   boolean hasBlockingCallback() {
-    return blocking.isPresent();
+    return blockingCallback.isPresent();
   }
 
-  void begin(LockOperationBatch begun) {
-    run = Optional.of(begun);
+  void beginBatch(LockOperationBatch newBatch) {
+    batch = Optional.of(newBatch);
   }
 
   /**
@@ -275,11 +279,13 @@ final class DefaultLock implements Lock {
    *
    * @return the grant to report
    */
-  Grant holds(Grant grant, long request) {
-    uses(grant.mode());
+  Grant onGranted(Grant grant, long request) {
+    setLocalMode(grant.mode());
     notifiedMode = Optional.empty();
     dropWatchIfUnneeded();
-    return member.keptLocks().isBegun() ? kept.granted(request, grant, record.version()) : grant;
+    return lockspace.lockCache().isEnabled()
+        ? cachedGrant.onGranted(request, grant, record.version())
+        : grant;
   }
 
   /**
@@ -295,7 +301,7 @@ final class DefaultLock implements Lock {
    * Records in memory that this node now holds the lock in the given mode. The stored lock record
    * does not change.
    */
-  void uses(LockMode mode) {
+  void setLocalMode(LockMode mode) {
     granted = Optional.of(mode);
     guaranteedMode = granted;
   }
@@ -308,13 +314,16 @@ final class DefaultLock implements Lock {
    * Watching is cheap in the write modes PW and EX, which have only one holder to notify.
    */
   private void dropWatchIfUnneeded() {
-    if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
-      watching.drop();
+    if (blockingCallback.isEmpty()
+        && !isWriting()
+        && !isWaiting()
+        && !cachedGrant.isRecordedIn(record.content())) {
+      watch.disable();
     }
   }
 
   private boolean isWriting() {
-    return granted.filter(LockGrantRules::isWriting).isPresent();
+    return granted.filter(LockGrantRules::isWriteMode).isPresent();
   }
 
   /** Returns whether other owners were waiting when the lock was last held in PW or EX. */
@@ -327,41 +336,41 @@ final class DefaultLock implements Lock {
    *
    * @param next the mode that is held after the commit
    */
-  void changes(LockMode next) {
-    guaranteedMode = unlocking ? Optional.empty() : granted.map(next::common);
+  void beforeCommit(LockMode next) {
+    guaranteedMode = unlocking ? Optional.empty() : granted.map(next::strongestCommonMode);
     if (isWriting()) {
-      contended = LockConflicts.strongestBlockedBy(member.owner(), record.content()).isPresent();
+      contended = LockConflicts.strongestBlockedBy(lockspace.owner(), record.content()).isPresent();
     }
   }
 
   /** Records that the {@link LockOperationBatch} that was using the lock has ended. */
-  void finish() {
-    run = Optional.empty();
+  void finishBatch() {
+    batch = Optional.empty();
     guaranteedMode = unlocking ? Optional.empty() : granted;
     dropWatchIfUnneeded();
     if (record.isFresh()) {
-      member.keptLocks().evaluate(this);
+      lockspace.lockCache().evaluate(this);
     }
   }
 
   void close() {
     closed = true;
-    member.keptLocks().forget(this);
+    lockspace.lockCache().forget(this);
     granted = Optional.empty();
     guaranteedMode = Optional.empty();
-    watching.drop();
-    reads.forEach(value -> value.completeExceptionally(over()));
+    watch.disable();
+    reads.forEach(value -> value.completeExceptionally(closedException()));
   }
 
-  private void changed() {
-    record.changed();
-    follow();
+  private void onRecordChanged() {
+    record.onChanged();
+    evaluateOrReread();
   }
 
-  private void watchIsInPlace() {
+  private void onWatchRegistered() {
     if (!isCommitting()) {
       record.invalidate();
-      follow();
+      evaluateOrReread();
     }
   }
 
@@ -370,33 +379,33 @@ final class DefaultLock implements Lock {
    * request. If the cached record is outdated and this lock depends on it, this method rereads the
    * record first.
    */
-  void follow() {
+  void evaluateOrReread() {
     if (isCommitting() || closed) {
       return;
     }
     if (record.isFresh()) {
       evaluateRecord();
     } else if (needsFreshRecord()) {
-      record.read(this::follow);
+      record.read(this::evaluateOrReread);
     }
   }
 
   boolean isCommitting() {
-    return givesBack || (run.isPresent() && run.get().isCommitting(this));
+    return evicting || (batch.isPresent() && batch.get().isCommitting(this));
   }
 
   private boolean needsFreshRecord() {
     boolean mayBlock =
-        blocking.isPresent()
+        blockingCallback.isPresent()
             && granted.isPresent()
             && granted.get() != LockMode.NL
             && notifiedMode.filter(LockMode.EX::equals).isEmpty();
-    boolean mayBeWaitedFor = blocking.isEmpty() && isWriting() && watching.isEnabled();
-    return waits() || mayBlock || mayBeWaitedFor || kept.isIn(record.content());
+    boolean mayBeWaitedFor = blockingCallback.isEmpty() && isWriting() && watch.isEnabled();
+    return isWaiting() || mayBlock || mayBeWaitedFor || cachedGrant.isRecordedIn(record.content());
   }
 
-  private boolean waits() {
-    return run.isPresent() && run.get().waitsFor(this);
+  private boolean isWaiting() {
+    return batch.isPresent() && batch.get().waitsFor(this);
   }
 
   /**
@@ -405,7 +414,7 @@ final class DefaultLock implements Lock {
    */
   void refresh() {
     record.invalidate();
-    follow();
+    evaluateOrReread();
   }
 
   /**
@@ -414,31 +423,31 @@ final class DefaultLock implements Lock {
    * example during recovery.
    */
   void evaluateRecord() {
-    if (closed || !record.isFresh() || !member.mayDeliver(record.content())) {
+    if (closed || !record.isFresh() || !lockspace.mayDeliver(record.content())) {
       return;
     }
-    run.ifPresent(current -> current.checkGranted(this));
+    batch.ifPresent(current -> current.checkGranted(this));
     if (!closed) {
-      member.keptLocks().evaluate(this);
-      if (blocking.isPresent()) {
+      lockspace.lockCache().evaluate(this);
+      if (blockingCallback.isPresent()) {
         notifyBlocking();
       }
     }
   }
 
   private void notifyBlocking() {
-    Optional<Entry> entry = record.content().of(member.owner());
+    Optional<Entry> entry = record.content().entryOf(lockspace.owner());
     if (entry.isEmpty()
         || !(entry.get().state() instanceof State.Granted(LockMode mode))
         || !granted.equals(Optional.of(mode))) {
       return;
     }
-    LockConflicts.strongestBlockedBy(member.owner(), record.content())
-        .map(LockConflicts.Wanted::mode)
+    LockConflicts.strongestBlockedBy(lockspace.owner(), record.content())
+        .map(LockConflicts.WaitingRequest::mode)
         .filter(wanted -> notifiedMode.isEmpty() || wanted.compareTo(notifiedMode.get()) > 0)
         .ifPresent(wanted -> {
           notifiedMode = Optional.of(wanted);
-          member.runCallback(() -> blocking.get().blocking(wanted));
+          lockspace.runCallback(() -> blockingCallback.get().blocking(wanted));
         });
   }
 }

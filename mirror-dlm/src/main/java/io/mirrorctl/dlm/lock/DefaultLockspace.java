@@ -34,17 +34,17 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   private final Node node;
   private final LockspaceZnodePaths paths;
   private final LockspaceListener listener;
-  private final LockspaceViewTracker follower;
-  private final LockRecordCleaner sweep;
-  private final LockCache keptLocks = new LockCache(this);
+  private final LockspaceViewTracker viewTracker;
+  private final LockRecordCleaner cleaner;
+  private final LockCache lockCache = new LockCache(this);
   private final Map<String, DefaultLock> locks = new LinkedHashMap<>();
-  private final ActiveLockBatches runs = new ActiveLockBatches(this);
+  private final ActiveLockBatches batches = new ActiveLockBatches(this);
   private final List<Runnable> parked = new ArrayList<>();
-  private final List<CompletableFuture<LeaveOutcome>> changes = new ArrayList<>();
-  private final CompletableFuture<JoinOutcome> joining = new CompletableFuture<>();
+  private final List<CompletableFuture<LeaveOutcome>> pendingViewChanges = new ArrayList<>();
+  private final CompletableFuture<JoinOutcome> joinOutcome = new CompletableFuture<>();
   private volatile State state = State.JOINING;
   private volatile LockOwner owner;
-  private volatile String why = "";
+  private volatile String haltReason = "";
   private volatile LockspaceView view = new LockspaceView(0, List.of());
   private boolean connected = true;
 
@@ -54,17 +54,17 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     this.paths = new LockspaceZnodePaths(name);
     this.listener = listener;
     this.owner = new LockOwner(0, node.standing().incarnation());
-    this.follower = new LockspaceViewTracker(this, listener, settings);
-    this.sweep = new LockRecordCleaner(this, follower);
+    this.viewTracker = new LockspaceViewTracker(this, listener, settings);
+    this.cleaner = new LockRecordCleaner(this, viewTracker);
   }
 
   CompletableFuture<JoinOutcome> join(LockspaceSettings settings) {
     onLoop(() -> {
-      node.store().onSession(event -> guarded(() -> session(event)));
-      follower.start();
-      new LockspaceJoinProcedure(this, follower, settings, listener.takesOver()).start();
+      node.store().onSession(event -> runUnlessEnded(() -> onSessionEvent(event)));
+      viewTracker.start();
+      new LockspaceJoinProcedure(this, viewTracker, settings, listener.takesOver()).start();
     });
-    return joining;
+    return joinOutcome;
   }
 
   // Methods for callers.
@@ -100,7 +100,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   private DefaultLock open(String resource, Optional<BlockingCallback> blocking) {
-    LockspaceZnodePaths.check(resource);
+    LockspaceZnodePaths.checkName(resource);
     DefaultLock lock = new DefaultLock(this, resource, blocking);
     synchronized (locks) {
       if (locks.putIfAbsent(resource, lock) != null) {
@@ -113,18 +113,18 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
 
   @Override
   public CompletableFuture<RunOutcome> run(List<Step> steps) {
-    return runs.ask(steps);
+    return batches.submit(steps);
   }
 
   /**
    * Returns the outcome that every request gets after this member has left or halted. Returns empty
    * if this member is still active.
    */
-  Optional<LockOutcome> over() {
+  Optional<LockOutcome> terminalOutcome() {
     return switch (state) {
       case JOINING, MEMBER -> Optional.empty();
       case LEAVING, LEFT -> Optional.of(new LockOutcome.Left());
-      case HALTED -> Optional.of(new LockOutcome.Halted(why));
+      case HALTED -> Optional.of(new LockOutcome.Halted(haltReason));
     };
   }
 
@@ -132,61 +132,63 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   public CompletableFuture<LeaveOutcome> leave(Leaving how) {
     CompletableFuture<LeaveOutcome> outcome = new CompletableFuture<>();
     // Caching of locks stops permanently, because no lock is granted after this call.
-    eachLock(lock -> lock.kept().leave());
+    forEachLock(lock -> lock.cachedGrant().beginBypass());
     onLoopUnlessEnded(() -> {
-      if (begin(outcome)) {
+      if (tryBeginViewChange(outcome)) {
         state = State.LEAVING;
-        runs.abandon(new LockOutcome.Left(), () -> releaseLocks(how, outcome));
+        batches.abandonAll(new LockOutcome.Left(), () -> releaseLocks(how, outcome));
       }
     });
     return outcome;
   }
 
   private void releaseLocks(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
-    new LockspaceLeaveProcedure(this, allLocks(), () -> sweep.finish(() -> vacate(how, outcome)))
+    new LockspaceLeaveProcedure(
+            this, allLocks(), () -> cleaner.finish(() -> vacateSlot(how, outcome)))
         .start();
   }
 
-  private void vacate(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
+  private void vacateSlot(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
     long incarnation = owner.incarnation();
     new LockspaceViewUpdate(
             this,
-            follower,
-            now ->
-                now.slotOf(incarnation).isPresent()
-                    ? Optional.of(now.left(owner.slot(), how))
+            viewTracker,
+            current ->
+                current.slotOf(incarnation).isPresent()
+                    ? Optional.of(current.afterLeave(owner.slot(), how))
                     : Optional.empty(),
-            now -> {
-              if (how == Leaving.CLEAN && waitsForTakeover(now)) {
-                membershipRevoked("%s was purged while it was leaving".formatted(owner));
+            current -> {
+              if (how == Leaving.CLEAN && waitsForTakeover(current)) {
+                onMembershipRevoked("%s was purged while it was leaving".formatted(owner));
               } else {
                 stop(State.LEFT);
-                outcome.complete(new LeaveOutcome.Done(now.generation()));
-                List.copyOf(changes).forEach(change -> change.complete(new LeaveOutcome.Left()));
+                outcome.complete(new LeaveOutcome.Done(current.generation()));
+                List.copyOf(pendingViewChanges)
+                    .forEach(change -> change.complete(new LeaveOutcome.Left()));
               }
             })
         .start();
   }
 
-  private boolean waitsForTakeover(LockspaceMembershipRecord now) {
-    return now.slots().get(owner.slot()) instanceof SlotState.NeedsTakeover gone
+  private boolean waitsForTakeover(LockspaceMembershipRecord current) {
+    return current.slots().get(owner.slot()) instanceof SlotState.NeedsTakeover gone
         && gone.incarnation() == owner.incarnation();
   }
 
   @Override
   public CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed) {
-    zeroed.forEach(LockspaceZnodePaths::check);
+    zeroed.forEach(LockspaceZnodePaths::checkName);
     Preconditions.checkArgument(
         zeroed.size() <= LockOperationBatch.MAX_RECORDS_PER_COMMIT,
         "at most %s value blocks fit into one commit, not %s",
         LockOperationBatch.MAX_RECORDS_PER_COMMIT,
         zeroed.size());
     Preconditions.checkElementIndex(slot, view.slots().size(), "slot");
-    return change(
-        now ->
-            now.slots().get(slot) instanceof SlotState.NeedsTakeover gone
+    return changeView(
+        current ->
+            current.slots().get(slot) instanceof SlotState.NeedsTakeover gone
                     && gone.generation() == generation
-                ? Optional.of(now.freed(slot))
+                ? Optional.of(current.withSlotFreed(slot))
                 : Optional.empty(),
         zeroed);
   }
@@ -197,18 +199,20 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
    * @param next computes the new view, as in {@link LockspaceViewUpdate}
    * @param zeroed resources whose value blocks become zero and valid in the same commit
    */
-  private CompletableFuture<LeaveOutcome> change(
+  private CompletableFuture<LeaveOutcome> changeView(
       Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> next,
       Set<String> zeroed) {
     CompletableFuture<LeaveOutcome> outcome = new CompletableFuture<>();
     onLoopUnlessEnded(() -> {
-      if (begin(outcome)) {
+      if (tryBeginViewChange(outcome)) {
         new LockspaceViewUpdate(
                 this,
-                follower,
+                viewTracker,
                 next,
-                now ->
-                    loop().execute(() -> outcome.complete(new LeaveOutcome.Done(now.generation()))))
+                current ->
+                    loop()
+                        .execute(
+                            () -> outcome.complete(new LeaveOutcome.Done(current.generation()))))
             .zeroing(zeroed)
             .start();
       }
@@ -218,31 +222,33 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
 
   @Override
   public CompletableFuture<Void> catchUp() {
-    return change(Optional::of, Set.of()).thenApply(_ -> null);
+    return changeView(Optional::of, Set.of()).thenApply(_ -> null);
   }
 
   @Override
   public CompletableFuture<Boolean> agree(String parameter, Optional<String> text) {
-    return change(
-            now ->
-                isAgreed(now, parameter, text)
+    return changeView(
+            current ->
+                isAgreed(current, parameter, text)
                     ? Optional.empty()
                     : Optional.of(
-                        now.isAlone(owner.slot()) ? now.withParameter(parameter, text) : now),
+                        current.isOnlyMember(owner.slot())
+                            ? current.withParameter(parameter, text)
+                            : current),
             Set.of())
-        .thenApply(
-            done -> done instanceof LeaveOutcome.Done && isAgreed(follower.now(), parameter, text));
+        .thenApply(done ->
+            done instanceof LeaveOutcome.Done && isAgreed(viewTracker.current(), parameter, text));
   }
 
   @Override
   public CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
-    return change(now -> Optional.of(now.withParameter(parameter, text)), Set.of())
+    return changeView(current -> Optional.of(current.withParameter(parameter, text)), Set.of())
         .thenApply(LeaveOutcome.Done.class::isInstance);
   }
 
   private static boolean isAgreed(
-      LockspaceMembershipRecord now, String parameter, Optional<String> text) {
-    return Optional.ofNullable(now.parameters().get(parameter)).equals(text);
+      LockspaceMembershipRecord current, String parameter, Optional<String> text) {
+    return Optional.ofNullable(current.parameters().get(parameter)).equals(text);
   }
 
   /**
@@ -258,15 +264,15 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     }
   }
 
-  private boolean begin(CompletableFuture<LeaveOutcome> outcome) {
+  private boolean tryBeginViewChange(CompletableFuture<LeaveOutcome> outcome) {
     switch (state) {
       case JOINING, MEMBER -> {
-        changes.removeIf(CompletableFuture::isDone);
-        changes.add(outcome);
+        pendingViewChanges.removeIf(CompletableFuture::isDone);
+        pendingViewChanges.add(outcome);
         return true;
       }
       case LEAVING, LEFT -> outcome.complete(new LeaveOutcome.Left());
-      case HALTED -> outcome.complete(new LeaveOutcome.Halted(why));
+      case HALTED -> outcome.complete(new LeaveOutcome.Halted(haltReason));
     }
     return false;
   }
@@ -275,7 +281,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   public void nodesGone() {
     onLoop(() -> {
       if (!isEnded()) {
-        node.standing().end().ifPresentOrElse(this::end, follower::nodesGone);
+        node.standing().end().ifPresentOrElse(this::end, viewTracker::onNodesGone);
       }
     });
   }
@@ -284,7 +290,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   public void removeUnused() {
     onLoop(() -> {
       if (state == State.MEMBER) {
-        sweep.begin();
+        cleaner.enableDeletion();
       }
     });
   }
@@ -293,7 +299,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   public void keepLocks() {
     onLoop(() -> {
       if (state == State.MEMBER) {
-        keptLocks.begin();
+        lockCache.enable();
       }
     });
   }
@@ -347,41 +353,41 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     return node.env().millis();
   }
 
-  ActiveLockBatches runs() {
-    return runs;
+  ActiveLockBatches batches() {
+    return batches;
   }
 
   long generation() {
-    return follower.now().generation();
+    return viewTracker.current().generation();
   }
 
-  LockRecordCleaner sweep() {
-    return sweep;
+  LockRecordCleaner cleaner() {
+    return cleaner;
   }
 
-  LockCache keptLocks() {
-    return keptLocks;
+  LockCache lockCache() {
+    return lockCache;
   }
 
   /** Returns the grant number that corresponds to the given version of a lock record. */
-  long number(int version) {
-    return follower.numbers().content() + EntryVersionArithmetic.changes(version);
+  long grantNumber(int version) {
+    return viewTracker.grantBase().content() + EntryVersionArithmetic.changeCount(version);
   }
 
   /**
    * Rereads all lock records, because some of the cached records may have been deleted from the
    * store.
    */
-  void recordsWereRemoved() {
-    eachLock(DefaultLock::refresh);
+  void onRecordsRemoved() {
+    forEachLock(DefaultLock::refresh);
   }
 
   StoreOp viewCheck() {
-    return new StoreOp.Check(paths.view(), follower.tracked().version());
+    return new StoreOp.Check(paths.view(), viewTracker.viewEntry().version());
   }
 
-  void viewMoved() {
-    follower.refresh();
+  void refreshView() {
+    viewTracker.refresh();
   }
 
   /**
@@ -414,11 +420,11 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
    * blocking callbacks.
    */
   boolean mayDeliver(LockRecord record) {
-    if (!isJoined() || !follower.isSettled()) {
+    if (!isJoined() || !viewTracker.isSettled()) {
       return false;
     }
     if (record.generation() > generation()) {
-      viewMoved();
+      refreshView();
       return false;
     }
     return true;
@@ -437,30 +443,30 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /** Returns whether locks may currently be granted. */
-  boolean isWorking() {
+  boolean canGrant() {
     return state == State.MEMBER && isReady();
   }
 
   private boolean isReady() {
-    return !isEnded() && connected && follower.isSettled();
+    return !isEnded() && connected && viewTracker.isSettled();
   }
 
   /** Publishes a view that has just been read. */
-  void publishView(LockspaceMembershipRecord now) {
-    view = now.toView();
+  void publishView(LockspaceMembershipRecord current) {
+    view = current.toView();
   }
 
   /** Resumes the tasks and grants that may have been waiting for a change. */
-  void wake() {
+  void resumeParked() {
     List<Runnable> tasks = List.copyOf(parked);
     parked.clear();
     tasks.forEach(this::whenReady);
     if (isJoined()) {
-      eachLock(DefaultLock::evaluateRecord);
+      forEachLock(DefaultLock::evaluateRecord);
     }
   }
 
-  private void eachLock(Consumer<DefaultLock> action) {
+  private void forEachLock(Consumer<DefaultLock> action) {
     allLocks().forEach(action);
   }
 
@@ -471,17 +477,17 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /** Records that this node has joined in the given slot. */
-  void joined(int slot, long generation) {
+  void onJoined(int slot, long generation) {
     owner = new LockOwner(slot, owner.incarnation());
     state = State.MEMBER;
-    publishView(follower.now());
-    follower.deliverAfter(generation);
-    joining.complete(new JoinOutcome.Joined(this));
+    publishView(viewTracker.current());
+    viewTracker.deliverAfter(generation);
+    joinOutcome.complete(new JoinOutcome.Joined(this));
   }
 
-  void notJoined(JoinOutcome outcome) {
+  void onJoinFailed(JoinOutcome outcome) {
     stop(State.LEFT);
-    joining.complete(outcome);
+    joinOutcome.complete(outcome);
   }
 
   void forget(DefaultLock lock) {
@@ -491,19 +497,19 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     }
   }
 
-  private void session(SessionEvent event) {
+  private void onSessionEvent(SessionEvent event) {
     if (isEnded()) {
       return;
     }
     switch (event) {
       case SUSPENDED -> {
         connected = false;
-        keptLocks.close();
+        lockCache.suspendLocalGrants();
       }
       case RECONNECTED -> {
         connected = true;
-        eachLock(DefaultLock::refresh);
-        follower.refresh();
+        forEachLock(DefaultLock::refresh);
+        viewTracker.refresh();
       }
       case LOST -> end("session 0x%x has ended".formatted(node.store().sessionId()));
     }
@@ -511,9 +517,9 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
 
   /** Halts this member because its incarnation has been revoked. */
   @Override
-  void membershipRevoked(String found) {
-    node.standing().membershipRevoked(found);
-    end(found);
+  void onMembershipRevoked(String reason) {
+    node.standing().membershipRevoked(reason);
+    end(reason);
   }
 
   @Override
@@ -529,10 +535,11 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
       return;
     }
     boolean wasMember = isJoined();
-    why = reason;
+    haltReason = reason;
     stop(State.HALTED);
-    joining.complete(new JoinOutcome.Halted(reason));
-    List.copyOf(changes).forEach(change -> change.complete(new LeaveOutcome.Halted(reason)));
+    joinOutcome.complete(new JoinOutcome.Halted(reason));
+    List.copyOf(pendingViewChanges)
+        .forEach(change -> change.complete(new LeaveOutcome.Halted(reason)));
     if (wasMember) {
       runCallback(() -> listener.halted(reason));
     }
@@ -541,14 +548,14 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   private void stop(State last) {
     state = last;
     parked.clear();
-    follower.stop();
-    sweep.stop();
-    keptLocks.stop();
-    eachLock(DefaultLock::close);
+    viewTracker.stop();
+    cleaner.stop();
+    lockCache.stop();
+    forEachLock(DefaultLock::close);
     synchronized (locks) {
       // The session keeps a reference to this member for as long as the session lasts.
       locks.clear();
     }
-    runs.end(over().orElseThrow());
+    batches.endAll(terminalOutcome().orElseThrow());
   }
 }

@@ -36,7 +36,7 @@ abstract class EventLoopComponent {
   abstract void halt(String reason);
 
   /** Ends the component because the check of this node's membership has failed. */
-  abstract void membershipRevoked(String found);
+  abstract void onMembershipRevoked(String reason);
 
   abstract Store store();
 
@@ -66,7 +66,7 @@ abstract class EventLoopComponent {
    * Runs a task unless the component has ended, and reports exceptions that a future would
    * otherwise swallow.
    */
-  final void guarded(Runnable task) {
+  final void runUnlessEnded(Runnable task) {
     if (!isEnded()) {
       runCallback(task);
     }
@@ -89,17 +89,17 @@ abstract class EventLoopComponent {
    * Passes the result of a commit to a callback, unless the component has ended before the result
    * arrives.
    *
-   * @param unknown runs if this node cannot tell whether the commit was applied
+   * @param onUnknown runs if this node cannot tell whether the commit was applied
    */
-  final <T> void onResult(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
+  final <T> void onResult(CompletableFuture<T> future, Consumer<T> then, Runnable onUnknown) {
     BackgroundTasks.onCompletion(
         future,
         (answer, failure) ->
-            guarded(() -> {
+            runUnlessEnded(() -> {
               if (failure == null) {
                 then.accept(answer);
               } else if (OutcomeUnknownException.isCauseOf(failure)) {
-                unknown.run();
+                onUnknown.run();
               } else {
                 halt(storeCause(failure).getMessage());
               }
@@ -113,26 +113,26 @@ abstract class EventLoopComponent {
    * @param ops the operations; the first one checks this node's membership
    * @param what describes the commit, as in "leaving lockspace a"; used in the message if the
    *     membership check fails
-   * @param refused called if any other operation fails
-   * @param unknown runs if this node cannot tell whether the commit was applied
+   * @param onRefused called if any other operation fails
+   * @param onUnknown runs if this node cannot tell whether the commit was applied
    */
   final void commit(
       List<StoreOp> ops,
       String what,
-      Runnable done,
-      Consumer<CommitResult.Refused> refused,
-      Runnable unknown) {
+      Runnable onCommitted,
+      Consumer<CommitResult.Refused> onRefused,
+      Runnable onUnknown) {
     onResult(
         store().commit(ops),
         result -> {
           switch (result) {
-            case CommitResult.Committed _ -> done.run();
-            case CommitResult.Refused part when part.index() == 0 ->
-                membershipRevoked(what + " was refused");
-            case CommitResult.Refused part -> refused.accept(part);
+            case CommitResult.Committed _ -> onCommitted.run();
+            case CommitResult.Refused refusal when refusal.index() == 0 ->
+                onMembershipRevoked(what + " was refused");
+            case CommitResult.Refused refusal -> onRefused.accept(refusal);
           }
         },
-        unknown);
+        onUnknown);
   }
 
   /**

@@ -16,12 +16,12 @@ final class GrantNumberBaseCodec {
 
   private GrantNumberBaseCodec() {}
 
-  static Bytes encode(long first) {
+  static Bytes encode(long base) {
     return Bytes.of(
         ByteBuffer.allocate(BYTES)
             .order(ByteOrder.LITTLE_ENDIAN)
             .putLong(VERSION)
-            .putLong(first)
+            .putLong(base)
             .flip());
   }
 
@@ -29,8 +29,8 @@ final class GrantNumberBaseCodec {
     var in = new BinaryRecordReader(bytes);
     in.expect("version", VERSION, in.u31("version"));
     in.expect("padding", 0, in.u31("padding"));
-    long first = in.u63("first number");
-    in.end();
-    return first;
+    long base = in.u63("first number");
+    in.expectEnd();
+    return base;
   }
 }

@@ -12,8 +12,9 @@ import java.util.Set;
  * The cache of locks that this node keeps after their users have released them. The cache is used
  * only if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps
  * showing EX, so no other node can acquire the lock. If another node wants a cached lock, that node
- * queues as it would for any held lock. When another node queues, this node evicts the lock from its cache: it
- * updates the lock record to show the mode that is actually in use. This node also evicts a cached lock that it has not acquired for some time.
+ * queues as it would for any held lock. When another node queues, this node evicts the lock from
+ * its cache: it updates the lock record to show the mode that is actually in use. This node also
+ * evicts a cached lock that it has not acquired for some time.
  */
 final class LockCache {
   /**
@@ -22,81 +23,81 @@ final class LockCache {
    */
   static final int MAX_CACHED_LOCKS = 1000;
 
-  private final DefaultLockspace member;
-  private final Set<DefaultLock> kept = new LinkedHashSet<>();
-  private final Set<DefaultLock> due = new LinkedHashSet<>();
+  private final DefaultLockspace lockspace;
+  private final Set<DefaultLock> cached = new LinkedHashSet<>();
+  private final Set<DefaultLock> pendingEvictions = new LinkedHashSet<>();
   private Optional<Loop.Timer> timer = Optional.empty();
-  private boolean begun;
+  private boolean enabled;
   private boolean committing;
 
-  LockCache(DefaultLockspace member) {
-    this.member = member;
+  LockCache(DefaultLockspace lockspace) {
+    this.lockspace = lockspace;
   }
 
-  void begin() {
-    begun = true;
+  void enable() {
+    enabled = true;
   }
 
-  boolean isBegun() {
-    return begun;
+  boolean isEnabled() {
+    return enabled;
   }
 
   /** Returns whether the grant for the given request may be cached. */
-  boolean mayKeep(DefaultLock lock, LockRequest request) {
+  boolean isCacheable(DefaultLock lock, LockRequest request) {
     CachedStoreEntry<LockRecord> record = lock.record();
-    return begun
+    return enabled
         && request.mode() == LockMode.EX
-        && lock.kept().wouldBeReacquired(record.content(), record.version());
+        && lock.cachedGrant().wouldBeReacquired(record.content(), record.version());
   }
 
   /**
    * Stops all cached locks from changing their mode locally, that is, without a commit to the
    * store. Local mode changes are allowed again only after the lock records have been rechecked.
    */
-  void close() {
-    kept.forEach(lock -> lock.kept().close());
+  void suspendLocalGrants() {
+    cached.forEach(lock -> lock.cachedGrant().close());
   }
 
   void stop() {
-    close();
+    suspendLocalGrants();
     timer.ifPresent(Loop.Timer::cancel);
     timer = Optional.empty();
-    begun = false;
+    enabled = false;
   }
 
   /** Evaluates a lock after its record has been reread or its request has completed. */
   void evaluate(DefaultLock lock) {
-    if (!begun || lock.isCommitting()) {
+    if (!enabled || lock.isCommitting()) {
       return; // The commit in flight may release the lock.
     }
-    CachedExclusiveLockGrant grant = lock.kept();
+    CachedExclusiveLockGrant grant = lock.cachedGrant();
     LockRecord record = lock.record().content();
-    if (!grant.isIn(record)) {
+    if (!grant.isRecordedIn(record)) {
       forget(lock);
       return;
     }
-    kept.add(lock);
-    arm();
+    cached.add(lock);
+    scheduleIdleCheck();
     if (record.entries().stream().anyMatch(entry -> entry.state().wantedMode().isPresent())) {
       grant.close();
       if (hasProbingWaiter(record)) {
-        giveBack(lock);
+        evict(lock);
       }
-      giveBackIfKept(lock);
-    } else if (!mayOpen(lock, record)) {
+      evictIfUnused(lock);
+    } else if (!canGrantLocally(lock, record)) {
       grant.close();
-    } else if (!member.sweep().allMembersUseNumbers()) {
+    } else if (!lockspace.cleaner().allSupportGrantBase()) {
       // A node of the first release treats a cached lock as being in use, and restarts the
       // numbering of its grants.
       grant.close();
-      member.sweep().reserveNumbers();
-      giveBackIfKept(lock);
+      lockspace.cleaner().reserveGrantNumbers();
+      evictIfUnused(lock);
     } else if (grant.open(
-        member.number(lock.record().version()), member.generation(), record.value())) {
+        lockspace.grantNumber(lock.record().version()), lockspace.generation(), record.value())) {
       lock.rearmBlockingCallback();
     } else {
       grant.close();
-      member.sweep().reserveNumbers();
+      lockspace.cleaner().reserveGrantNumbers();
     }
   }
 
@@ -105,14 +106,14 @@ final class LockCache {
    * that the lock is not cached.
    */
   void forget(DefaultLock lock) {
-    lock.kept().close();
-    kept.remove(lock);
-    due.remove(lock);
+    lock.cachedGrant().close();
+    cached.remove(lock);
+    pendingEvictions.remove(lock);
   }
 
-  private void giveBackIfKept(DefaultLock lock) {
-    if (lock.isKept()) {
-      giveBack(lock);
+  private void evictIfUnused(DefaultLock lock) {
+    if (lock.isCached()) {
+      evict(lock);
     }
   }
 
@@ -132,103 +133,104 @@ final class LockCache {
    * Without a commit, other nodes would miss changes to the value or the notes. The commit also
    * keeps the value valid if a node releases the lock and then dies.
    */
-  private boolean mayOpen(DefaultLock lock, LockRecord record) {
+  private boolean canGrantLocally(DefaultLock lock, LockRecord record) {
     boolean plain =
         record.value().content().equals(ValueBlock.ZERO.content())
             && record.entries().stream().map(Entry::note).allMatch(note -> note.size() == 0);
-    return begun
-        && member.isWorking()
+    return enabled
+        && lockspace.canGrant()
         && plain
         && !lock.isBusy()
-        && lock.kept().isReacquired()
-        && lock.watching().isActive()
-        && kept.size() <= MAX_CACHED_LOCKS;
+        && lock.cachedGrant().isReacquired()
+        && lock.watch().isActive()
+        && cached.size() <= MAX_CACHED_LOCKS;
   }
 
-  private void arm() {
+  private void scheduleIdleCheck() {
     if (timer.isEmpty()) {
       timer =
           Optional.of(
-              member
+              lockspace
                   .loop()
                   .after(
                       CachedExclusiveLockGrant.REUSE_WINDOW,
-                      () -> member.guarded(this::evictIdleLocks)));
+                      () -> lockspace.runUnlessEnded(this::evictIdleLocks)));
     }
   }
 
   /** Releases the cached locks that have not been used for a while. */
   private void evictIdleLocks() {
     timer = Optional.empty();
-    for (DefaultLock lock : List.copyOf(kept)) {
-      if (!lock.kept().isIn(lock.record().content())) {
+    for (DefaultLock lock : List.copyOf(cached)) {
+      if (!lock.cachedGrant().isRecordedIn(lock.record().content())) {
         forget(lock);
-      } else if (lock.kept().isIdle()) {
-        giveBack(lock);
+      } else if (lock.cachedGrant().isIdle()) {
+        evict(lock);
       }
     }
-    if (!kept.isEmpty()) {
-      arm();
+    if (!cached.isEmpty()) {
+      scheduleIdleCheck();
     }
   }
 
-  private void giveBack(DefaultLock lock) {
-    due.add(lock);
+  private void evict(DefaultLock lock) {
+    pendingEvictions.add(lock);
     if (!committing) {
       committing = true;
-      member.whenReady(this::commit);
+      lockspace.whenReady(this::commit);
     }
   }
 
   private void commit() {
-    List<LockOperationBatch.Work> works = new ArrayList<>();
-    for (DefaultLock lock : List.copyOf(due)) {
-      if (works.size() < LockOperationBatch.MAX_RECORDS_PER_COMMIT) {
-        due.remove(lock);
-        lock.kept().close();
-        if (member.isWorking()
+    List<LockOperationBatch.Operation> operations = new ArrayList<>();
+    for (DefaultLock lock : List.copyOf(pendingEvictions)) {
+      if (operations.size() < LockOperationBatch.MAX_RECORDS_PER_COMMIT) {
+        pendingEvictions.remove(lock);
+        lock.cachedGrant().close();
+        if (lockspace.canGrant()
             && !lock.isCommitting()
-            && lock.kept().isIn(lock.record().content())) {
-          LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;
-          var ask = new LockRecordOperation.Acquire(LockRequest.to(inUse));
-          works.add(new LockOperationBatch.Work(lock, ask, member.runs().next()));
+            && lock.cachedGrant().isRecordedIn(lock.record().content())) {
+          LockMode inUse = lock.isCached() ? LockMode.NL : LockMode.EX;
+          var acquire = new LockRecordOperation.Acquire(LockRequest.to(inUse));
+          operations.add(
+              new LockOperationBatch.Operation(lock, acquire, lockspace.batches().nextRequestId()));
         }
       }
     }
-    if (works.isEmpty()) {
+    if (operations.isEmpty()) {
       committing = false;
       return;
     }
-    LockCommitPlan attempt = new LockCommitPlan(member, works);
-    works.forEach(work -> work.lock().givesBack(true));
-    member.commit(
-        attempt.ops(),
+    LockCommitPlan plan = new LockCommitPlan(lockspace, operations);
+    operations.forEach(operation -> operation.lock().setEvicting(true));
+    lockspace.commit(
+        plan.ops(),
         "releasing cached locks",
         () -> {
-          attempt.wrote();
-          works.forEach(work -> work.lock().kept().recordReturned());
-          over(works);
+          plan.onCommitted();
+          operations.forEach(operation -> operation.lock().cachedGrant().onEvicted());
+          finishEviction(operations);
         },
         refused -> {
           if (refused.index() == 1) {
-            member.viewMoved();
+            lockspace.refreshView();
           }
-          doubt(works);
+          invalidateAndFinish(operations);
         },
-        () -> doubt(works));
+        () -> invalidateAndFinish(operations));
   }
 
-  private void doubt(List<LockOperationBatch.Work> works) {
-    works.forEach(work -> work.lock().record().invalidate());
-    over(works);
+  private void invalidateAndFinish(List<LockOperationBatch.Operation> operations) {
+    operations.forEach(operation -> operation.lock().record().invalidate());
+    finishEviction(operations);
   }
 
-  private void over(List<LockOperationBatch.Work> works) {
+  private void finishEviction(List<LockOperationBatch.Operation> operations) {
     committing = false;
-    for (LockOperationBatch.Work work : works) {
-      work.lock().givesBack(false);
-      work.lock().follow();
+    for (LockOperationBatch.Operation operation : operations) {
+      operation.lock().setEvicting(false);
+      operation.lock().evaluateOrReread();
     }
-    due.stream().findFirst().ifPresent(this::giveBack);
+    pendingEvictions.stream().findFirst().ifPresent(this::evict);
   }
 }

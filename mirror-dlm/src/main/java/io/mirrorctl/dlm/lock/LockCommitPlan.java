@@ -16,58 +16,64 @@ import java.util.Optional;
  * node currently knows them.
  */
 final class LockCommitPlan {
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final Map<DefaultLock, LockRecord> changed = new LinkedHashMap<>();
-  private final Map<DefaultLock, LockOperationBatch.Work> lastWork = new LinkedHashMap<>();
+  private final Map<DefaultLock, LockOperationBatch.Operation> lastOperation =
+      new LinkedHashMap<>();
   private final List<Grant> grants = new ArrayList<>();
 
   /**
    * The lock, if any, whose request this plan refuses. The commit verifies that this lock's record
    * is unchanged, so that an outdated cache cannot cause a refusal.
    */
-  private Optional<DefaultLock> refused = Optional.empty();
+  private Optional<DefaultLock> refusedLock = Optional.empty();
 
-  private LockGrantRules.Outcome last = LockGrantRules.Outcome.GRANTED;
+  private LockGrantRules.Outcome lastOutcome = LockGrantRules.Outcome.GRANTED;
   private Bytes noteBefore = Bytes.EMPTY;
 
-  LockCommitPlan(DefaultLockspace member, List<LockOperationBatch.Work> works) {
-    this.member = member;
-    for (LockOperationBatch.Work work : works) {
-      if (last != LockGrantRules.Outcome.GRANTED) {
+  LockCommitPlan(DefaultLockspace lockspace, List<LockOperationBatch.Operation> operations) {
+    this.lockspace = lockspace;
+    for (LockOperationBatch.Operation operation : operations) {
+      if (lastOutcome != LockGrantRules.Outcome.GRANTED) {
         break;
       }
-      add(work);
+      add(operation);
     }
-    long generation = member.generation();
-    changed.replaceAll((_, record) -> record.at(generation));
+    long generation = lockspace.generation();
+    changed.replaceAll((_, record) -> record.withGeneration(generation));
   }
 
-  private void add(LockOperationBatch.Work work) {
-    DefaultLock lock = work.lock();
+  private void add(LockOperationBatch.Operation operation) {
+    DefaultLock lock = operation.lock();
     LockRecord before =
         changed.containsKey(lock) ? changed.get(lock) : lock.recordWithoutCachedGrant();
-    LockGrantRules.Result result = apply(before, work, work.op());
+    LockGrantRules.Result result = apply(before, operation, operation.op());
     if (result.outcome() == LockGrantRules.Outcome.BUSY && mayBeOnlyCached(before)) {
-      noteBefore = before.of(member.owner()).map(Entry::note).orElse(Bytes.EMPTY);
-      result = apply(before, work, ((LockRecordOperation.Acquire) work.op()).waiting());
+      noteBefore = before.entryOf(lockspace.owner()).map(Entry::note).orElse(Bytes.EMPTY);
+      result =
+          apply(before, operation, ((LockRecordOperation.Acquire) operation.op()).withQueuing());
     }
-    last = result.outcome();
+    lastOutcome = result.outcome();
     if (!result.record().equals(before)) {
       changed.put(lock, result.record());
-      lastWork.put(lock, work);
+      lastOperation.put(lock, operation);
     }
-    switch (last) {
+    switch (lastOutcome) {
       case GRANTED ->
           grants.add(
-              grant(result.record(), EntryVersionArithmetic.next(lock.record().version()), member));
-      case BUSY, DEADLOCK -> refused = Optional.of(lock);
+              grant(
+                  result.record(),
+                  EntryVersionArithmetic.next(lock.record().version()),
+                  lockspace));
+      case BUSY, DEADLOCK -> refusedLock = Optional.of(lock);
       default -> {}
     }
   }
 
   private LockGrantRules.Result apply(
-      LockRecord before, LockOperationBatch.Work work, LockRecordOperation op) {
-    return LockGrantRules.apply(before, member.owner(), work.id(), op, member.wallMillis());
+      LockRecord before, LockOperationBatch.Operation operation, LockRecordOperation op) {
+    return LockGrantRules.apply(
+        before, lockspace.owner(), operation.id(), op, lockspace.wallMillis());
   }
 
   /**
@@ -75,7 +81,7 @@ final class LockCommitPlan {
    * is false if any request is waiting for the lock.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
-    return LockRequestIdFlags.mayBeUnused(record, member.owner())
+    return LockRequestIdFlags.mayBeCached(record, lockspace.owner())
         && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
   }
 
@@ -83,16 +89,17 @@ final class LockCommitPlan {
    * Builds this member's {@link Grant} from the lock record, including the value block and the
    * notes of the other owners.
    */
-  static Grant grant(LockRecord record, int version, DefaultLockspace member) {
-    LockOwner owner = member.owner();
-    LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
+  static Grant grant(LockRecord record, int version, DefaultLockspace lockspace) {
+    LockOwner owner = lockspace.owner();
+    LockMode mode = record.entryOf(owner).orElseThrow().state().heldMode().orElseThrow();
     Map<Integer, Bytes> notes = new HashMap<>();
     for (Entry entry : record.entries()) {
       if (!entry.owner().equals(owner) && entry.note().size() > 0) {
         notes.put(entry.owner().slot(), entry.note());
       }
     }
-    return new Grant(mode, record.value(), member.generation(), member.number(version), notes);
+    return new Grant(
+        mode, record.value(), lockspace.generation(), lockspace.grantNumber(version), notes);
   }
 
   List<Grant> grants() {
@@ -100,13 +107,13 @@ final class LockCommitPlan {
   }
 
   /** Returns the outcome of the last operation that was attempted. */
-  LockGrantRules.Outcome last() {
-    return last;
+  LockGrantRules.Outcome lastOutcome() {
+    return lastOutcome;
   }
 
   /**
-   * Returns this node's previous note (data for other lock owners), which is restored if its probe request is withdrawn. A probe is a request that only tests whether the lock
-   * is in use.
+   * Returns this node's previous note (data for other lock owners), which is restored if its probe
+   * request is withdrawn. A probe is a request that only tests whether the lock is in use.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -121,33 +128,33 @@ final class LockCommitPlan {
   }
 
   /** Returns whether there is nothing to commit, because the records already show the outcome. */
-  boolean isDone() {
-    return changed.isEmpty() && refused.isEmpty();
+  boolean isEmpty() {
+    return changed.isEmpty() && refusedLock.isEmpty();
   }
 
   /**
    * Sets up the change notifications (watches) that the locks will need after the commit. The
    * watches are requested before the commit, so that no change is missed.
    */
-  void wantWatches() {
+  void prepareWatches() {
     changed.forEach((lock, record) -> {
       LockRecord.State state =
           record
-              .of(member.owner())
+              .entryOf(lockspace.owner())
               .<LockRecord.State>map(Entry::state)
               .orElse(new LockRecord.State.Granted(LockMode.NL));
       boolean queues = state.wantedMode().isPresent();
       boolean mayBlock =
           lock.hasBlockingCallback() && !state.equals(new LockRecord.State.Granted(LockMode.NL));
       boolean mayBeWaitedFor =
-          lock.isContended() && state.heldMode().filter(LockGrantRules::isWriting).isPresent();
-      boolean mayBeKept =
-          record.of(member.owner()).filter(LockRequestIdFlags::mayBeUnused).isPresent();
+          lock.isContended() && state.heldMode().filter(LockGrantRules::isWriteMode).isPresent();
+      boolean cacheable =
+          record.entryOf(lockspace.owner()).filter(LockRequestIdFlags::mayBeCached).isPresent();
       LockMode held = state.heldMode().orElse(LockMode.NL);
       // A queued request may be granted before this node is notified.
-      lock.changes(state.wantedMode().map(held::common).orElse(held));
-      if (queues || mayBlock || mayBeWaitedFor || mayBeKept) {
-        lock.watching().enable();
+      lock.beforeCommit(state.wantedMode().map(held::strongestCommonMode).orElse(held));
+      if (queues || mayBlock || mayBeWaitedFor || cacheable) {
+        lock.watch().enable();
       }
     });
   }
@@ -158,25 +165,25 @@ final class LockCommitPlan {
    */
   List<StoreOp> ops() {
     List<StoreOp> ops = new ArrayList<>();
-    ops.add(member.standing().check());
-    ops.add(member.viewCheck());
-    changed.forEach((lock, record) -> ops.add(write(lock.record(), record)));
-    refused
+    ops.add(lockspace.standing().check());
+    ops.add(lockspace.viewCheck());
+    changed.forEach((lock, record) -> ops.add(writeOp(lock.record(), record)));
+    refusedLock
         .filter(lock -> !changes(lock))
         .ifPresent(
             lock -> ops.add(new StoreOp.Check(lock.record().path(), lock.record().version())));
     return ops;
   }
 
-  static StoreOp write(CachedStoreEntry<LockRecord> tracked, LockRecord record) {
-    return tracked.write(LockRecordCodec.encode(record));
+  static StoreOp writeOp(CachedStoreEntry<LockRecord> tracked, LockRecord record) {
+    return tracked.writeOp(LockRecordCodec.encode(record));
   }
 
   /** Records that the commit has succeeded. */
-  void wrote() {
+  void onCommitted() {
     changed.forEach((lock, record) -> {
-      lock.wrote(record);
-      member.sweep().wrote(lock.resource(), record, lock.record().version());
+      lock.onCommitted(record);
+      lockspace.cleaner().onRecordWritten(lock.resource(), record, lock.record().version());
     });
   }
 
@@ -187,17 +194,18 @@ final class LockCommitPlan {
    * no record, this method returns false so that the commit is repeated.
    */
   boolean wasApplied() {
-    if (lastWork.isEmpty()) {
+    if (lastOperation.isEmpty()) {
       return false;
     }
-    Map.Entry<DefaultLock, LockOperationBatch.Work> one = lastWork.entrySet().iterator().next();
-    Optional<Entry> entry = one.getKey().record().content().of(member.owner());
-    return switch (one.getValue().op()) {
+    Map.Entry<DefaultLock, LockOperationBatch.Operation> first =
+        lastOperation.entrySet().iterator().next();
+    Optional<Entry> entry = first.getKey().record().content().entryOf(lockspace.owner());
+    return switch (first.getValue().op()) {
       case LockRecordOperation.Unlock _ -> entry.isEmpty();
       case LockRecordOperation.Cancel _, LockRecordOperation.Withdraw _ ->
-          entry.isEmpty() || entry.get().request() == one.getValue().id();
+          entry.isEmpty() || entry.get().request() == first.getValue().id();
       case LockRecordOperation.Acquire _ ->
-          entry.isPresent() && entry.get().request() == one.getValue().id();
+          entry.isPresent() && entry.get().request() == first.getValue().id();
     };
   }
 }

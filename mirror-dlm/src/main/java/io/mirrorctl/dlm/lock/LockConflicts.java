@@ -11,15 +11,15 @@ final class LockConflicts {
   private LockConflicts() {}
 
   /** A waiting request and the mode that it requests. */
-  record Wanted(LockMode mode, LockOwner owner, long request) {}
+  record WaitingRequest(LockMode mode, LockOwner owner, long request) {}
 
   /**
    * Returns the strongest waiting request that is blocked by the given owner's granted mode. If
    * several requests are equally strong, returns the first.
    */
-  static Optional<Wanted> strongestBlockedBy(LockOwner owner, LockRecord record) {
-    Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());
-    Wanted highest = null;
+  static Optional<WaitingRequest> strongestBlockedBy(LockOwner owner, LockRecord record) {
+    Optional<LockMode> held = record.entryOf(owner).flatMap(entry -> entry.state().heldMode());
+    WaitingRequest highest = null;
     for (Entry entry : record.entries()) {
       Optional<LockMode> wanted = entry.state().wantedMode();
       if (held.isPresent()
@@ -28,7 +28,7 @@ final class LockConflicts {
           && !LockRequestIdFlags.hasNoWaitFlag(entry.request())
           && !wanted.get().isCompatibleWith(held.get())
           && (highest == null || wanted.get().compareTo(highest.mode()) > 0)) {
-        highest = new Wanted(wanted.get(), entry.owner(), entry.request());
+        highest = new WaitingRequest(wanted.get(), entry.owner(), entry.request());
       }
     }
     return Optional.ofNullable(highest);
@@ -38,9 +38,9 @@ final class LockConflicts {
    * Returns the owners for which a queued entry waits: the owners that hold an incompatible mode,
    * and the owners that are ahead in the queue.
    */
-  static Set<LockOwner> of(Entry waiting, LockRecord record) {
+  static Set<LockOwner> blockersOf(Entry waiting, LockRecord record) {
     LockMode wanted = waiting.state().wantedMode().orElseThrow();
-    Set<LockOwner> behind = new HashSet<>();
+    Set<LockOwner> blockers = new HashSet<>();
     boolean ahead = true;
     for (Entry entry : record.entries()) {
       if (entry.equals(waiting)) {
@@ -50,10 +50,10 @@ final class LockConflicts {
       boolean conflicts =
           entry.state().heldMode().filter(held -> !held.isCompatibleWith(wanted)).isPresent();
       if (conflicts || comesFirst(entry.state(), waiting.state(), ahead)) {
-        behind.add(entry.owner());
+        blockers.add(entry.owner());
       }
     }
-    return behind;
+    return blockers;
   }
 
   private static boolean comesFirst(State other, State waiting, boolean ahead) {

@@ -58,22 +58,23 @@ final class LockGrantRules {
    * Applies an operation to a lock record. If the record already contains the operation's ID,
    * nothing changes, and the outcome is derived from the record.
    *
-   * @param request the operation's ID, which increases with every operation of the owner
+   * @param requestId the operation's ID, which increases with every operation of the owner
    * @param millis the calendar time; informational
    */
   static Result apply(
-      LockRecord record, LockOwner owner, long request, LockRecordOperation op, long millis) {
+      LockRecord record, LockOwner owner, long requestId, LockRecordOperation op, long millis) {
     LockGrantRules queue = new LockGrantRules(record, millis);
-    Optional<Entry> before = record.of(owner);
+    Optional<Entry> before = record.entryOf(owner);
     Outcome outcome =
         switch (op) {
-          case LockRecordOperation.Acquire(LockRequest asked) ->
-              queue.ask(owner, before, request, asked);
-          case LockRecordOperation.Cancel _ -> queue.cancel(before, request, Entry::note);
-          case LockRecordOperation.Withdraw(Bytes note) -> queue.cancel(before, request, _ -> note);
+          case LockRecordOperation.Acquire(LockRequest lockRequest) ->
+              queue.acquire(owner, before, requestId, lockRequest);
+          case LockRecordOperation.Cancel _ -> queue.cancel(before, requestId, Entry::note);
+          case LockRecordOperation.Withdraw(Bytes note) ->
+              queue.cancel(before, requestId, _ -> note);
           case LockRecordOperation.Unlock(Optional<Bytes> written) -> queue.unlock(before, written);
         };
-    return new Result(queue.changed(), outcome);
+    return new Result(queue.toRecord(), outcome);
   }
 
   /**
@@ -85,74 +86,80 @@ final class LockGrantRules {
     for (Entry entry : record.entries()) {
       if (dead.test(entry.owner())) {
         queue.entries.remove(entry);
-        if (entry.state().heldMode().filter(LockGrantRules::isWriting).isPresent()) {
+        if (entry.state().heldMode().filter(LockGrantRules::isWriteMode).isPresent()) {
           queue.value = queue.value.invalid();
         }
       }
     }
     queue.grantPending();
-    return queue.changed();
+    return queue.toRecord();
   }
 
   /**
    * Returns whether a conversion between the given modes stores the value block that is supplied
    * with the request. The result follows the DLM's table of conversions.
    */
-  static boolean writes(LockMode held, LockMode granted) {
-    return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
+  static boolean writesValueBlock(LockMode held, LockMode granted) {
+    return isWriteMode(held) && !(held == LockMode.PW && granted == LockMode.EX);
   }
 
   /**
    * Returns whether an owner that holds the given mode may write the value block when it unlocks.
    */
-  static boolean isWriting(LockMode held) {
+  static boolean isWriteMode(LockMode held) {
     return held == LockMode.PW || held == LockMode.EX;
   }
 
-  private LockRecord changed() {
+  private LockRecord toRecord() {
     boolean same = entries.equals(record.entries()) && value.equals(record.value());
     return same ? record : new LockRecord(record.generation(), value, entries);
   }
 
-  private Outcome ask(LockOwner owner, Optional<Entry> before, long request, LockRequest asked) {
-    if (before.isPresent() && before.get().request() == request) {
+  private Outcome acquire(
+      LockOwner owner, Optional<Entry> before, long requestId, LockRequest lockRequest) {
+    if (before.isPresent() && before.get().request() == requestId) {
       return before.get().state() instanceof Granted ? Outcome.GRANTED : Outcome.QUEUED;
     }
     return before.isPresent()
-        ? convert(before.get(), request, asked)
-        : begin(new Entry(owner, new Waiting(asked.mode()), request, millis, asked.note()), asked);
+        ? convert(before.get(), requestId, lockRequest)
+        : addRequest(
+            new Entry(
+                owner, new Waiting(lockRequest.mode()), requestId, millis, lockRequest.note()),
+            lockRequest);
   }
 
-  private Outcome begin(Entry entry, LockRequest asked) {
+  private Outcome addRequest(Entry entry, LockRequest lockRequest) {
     boolean queuesAreEmpty = entries.stream().allMatch(e -> e.state() instanceof Granted);
-    LockMode wanted = asked.mode();
+    LockMode wanted = lockRequest.mode();
     if (wanted == LockMode.NL
         || (queuesAreEmpty && isCompatibleWithOthers(wanted, entry.owner()))) {
-      entries.add(entry.in(new Granted(wanted), millis));
+      entries.add(entry.withState(new Granted(wanted), millis));
       return Outcome.GRANTED;
     }
-    if (asked.noQueue()) {
+    if (lockRequest.noQueue()) {
       return Outcome.BUSY;
     }
     entries.add(entry);
     return Outcome.QUEUED;
   }
 
-  private Outcome convert(Entry before, long request, LockRequest asked) {
+  private Outcome convert(Entry before, long requestId, LockRequest lockRequest) {
     Invariant.check(
-        before.state() instanceof Granted, "%s has a request in progress: %s", asked, before);
+        before.state() instanceof Granted, "%s has a request in progress: %s", lockRequest, before);
     LockMode held = ((Granted) before.state()).mode();
-    LockMode wanted = asked.mode();
-    if (isCompatibleWithOthers(wanted, before.owner()) && !(asked.behind() && isAnyConverting())) {
-      Entry after = new Entry(before.owner(), new Granted(wanted), request, millis, asked.note());
+    LockMode wanted = lockRequest.mode();
+    if (isCompatibleWithOthers(wanted, before.owner())
+        && !(lockRequest.behind() && isAnyConverting())) {
+      Entry after =
+          new Entry(before.owner(), new Granted(wanted), requestId, millis, lockRequest.note());
       entries.set(entries.indexOf(before), after);
-      if (writes(held, wanted)) {
-        write(asked.value());
+      if (writesValueBlock(held, wanted)) {
+        write(lockRequest.value());
       }
       grantPending();
       return Outcome.GRANTED;
     }
-    if (asked.noQueue()) {
+    if (lockRequest.noQueue()) {
       return Outcome.BUSY;
     }
     if (blocksQueuedConversion(held)) {
@@ -160,12 +167,13 @@ final class LockGrantRules {
     }
     entries.remove(before);
     entries.add(
-        new Entry(before.owner(), new Converting(held, wanted), request, millis, asked.note()));
+        new Entry(
+            before.owner(), new Converting(held, wanted), requestId, millis, lockRequest.note()));
     return Outcome.QUEUED;
   }
 
-  private Outcome cancel(Optional<Entry> before, long request, Function<Entry, Bytes> note) {
-    if (before.isEmpty() || before.get().request() == request) {
+  private Outcome cancel(Optional<Entry> before, long requestId, Function<Entry, Bytes> note) {
+    if (before.isEmpty() || before.get().request() == requestId) {
       return Outcome.CANCELLED;
     }
     Entry entry = before.get();
@@ -176,7 +184,7 @@ final class LockGrantRules {
       case Converting(LockMode held, LockMode _) ->
           entries.set(
               entries.indexOf(entry),
-              new Entry(entry.owner(), new Granted(held), request, millis, note.apply(entry)));
+              new Entry(entry.owner(), new Granted(held), requestId, millis, note.apply(entry)));
       case Waiting _ -> entries.remove(entry);
     }
     grantPending();
@@ -186,7 +194,7 @@ final class LockGrantRules {
   private Outcome unlock(Optional<Entry> before, Optional<Bytes> written) {
     if (before.isPresent()) {
       entries.remove(before.get());
-      if (before.get().state().heldMode().filter(LockGrantRules::isWriting).isPresent()) {
+      if (before.get().state().heldMode().filter(LockGrantRules::isWriteMode).isPresent()) {
         write(written);
       }
       grantPending();
@@ -240,7 +248,7 @@ final class LockGrantRules {
         if (!isCompatibleWithOthers(wanted, entry.owner())) {
           return false;
         }
-        entries.set(i, entry.in(new Granted(wanted), millis));
+        entries.set(i, entry.withState(new Granted(wanted), millis));
       }
     }
     return true;

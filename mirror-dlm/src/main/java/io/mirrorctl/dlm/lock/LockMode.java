@@ -26,18 +26,18 @@ public enum LockMode {
   EX(1 << 5, 0b000001);
 
   private final int bit;
-  private final int compatible;
+  private final int compatibilityMask;
 
-  LockMode(int bit, int compatible) {
+  LockMode(int bit, int compatibilityMask) {
     this.bit = bit;
-    this.compatible = compatible;
+    this.compatibilityMask = compatibilityMask;
   }
 
   /** Returns the strongest mode that both modes include. */
-  LockMode common(LockMode other) {
-    int either = compatible | other.compatible;
+  LockMode strongestCommonMode(LockMode other) {
+    int either = compatibilityMask | other.compatibilityMask;
     return Stream.of(values())
-        .filter(mode -> (mode.compatible & either) == either)
+        .filter(mode -> (mode.compatibilityMask & either) == either)
         .reduce(NL, (_, stronger) -> stronger);
   }
 
@@ -46,7 +46,7 @@ public enum LockMode {
    * relation is symmetric.
    */
   public boolean isCompatibleWith(LockMode other) {
-    return (compatible & other.bit) != 0;
+    return (compatibilityMask & other.bit) != 0;
   }
 
   /**
@@ -54,6 +54,6 @@ public enum LockMode {
    * that {@code other} blocks is also blocked by this mode.
    */
   public boolean includes(LockMode other) {
-    return (compatible & ~other.compatible) == 0;
+    return (compatibilityMask & ~other.compatibilityMask) == 0;
   }
 }

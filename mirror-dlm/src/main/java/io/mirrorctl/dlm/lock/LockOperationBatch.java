@@ -14,7 +14,9 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A batch of lock operations that is retried until all are granted or one fails. It computes its commit from the cached lock records, and recomputes it whenever a record, the view or the connection changes.
+ * A batch of lock operations that is retried until all are granted or one fails. It computes its
+ * commit from the cached lock records, and recomputes it whenever a record, the view or the
+ * connection changes.
  */
 final class LockOperationBatch {
   /**
@@ -38,18 +40,18 @@ final class LockOperationBatch {
    *
    * @param id an ID that increases with every operation of this member
    */
-  record Work(DefaultLock lock, LockRecordOperation op, long id) {}
+  record Operation(DefaultLock lock, LockRecordOperation op, long id) {}
 
-  private final DefaultLockspace member;
-  private final List<Work> works;
+  private final DefaultLockspace lockspace;
+  private final List<Operation> operations;
   private final Set<DefaultLock> locks = new LinkedHashSet<>();
   private final List<Grant> grants = new ArrayList<>();
   private final CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
   private Optional<LockCommitPlan> committing = Optional.empty();
   private Optional<LockCommitPlan> unresolved = Optional.empty();
-  private OptionalLong cancel = OptionalLong.empty();
-  private LockOutcome whyCancelled = new LockOutcome.Cancelled();
-  private Optional<LockOutcome> abandoned = Optional.empty();
+  private OptionalLong cancelRequestId = OptionalLong.empty();
+  private LockOutcome cancelOutcome = new LockOutcome.Cancelled();
+  private Optional<LockOutcome> abandonOutcome = Optional.empty();
 
   /**
    * This node's note (the data attached for other lock owners) as it was before the request was
@@ -62,11 +64,11 @@ final class LockOperationBatch {
   private boolean queued;
   private boolean ended;
 
-  LockOperationBatch(DefaultLockspace member, List<Work> works) {
-    this.member = member;
-    this.works = works;
-    works.forEach(work -> locks.add(work.lock()));
-    locks.forEach(lock -> lock.begin(this));
+  LockOperationBatch(DefaultLockspace lockspace, List<Operation> operations) {
+    this.lockspace = lockspace;
+    this.operations = operations;
+    operations.forEach(operation -> locks.add(operation.lock()));
+    locks.forEach(lock -> lock.beginBatch(this));
   }
 
   CompletableFuture<RunOutcome> outcome() {
@@ -83,27 +85,27 @@ final class LockOperationBatch {
 
   /** Returns whether the lock's request is queued, as far as this node knows. */
   boolean waitsFor(DefaultLock lock) {
-    return queued && works.get(next).lock() == lock;
+    return queued && operations.get(next).lock() == lock;
   }
 
   void start() {
-    member.whenReady(this::plan);
+    lockspace.whenReady(this::plan);
   }
 
   void cancel() {
-    whyCancelled = new LockOutcome.Cancelled();
+    cancelOutcome = new LockOutcome.Cancelled();
     withdraw();
   }
 
   private void withdraw() {
-    if (ended || cancel.isPresent() || isUnlock()) {
+    if (ended || cancelRequestId.isPresent() || isUnlock()) {
       return;
     }
-    cancel = OptionalLong.of(member.runs().next());
+    cancelRequestId = OptionalLong.of(lockspace.batches().nextRequestId());
     if (queued && committing.isEmpty()) {
       start();
     } else if (committing.isEmpty() && unresolved.isEmpty()) {
-      end(whyCancelled);
+      end(cancelOutcome);
     }
   }
 
@@ -111,25 +113,25 @@ final class LockOperationBatch {
    * Withdraws a request that was queued only to find out whether the lock is in use. The batch then
    * ends with {@link LockOutcome.Busy}.
    */
-  private void withdrawIfBusy(long asked) {
+  private void withdrawIfBusy(long requestId) {
     if (queued
-        && cancel.isEmpty()
-        && works.get(next).id() == asked
-        && LockRequestIdFlags.hasNoWaitFlag(asked)) {
-      whyCancelled = new LockOutcome.Busy();
+        && cancelRequestId.isEmpty()
+        && operations.get(next).id() == requestId
+        && LockRequestIdFlags.hasNoWaitFlag(requestId)) {
+      cancelOutcome = new LockOutcome.Busy();
       withdraw();
     }
   }
 
   private boolean isUnlock() {
-    return works.getFirst().op() instanceof LockRecordOperation.Unlock;
+    return operations.getFirst().op() instanceof LockRecordOperation.Unlock;
   }
 
   /** Ends the batch. If a commit is in flight, the batch ends after that commit has completed. */
-  void abandon(LockOutcome with) {
-    abandoned = Optional.of(with);
+  void abandon(LockOutcome finalOutcome) {
+    abandonOutcome = Optional.of(finalOutcome);
     if (committing.isEmpty()) {
-      end(with);
+      end(finalOutcome);
     }
   }
 
@@ -138,63 +140,63 @@ final class LockOperationBatch {
       return;
     }
     List<DefaultLock> unread =
-        nextWorks().stream()
-            .map(Work::lock)
+        nextOperations().stream()
+            .map(Operation::lock)
             .distinct()
             .filter(lock -> !lock.record().isFresh())
             .toList();
     if (!unread.isEmpty()) {
-      DefaultLock.readAll(unread, () -> member.whenReady(this::plan));
+      DefaultLock.readAll(unread, () -> lockspace.whenReady(this::plan));
       return;
     }
     if (unresolved.isPresent()) {
       LockCommitPlan lost = unresolved.get();
       unresolved = Optional.empty();
       if (lost.wasApplied()) {
-        settle(lost);
+        applyOutcome(lost);
         return;
       }
     }
-    if (cancel.isPresent() && !queued) {
-      end(whyCancelled);
+    if (cancelRequestId.isPresent() && !queued) {
+      end(cancelOutcome);
       return;
     }
     LockCommitPlan attempt =
-        new LockCommitPlan(member, queued ? List.of(cancellation()) : nextWorks());
-    if (attempt.isDone()) {
-      settle(attempt);
+        new LockCommitPlan(lockspace, queued ? List.of(cancellation()) : nextOperations());
+    if (attempt.isEmpty()) {
+      applyOutcome(attempt);
     } else {
       commit(attempt);
     }
   }
 
-  private List<Work> nextWorks() {
-    return works.subList(next, Math.min(works.size(), next + MAX_RECORDS_PER_COMMIT));
+  private List<Operation> nextOperations() {
+    return operations.subList(next, Math.min(operations.size(), next + MAX_RECORDS_PER_COMMIT));
   }
 
-  private Work cancellation() {
-    Work queues = works.get(next);
+  private Operation cancellation() {
+    Operation queuedOperation = operations.get(next);
     LockRecordOperation op =
-        LockRequestIdFlags.hasNoWaitFlag(queues.id())
+        LockRequestIdFlags.hasNoWaitFlag(queuedOperation.id())
             ? new LockRecordOperation.Withdraw(noteBefore)
             : new LockRecordOperation.Cancel();
-    return new Work(queues.lock(), op, cancel.orElseThrow());
+    return new Operation(queuedOperation.lock(), op, cancelRequestId.orElseThrow());
   }
 
   private void commit(LockCommitPlan attempt) {
-    attempt.wantWatches();
+    attempt.prepareWatches();
     committing = Optional.of(attempt);
-    member.onResult(
-        member.store().commit(attempt.ops()),
+    lockspace.onResult(
+        lockspace.store().commit(attempt.ops()),
         result -> {
           committing = Optional.empty();
           switch (result) {
             case CommitResult.Committed _ -> {
-              attempt.wrote();
+              attempt.onCommitted();
               refusals = 0;
-              settle(attempt);
+              applyOutcome(attempt);
             }
-            case CommitResult.Refused refused -> refused(refused);
+            case CommitResult.Refused refused -> onRefused(refused);
           }
         },
         () -> {
@@ -205,14 +207,14 @@ final class LockOperationBatch {
         });
   }
 
-  private void refused(CommitResult.Refused refused) {
+  private void onRefused(CommitResult.Refused refused) {
     switch (refused.index()) {
       case 0 -> {
-        member.membershipRevoked(
-            "a request for lock %s was refused".formatted(works.get(next).lock().resource()));
+        lockspace.onMembershipRevoked(
+            "a request for lock %s was refused".formatted(operations.get(next).lock().resource()));
         return;
       }
-      case 1 -> member.viewMoved();
+      case 1 -> lockspace.refreshView();
       default -> {
         refusals++;
         locks.forEach(lock -> lock.record().invalidate());
@@ -222,27 +224,29 @@ final class LockOperationBatch {
   }
 
   private void retry() {
-    if (abandoned.isPresent()) {
-      end(abandoned.get());
+    if (abandonOutcome.isPresent()) {
+      end(abandonOutcome.get());
     } else if (refusals > MAX_IMMEDIATE_RETRIES) {
-      int millis = member.random().nextInt(MAX_BACKOFF_MILLIS);
-      member.loop().after(Duration.ofMillis(millis), () -> member.guarded(this::start));
+      int millis = lockspace.random().nextInt(MAX_BACKOFF_MILLIS);
+      lockspace
+          .loop()
+          .after(Duration.ofMillis(millis), () -> lockspace.runUnlessEnded(this::start));
     } else {
       start();
     }
   }
 
-  private void settle(LockCommitPlan attempt) {
+  private void applyOutcome(LockCommitPlan attempt) {
     queued =
-        switch (attempt.last()) {
+        switch (attempt.lastOutcome()) {
           case QUEUED -> true;
           case NOT_QUEUED -> queued;
           default -> false;
         };
-    granted(attempt.grants());
-    switch (attempt.last()) {
+    recordGrants(attempt.grants());
+    switch (attempt.lastOutcome()) {
       case GRANTED -> {
-        if (next == works.size()) {
+        if (next == operations.size()) {
           end(new LockOutcome.Granted(grants.getLast()));
         } else {
           start();
@@ -250,26 +254,32 @@ final class LockOperationBatch {
       }
       case BUSY -> end(new LockOutcome.Busy());
       case DEADLOCK -> end(new LockOutcome.Deadlock());
-      case CANCELLED -> end(whyCancelled);
+      case CANCELLED -> end(cancelOutcome);
       case RELEASED -> end(new LockOutcome.Released());
       case QUEUED -> {
         noteBefore = attempt.noteBefore();
-        long asked = works.get(next).id();
-        if (LockRequestIdFlags.hasNoWaitFlag(asked)) {
+        long requestId = operations.get(next).id();
+        if (LockRequestIdFlags.hasNoWaitFlag(requestId)) {
           var _ =
-              member.loop().after(PROBE_TIMEOUT, () -> member.guarded(() -> withdrawIfBusy(asked)));
+              lockspace
+                  .loop()
+                  .after(
+                      PROBE_TIMEOUT,
+                      () -> lockspace.runUnlessEnded(() -> withdrawIfBusy(requestId)));
         }
       }
       case NOT_QUEUED -> {}
     }
-    if (abandoned.isPresent()) {
-      end(abandoned.get());
-    } else if (queued && cancel.isPresent() && attempt.last() == LockGrantRules.Outcome.QUEUED) {
+    if (abandonOutcome.isPresent()) {
+      end(abandonOutcome.get());
+    } else if (queued
+        && cancelRequestId.isPresent()
+        && attempt.lastOutcome() == LockGrantRules.Outcome.QUEUED) {
       start();
     }
-    attempt.locks().forEach(DefaultLock::follow);
+    attempt.locks().forEach(DefaultLock::evaluateOrReread);
     if (queued) {
-      works.get(next).lock().follow();
+      operations.get(next).lock().evaluateOrReread();
     }
   }
 
@@ -277,12 +287,12 @@ final class LockOperationBatch {
    * Records new grants. If one of the granted locks is already waiting for its next mode, this node
    * keeps watching that lock's record.
    */
-  private void granted(List<Grant> now) {
+  private void recordGrants(List<Grant> newGrants) {
     int first = next;
-    next += now.size();
-    for (int i = 0; i < now.size(); i++) {
-      Work work = works.get(first + i);
-      grants.add(work.lock().holds(now.get(i), work.id()));
+    next += newGrants.size();
+    for (int i = 0; i < newGrants.size(); i++) {
+      Operation operation = operations.get(first + i);
+      grants.add(operation.lock().onGranted(newGrants.get(i), operation.id()));
     }
   }
 
@@ -291,27 +301,28 @@ final class LockOperationBatch {
     if (ended || committing.isPresent() || unresolved.isPresent() || !waitsFor(lock)) {
       return;
     }
-    Optional<Entry> entry = lock.record().content().of(member.owner());
-    if (entry.isEmpty() || entry.get().request() != works.get(next).id()) {
-      member.membershipRevoked(
+    Optional<Entry> entry = lock.record().content().entryOf(lockspace.owner());
+    if (entry.isEmpty() || entry.get().request() != operations.get(next).id()) {
+      lockspace.onMembershipRevoked(
           "the request of %s for lock %s has disappeared from its record"
-              .formatted(member.owner(), lock.resource()));
+              .formatted(lockspace.owner(), lock.resource()));
     } else if (entry.get().state() instanceof State.Granted) {
       queued = false;
-      if (whyCancelled instanceof LockOutcome.Busy) {
-        cancel = OptionalLong.empty();
+      if (cancelOutcome instanceof LockOutcome.Busy) {
+        cancelRequestId = OptionalLong.empty();
       }
-      granted(
-          List.of(LockCommitPlan.grant(lock.record().content(), lock.record().version(), member)));
-      if (next == works.size()) {
+      recordGrants(
+          List.of(
+              LockCommitPlan.grant(lock.record().content(), lock.record().version(), lockspace)));
+      if (next == operations.size()) {
         end(new LockOutcome.Granted(grants.getLast()));
-      } else if (cancel.isPresent()) {
+      } else if (cancelRequestId.isPresent()) {
         end(new LockOutcome.Cancelled());
       } else {
         start();
       }
-    } else if (!LockRequestIdFlags.mayBeUnused(lock.record().content(), member.owner())) {
-      withdrawIfBusy(works.get(next).id());
+    } else if (!LockRequestIdFlags.mayBeCached(lock.record().content(), lockspace.owner())) {
+      withdrawIfBusy(operations.get(next).id());
     }
   }
 
@@ -321,12 +332,12 @@ final class LockOperationBatch {
     }
     ended = true;
     queued = false;
-    locks.forEach(DefaultLock::finish);
-    member.runs().ended(this);
+    locks.forEach(DefaultLock::finishBatch);
+    lockspace.batches().ended(this);
     if (last instanceof LockOutcome.Released) {
-      locks.forEach(member::forget);
+      locks.forEach(lockspace::forget);
     }
     outcome.complete(new RunOutcome(grants, last));
-    locks.forEach(DefaultLock::follow);
+    locks.forEach(DefaultLock::evaluateOrReread);
   }
 }

@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The complete state of one lock resource. It is stored as a single store entry, so that it
- * changes atomically.
+ * The complete state of one lock resource. It is stored as a single store entry, so that it changes
+ * atomically.
  *
  * @param generation the generation of the lockspace's view in which the record was written
  * @param entries one entry per owner; queued entries appear in queue order
@@ -34,7 +34,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
    *     the node that committed it
    */
   record Entry(LockOwner owner, State state, long request, long sinceMillis, Bytes note) {
-    Entry in(State next, long millis) {
+    Entry withState(State next, long millis) {
       return new Entry(owner, next, request, millis, note);
     }
   }
@@ -69,7 +69,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
     }
   }
 
-  Optional<Entry> of(LockOwner owner) {
+  Optional<Entry> entryOf(LockOwner owner) {
     for (Entry entry : entries) {
       if (entry.owner().equals(owner)) {
         return Optional.of(entry);
@@ -83,15 +83,15 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
    * information if the lock has no holders or waiters and its value was never written. If a holder
    * died, the record is kept for a long time so that later holders learn of the death.
    *
-   * @param now the generation of the lockspace's view
+   * @param currentGeneration the generation of the lockspace's view
    */
-  boolean isRemovable(long now) {
+  boolean isRemovable(long currentGeneration) {
     return entries.isEmpty()
         && value.content().equals(ValueBlock.ZERO.content())
-        && (value.valid() || generation + DEATH_REPORT_GENERATIONS <= now);
+        && (value.valid() || generation + DEATH_REPORT_GENERATIONS <= currentGeneration);
   }
 
-  LockRecord at(long newGeneration) {
+  LockRecord withGeneration(long newGeneration) {
     return new LockRecord(newGeneration, value, entries);
   }
 }

@@ -19,10 +19,10 @@ import java.util.Set;
 
 /**
  * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
- * the cleaner deletes records that carry no information. It also recreates a record if its
- * version is close to overflowing. Each record is cleaned by the member that used it last, after a
- * delay and in batches. Some members may have been unable to clean their records, so the member in
- * the first slot checks all records once.
+ * the cleaner deletes records that carry no information. It also recreates a record if its version
+ * is close to overflowing. Each record is cleaned by the member that used it last, after a delay
+ * and in batches. Some members may have been unable to clean their records, so the member in the
+ * first slot checks all records once.
  *
  * <p>When a record is deleted and created again, its version restarts at 0. Each deletion therefore
  * also updates the lockspace's view, whose version every lock commit checks. A deletion also
@@ -38,7 +38,7 @@ import java.util.Set;
  * because a paused member may resume after the tombstone has expired.
  */
 final class LockRecordCleaner {
-  private static final int BATCH = 256;
+  private static final int BATCH_SIZE = 256;
 
   /** A record is recreated after this many changes, so that grant numbers never wrap around. */
   static final int MAX_CHANGES = 1 << 30;
@@ -60,21 +60,21 @@ final class LockRecordCleaner {
    * members. Each cleanup makes all other members reread their records, so cleanups run less often
    * in a larger lockspace.
    */
-  private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
+  private static final Duration DELAY_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
    * The delay between two reservations of grant numbers, per member. The actual delay is this value
    * times the number of members. Reservations have a shorter delay than cleanups, because an
    * application is waiting for the grant numbers.
    */
-  private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
+  private static final Duration RESERVATION_DELAY_PER_MEMBER = Duration.ofMillis(100);
 
   /** The delay before checking again whether all members support deletions. */
-  private static final Duration UNSUPPORTED_MEMBER_PAUSE = Duration.ofMinutes(1);
+  private static final Duration UNSUPPORTED_MEMBER_DELAY = Duration.ofMinutes(1);
 
-  private final DefaultLockspace member;
-  private final LockspaceViewTracker follower;
-  private final Set<String> unused = new LinkedHashSet<>();
+  private final DefaultLockspace lockspace;
+  private final LockspaceViewTracker viewTracker;
+  private final Set<String> candidates = new LinkedHashSet<>();
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
@@ -83,60 +83,60 @@ final class LockRecordCleaner {
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
-  private final Set<Long> aware = new HashSet<>();
+  private final Set<Long> capableIncarnations = new HashSet<>();
   private Optional<Loop.Timer> timer = Optional.empty();
-  private Optional<Runnable> last = Optional.empty();
-  private boolean begun;
-  private boolean all;
-  private boolean working;
+  private Optional<Runnable> onFinished = Optional.empty();
+  private boolean deletionEnabled;
+  private boolean fullScanDue;
+  private boolean passRunning;
   private boolean reservationRequested;
   private boolean recentlyReserved;
 
-  LockRecordCleaner(DefaultLockspace member, LockspaceViewTracker follower) {
-    this.member = member;
-    this.follower = follower;
+  LockRecordCleaner(DefaultLockspace lockspace, LockspaceViewTracker viewTracker) {
+    this.lockspace = lockspace;
+    this.viewTracker = viewTracker;
   }
 
-  void begin() {
-    if (!begun) {
-      begun = true;
-      all = member.owner().slot() == 0;
-      arm(PAUSE_PER_MEMBER);
+  void enableDeletion() {
+    if (!deletionEnabled) {
+      deletionEnabled = true;
+      fullScanDue = lockspace.owner().slot() == 0;
+      schedulePass(DELAY_PER_MEMBER);
     }
   }
 
   /**
    * Reports to the cleaner that a record was written. The write may have made the record removable.
    */
-  void wrote(String resource, LockRecord record, int version) {
+  void onRecordWritten(String resource, LockRecord record, int version) {
     if (isRemovable(record) || needsRecreation(version)) {
-      if (working && unused.contains(resource)) {
+      if (passRunning && candidates.contains(resource)) {
         rewritten.add(resource);
-      } else if (unused.size() < MAX_NAMES) {
-        unused.add(resource);
+      } else if (candidates.size() < MAX_NAMES) {
+        candidates.add(resource);
       } else {
-        all = true;
+        fullScanDue = true;
       }
-      arm(PAUSE_PER_MEMBER.multipliedBy(members().size()));
+      schedulePass(DELAY_PER_MEMBER.multipliedBy(members().size()));
     }
   }
 
   /** Returns whether deletion is enabled and the record can be deleted. */
   private boolean isRemovable(LockRecord record) {
-    return begun && record.isRemovable(member.generation());
+    return deletionEnabled && record.isRemovable(lockspace.generation());
   }
 
   private static boolean needsRecreation(int version) {
     return version != EntryVersionArithmetic.NONE
-        && EntryVersionArithmetic.changes(version) >= MAX_CHANGES;
+        && EntryVersionArithmetic.changeCount(version) >= MAX_CHANGES;
   }
 
   /**
    * Returns whether all members are known to add the shared base offset to their grant numbers; see
    * {@link GrantNumberBaseCodec}.
    */
-  boolean allMembersUseNumbers() {
-    return members().stream().allMatch(other -> aware.contains(other.incarnation()));
+  boolean allSupportGrantBase() {
+    return members().stream().allMatch(other -> capableIncarnations.contains(other.incarnation()));
   }
 
   /**
@@ -144,12 +144,12 @@ final class LockRecordCleaner {
    * grants a cached lock locally, without a commit. The reserved numbers are higher than that of
    * the holder's last grant, and lower than that of the next grant to another node.
    */
-  void reserveNumbers() {
-    if (!reservationRequested && last.isEmpty()) {
+  void reserveGrantNumbers() {
+    if (!reservationRequested && onFinished.isEmpty()) {
       reservationRequested = true;
       if (isReservationDue()) {
         stop();
-        arm(Duration.ZERO);
+        schedulePass(Duration.ZERO);
       }
     }
   }
@@ -158,16 +158,16 @@ final class LockRecordCleaner {
     return reservationRequested && !recentlyReserved;
   }
 
-  private void numbersReserved() {
+  private void onNumbersReserved() {
     reservationRequested = false;
     recentlyReserved = true;
-    Duration pause = RESERVATION_PAUSE_PER_MEMBER.multipliedBy(members().size());
-    var _ = member.loop().after(pause, () -> member.guarded(this::allowReservation));
+    Duration delay = RESERVATION_DELAY_PER_MEMBER.multipliedBy(members().size());
+    var _ = lockspace.loop().after(delay, () -> lockspace.runUnlessEnded(this::allowReservation));
   }
 
   private void allowReservation() {
     recentlyReserved = false;
-    arm(Duration.ZERO);
+    schedulePass(Duration.ZERO);
   }
 
   /**
@@ -176,12 +176,12 @@ final class LockRecordCleaner {
    */
   void finish(Runnable then) {
     stop();
-    all = false;
+    fullScanDue = false;
     reservationRequested = false;
     listed.clear();
-    last = Optional.of(then);
-    if (!working) {
-      work();
+    onFinished = Optional.of(then);
+    if (!passRunning) {
+      continuePass();
     }
   }
 
@@ -190,183 +190,189 @@ final class LockRecordCleaner {
     timer = Optional.empty();
   }
 
-  private void arm(Duration pause) {
+  private void schedulePass(Duration delay) {
     if (timer.isEmpty()
-        && !working
-        && last.isEmpty()
-        && (all || isReservationDue() || !unused.isEmpty())) {
-      timer = Optional.of(member.loop().after(pause, () -> member.guarded(this::start)));
+        && !passRunning
+        && onFinished.isEmpty()
+        && (fullScanDue || isReservationDue() || !candidates.isEmpty())) {
+      timer =
+          Optional.of(lockspace.loop().after(delay, () -> lockspace.runUnlessEnded(this::start)));
     }
   }
 
   private void start() {
     timer = Optional.empty();
-    if (!working) {
-      working = true;
-      work();
+    if (!passRunning) {
+      passRunning = true;
+      continuePass();
     }
   }
 
-  private void endPass(Duration pause) {
-    working = false;
-    unused.addAll(rewritten);
+  private void endPass(Duration delay) {
+    passRunning = false;
+    candidates.addAll(rewritten);
     rewritten.clear();
-    if (last.isPresent()) {
-      Runnable then = last.get();
-      last = Optional.empty();
-      begun = false;
+    if (onFinished.isPresent()) {
+      Runnable then = onFinished.get();
+      onFinished = Optional.empty();
+      deletionEnabled = false;
       then.run();
     } else {
-      arm(pause);
+      schedulePass(delay);
     }
   }
 
   private List<SlotState.Member> members() {
-    return follower.now().slots().stream()
+    return viewTracker.current().slots().stream()
         .filter(SlotState.Member.class::isInstance)
         .map(SlotState.Member.class::cast)
         .toList();
   }
 
-  private void work() {
-    member.whenReady(this::step);
+  private void continuePass() {
+    lockspace.whenReady(this::step);
   }
 
   private void step() {
     List<SlotState.Member> members = members();
-    aware.retainAll(members.stream().map(SlotState.Member::incarnation).toList());
+    capableIncarnations.retainAll(members.stream().map(SlotState.Member::incarnation).toList());
     Optional<SlotState.Member> unknown =
-        members.stream().filter(other -> !aware.contains(other.incarnation())).findFirst();
-    boolean done = unused.isEmpty() && listed.isEmpty() && !all;
+        members.stream()
+            .filter(other -> !capableIncarnations.contains(other.incarnation()))
+            .findFirst();
+    boolean done = candidates.isEmpty() && listed.isEmpty() && !fullScanDue;
     if (done && !isReservationDue()) {
-      endPass(PAUSE_PER_MEMBER);
+      endPass(DELAY_PER_MEMBER);
     } else if (unknown.isPresent()) {
       checkMemberSupport(unknown.get());
-    } else if (all) {
-      all = false;
-      member.onResult(
-          member.store().children(member.paths().locks()),
+    } else if (fullScanDue) {
+      fullScanDue = false;
+      lockspace.onResult(
+          lockspace.store().children(lockspace.paths().locks()),
           names -> {
             listed.addAll(names);
-            work();
+            continuePass();
           });
     } else if (done) {
-      commit(follower.tracked().version(), 0, List.of(), Set.of());
+      commit(viewTracker.viewEntry().version(), 0, List.of(), Set.of());
     } else {
-      readBatch(batch());
+      readBatch(nextBatch());
     }
   }
 
   private void checkMemberSupport(SlotState.Member other) {
-    Optional<String> entry = member.standing().awareness(other.node(), other.incarnation());
+    Optional<String> entry = lockspace.standing().awareness(other.node(), other.incarnation());
     if (entry.isEmpty()) {
-      endPass(UNSUPPORTED_MEMBER_PAUSE);
+      endPass(UNSUPPORTED_MEMBER_DELAY);
       return;
     }
-    member.onResult(
-        member.store().read(entry.get()),
+    lockspace.onResult(
+        lockspace.store().read(entry.get()),
         found -> {
           if (found.isPresent()) {
-            aware.add(other.incarnation());
-            work();
+            capableIncarnations.add(other.incarnation());
+            continuePass();
           } else {
-            endPass(UNSUPPORTED_MEMBER_PAUSE);
+            endPass(UNSUPPORTED_MEMBER_DELAY);
           }
         });
   }
 
-  private List<String> batch() {
-    List<String> batch = new ArrayList<>(unused.stream().limit(BATCH).toList());
-    while (batch.size() < BATCH && !listed.isEmpty()) {
+  private List<String> nextBatch() {
+    List<String> batch = new ArrayList<>(candidates.stream().limit(BATCH_SIZE).toList());
+    while (batch.size() < BATCH_SIZE && !listed.isEmpty()) {
       batch.add(listed.remove());
     }
-    unused.addAll(batch); // Keep the names until their outcome is known.
+    candidates.addAll(batch); // Keep the names until their outcome is known.
     return batch;
   }
 
   private void readBatch(List<String> batch) {
-    int version = follower.tracked().version();
-    member.readAll(
-        batch, member.paths()::resource, reads -> member.whenReady(() -> remove(version, reads)));
+    int version = viewTracker.viewEntry().version();
+    lockspace.readAll(
+        batch,
+        lockspace.paths()::resource,
+        reads -> lockspace.whenReady(() -> remove(version, reads)));
   }
 
   private void remove(int version, Map<String, Optional<StoreEntry>> reads) {
-    if (follower.tracked().version() != version) {
-      work(); // The records may have been recreated since they were read.
+    if (viewTracker.viewEntry().version() != version) {
+      continuePass(); // The records may have been recreated since they were read.
       return;
     }
     List<StoreOp> changes = new ArrayList<>();
     long highest = 0;
     for (Map.Entry<String, Optional<StoreEntry>> read : reads.entrySet()) {
       Optional<StoreEntry> entry = read.getValue();
-      String path = member.paths().resource(read.getKey());
+      String path = lockspace.paths().resource(read.getKey());
       if (entry.isPresent()) {
         OptionalInt removed = remove(path, entry.get(), changes);
-        if (member.isEnded()) {
+        if (lockspace.isEnded()) {
           return;
         }
-        highest = Math.max(highest, EntryVersionArithmetic.changes(removed.orElse(0)));
+        highest = Math.max(highest, EntryVersionArithmetic.changeCount(removed.orElse(0)));
       }
     }
     if (changes.isEmpty()) {
-      done(reads.keySet());
+      finishBatch(reads.keySet());
     } else {
       commit(version, highest, changes, reads.keySet());
     }
   }
 
   private OptionalInt remove(String path, StoreEntry entry, List<StoreOp> changes) {
-    boolean useless;
+    boolean removable;
     try {
-      useless = isRemovable(LockRecordCodec.decode(entry.data()));
+      removable = isRemovable(LockRecordCodec.decode(entry.data()));
     } catch (MalformedRecordException e) {
-      member.halt("%s: %s".formatted(path, e.getMessage()));
+      lockspace.halt("%s: %s".formatted(path, e.getMessage()));
       return OptionalInt.empty();
     }
-    if (!useless && !needsRecreation(entry.version())) {
+    if (!removable && !needsRecreation(entry.version())) {
       return OptionalInt.empty();
     }
     changes.add(new StoreOp.Delete(path, entry.version()));
-    if (!useless) {
+    if (!removable) {
       changes.add(new StoreOp.Create(path, entry.data(), StoreOp.Lifetime.PERSISTENT));
     }
     return OptionalInt.of(entry.version());
   }
 
   private void commit(int version, long highest, List<StoreOp> changes, Set<String> names) {
-    LockspaceMembershipRecord now = follower.now();
-    boolean room = isReservationDue();
-    CachedStoreEntry<Long> numbers = follower.numbers();
-    long next = numbers.content() + highest + 1 + (room ? RESERVED_NUMBERS : 0);
+    LockspaceMembershipRecord now = viewTracker.current();
+    boolean reserving = isReservationDue();
+    CachedStoreEntry<Long> grantBase = viewTracker.grantBase();
+    long next = grantBase.content() + highest + 1 + (reserving ? RESERVED_NUMBERS : 0);
     List<StoreOp> ops = new ArrayList<>();
-    ops.add(member.standing().check());
-    ops.add(new StoreOp.Put(follower.tracked().path(), LockspaceViewCodec.encode(now), version));
-    ops.add(numbers.write(GrantNumberBaseCodec.encode(next)));
+    ops.add(lockspace.standing().check());
+    ops.add(
+        new StoreOp.Put(viewTracker.viewEntry().path(), LockspaceViewCodec.encode(now), version));
+    ops.add(grantBase.writeOp(GrantNumberBaseCodec.encode(next)));
     ops.addAll(changes);
-    member.commit(
+    lockspace.commit(
         ops,
-        "removing records of lockspace " + member.name(),
+        "removing records of lockspace " + lockspace.name(),
         () -> {
-          if (room) {
-            numbersReserved();
+          if (reserving) {
+            onNumbersReserved();
           }
-          follower.removed(next);
-          done(names);
+          viewTracker.onRecordsRemoved(next);
+          finishBatch(names);
         },
         refused -> {
           if (refused.index() <= 2) {
-            follower.refresh();
+            viewTracker.refresh();
           }
-          work();
+          continuePass();
         },
         () -> {
-          follower.refresh();
-          work();
+          viewTracker.refresh();
+          continuePass();
         });
   }
 
-  private void done(Set<String> names) {
-    unused.removeAll(names);
-    work();
+  private void finishBatch(Set<String> names) {
+    candidates.removeAll(names);
+    continuePass();
   }
 }

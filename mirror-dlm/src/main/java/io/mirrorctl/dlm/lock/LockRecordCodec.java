@@ -78,7 +78,7 @@ final class LockRecordCodec {
     for (int i = 0; i < count; i++) {
       entries.add(entry(in));
     }
-    in.end();
+    in.expectEnd();
     checkSlots(entries);
     checkModes(entries);
     return new LockRecord(generation, value, entries);

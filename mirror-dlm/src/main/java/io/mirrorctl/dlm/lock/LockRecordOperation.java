@@ -11,7 +11,7 @@ sealed interface LockRecordOperation {
      * Returns a copy of this request that is queued, rather than refused, if it cannot be granted
      * immediately.
      */
-    Acquire waiting() {
+    Acquire withQueuing() {
       return new Acquire(
           new LockRequest(
               request.mode(), request.value(), request.note(), false, request.behind()));

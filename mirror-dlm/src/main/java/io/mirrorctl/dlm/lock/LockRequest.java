@@ -51,8 +51,8 @@ public record LockRequest(
   }
 
   /** Returns a copy of this request with a note attached that the lock's other owners can read. */
-  public LockRequest noting(Bytes left) {
-    return new LockRequest(mode, value, left, noQueue, behind);
+  public LockRequest noting(Bytes newNote) {
+    return new LockRequest(mode, value, newNote, noQueue, behind);
   }
 
   /** Returns a copy that is refused instead of queued, like the DLM's NOQUEUE. */

@@ -13,34 +13,34 @@ final class LockRequestIdFlags {
    * released it. To find out whether a cached lock is still in use, another owner must queue a
    * request for it.
    */
-  private static final long MAY_BE_KEPT = 1L << 62;
+  private static final long CACHEABLE = 1L << 62;
 
   /**
    * The flag for a lock request that must not wait. If the lock is in use, the requesting node
    * withdraws the request from the queue as soon as it notices the conflict.
    */
-  private static final long DOES_NOT_WAIT = 1L << 61;
+  private static final long NO_WAIT = 1L << 61;
 
   private LockRequestIdFlags() {}
 
-  static long mayBeKept(long request) {
-    return request | MAY_BE_KEPT;
+  static long withCacheableFlag(long request) {
+    return request | CACHEABLE;
   }
 
-  static long doesNotWait(long request) {
-    return request | DOES_NOT_WAIT;
+  static long withNoWaitFlag(long request) {
+    return request | NO_WAIT;
   }
 
   static boolean hasNoWaitFlag(long request) {
-    return (request & DOES_NOT_WAIT) != 0;
+    return (request & NO_WAIT) != 0;
   }
 
   /**
    * Returns whether the entry holds an exclusive (EX) lock that its owner may only be caching,
    * without using it.
    */
-  static boolean mayBeUnused(Entry entry) {
-    return (entry.request() & MAY_BE_KEPT) != 0
+  static boolean mayBeCached(Entry entry) {
+    return (entry.request() & CACHEABLE) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));
   }
 
@@ -48,8 +48,8 @@ final class LockRequestIdFlags {
    * Returns whether another owner has an exclusive (EX) grant that it may merely have cached after
    * releasing the lock.
    */
-  static boolean mayBeUnused(LockRecord record, LockOwner asking) {
+  static boolean mayBeCached(LockRecord record, LockOwner requester) {
     return record.entries().stream()
-        .anyMatch(entry -> !entry.owner().equals(asking) && mayBeUnused(entry));
+        .anyMatch(entry -> !entry.owner().equals(requester) && mayBeCached(entry));
   }
 }

@@ -39,7 +39,7 @@ final class LockTableReader {
   }
 
   private CompletableFuture<LockspaceView> view() {
-    return CachedStoreEntry.once(store, paths.view(), LockspaceViewCodec::decode)
+    return CachedStoreEntry.readOnce(store, paths.view(), LockspaceViewCodec::decode)
         .thenApply(view -> view.orElseThrow().toView());
   }
 
@@ -48,7 +48,7 @@ final class LockTableReader {
    * meantime.
    */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
-    return CachedStoreEntry.once(store, paths.resource(name), LockRecordCodec::decode)
+    return CachedStoreEntry.readOnce(store, paths.resource(name), LockRecordCodec::decode)
         .thenApply(found -> found.map(record -> describe(name, record)));
   }
 
@@ -68,7 +68,7 @@ final class LockTableReader {
                     entry.state().heldMode(),
                     entry.state().wantedMode().orElseThrow(),
                     Instant.ofEpochMilli(entry.sinceMillis()),
-                    LockConflicts.of(entry, record))));
+                    LockConflicts.blockersOf(entry, record))));
     return new LockTable.Resource(name, record.value(), held, waiting);
   }
 

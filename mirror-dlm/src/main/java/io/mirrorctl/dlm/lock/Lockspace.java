@@ -21,8 +21,8 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Lockspace {
   /**
-   * The services that a lockspace needs. They all belong to the same session and the
-   * same incarnation of the node.
+   * The services that a lockspace needs. They all belong to the same session and the same
+   * incarnation of the node.
    */
   record Node(Store store, Loop loop, Env env, Standing standing) {}
 

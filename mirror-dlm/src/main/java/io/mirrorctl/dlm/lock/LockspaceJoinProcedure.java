@@ -12,10 +12,10 @@ import java.util.OptionalInt;
 
 /** The procedure by which a node joins a lockspace. */
 final class LockspaceJoinProcedure {
-  private static final Duration PURGE_RETRY = Duration.ofMillis(50);
+  private static final Duration PURGE_RETRY_DELAY = Duration.ofMillis(50);
 
-  private final DefaultLockspace member;
-  private final LockspaceViewTracker follower;
+  private final DefaultLockspace lockspace;
+  private final LockspaceViewTracker viewTracker;
   private final LockspaceSettings settings;
   private final int node;
   private final long incarnation;
@@ -28,46 +28,47 @@ final class LockspaceJoinProcedure {
    * @param takesOver whether members take over the slots that are waiting for a takeover
    */
   LockspaceJoinProcedure(
-      DefaultLockspace member,
-      LockspaceViewTracker follower,
+      DefaultLockspace lockspace,
+      LockspaceViewTracker viewTracker,
       LockspaceSettings settings,
       boolean takesOver) {
     this.takesOver = takesOver;
-    this.member = member;
-    this.follower = follower;
+    this.lockspace = lockspace;
+    this.viewTracker = viewTracker;
     this.settings = settings;
-    this.node = member.standing().node();
-    this.incarnation = member.standing().incarnation();
+    this.node = lockspace.standing().node();
+    this.incarnation = lockspace.standing().incarnation();
   }
 
   void start() {
-    member.whenReady(this::step);
+    lockspace.whenReady(this::step);
   }
 
   private void step() {
-    LockspaceMembershipRecord now = follower.now();
-    if (follower.tracked().version() == CachedStoreEntry.ABSENT) {
-      createLockspace(now.joined(0, node, incarnation));
+    LockspaceMembershipRecord view = viewTracker.current();
+    if (viewTracker.viewEntry().version() == CachedStoreEntry.ABSENT) {
+      createLockspace(view.afterJoin(0, node, incarnation));
       return;
     }
-    new LockspaceViewUpdate(member, follower, this::next, this::done).start();
+    new LockspaceViewUpdate(lockspace, viewTracker, this::viewAfterJoin, this::onViewUpdated)
+        .start();
   }
 
   /**
    * Returns the reason why this node's settings are rejected, if any. The first node to join fixes
    * the lockspace's settings for all later nodes.
    */
-  private Optional<JoinOutcome> refusal(LockspaceMembershipRecord now) {
-    if (now.isDeserted(member::isGone)) {
+  private Optional<JoinOutcome> settingsMismatch(LockspaceMembershipRecord view) {
+    if (view.hasNoLiveMembers(lockspace::isGone)) {
       return Optional.empty();
     }
-    if (now.slots().size() != settings.slots()) {
+    if (view.slots().size() != settings.slots()) {
       return Optional.of(
           new JoinOutcome.Mismatch(
-              "slots", Integer.toString(settings.slots()), Integer.toString(now.slots().size())));
+              "slots", Integer.toString(settings.slots()), Integer.toString(view.slots().size())));
     }
     Map<String, String> ours = settings.parameters();
-    Map<String, String> theirs = now.parameters();
+    Map<String, String> theirs = view.parameters();
     return Sets.union(ours.keySet(), theirs.keySet()).stream()
         .filter(name -> !ours.getOrDefault(name, "").equals(theirs.getOrDefault(name, "")))
         .sorted()
@@ -82,24 +83,25 @@ final class LockspaceJoinProcedure {
    * refused, the store must confirm that the cached view is current. An outdated view could list a
    * member that has already left, and cause a needless refusal.
    */
-  private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
-    if (now.slotOf(incarnation).isPresent()) {
+  private Optional<LockspaceMembershipRecord> viewAfterJoin(LockspaceMembershipRecord view) {
+    if (view.slotOf(incarnation).isPresent()) {
       return Optional.empty();
     }
-    if (refusal(now).isPresent()) {
-      return Optional.of(now);
+    if (settingsMismatch(view).isPresent()) {
+      return Optional.of(view);
     }
-    if (!now.dead(member::isGone).isEmpty()) {
+    if (!view.deadSlots(lockspace::isGone).isEmpty()) {
       return Optional.empty(); // The dead members must be purged first.
     }
     LockspaceMembershipRecord settled =
-        now.isDeserted(member::isGone) ? now.withSettings(settings) : now;
-    if (!takesOver && settled.lowestFree().isEmpty()) {
-      OptionalInt longest = settled.longestWaiting();
-      settled = longest.isPresent() ? settled.freed(longest.getAsInt()) : settled;
+        view.hasNoLiveMembers(lockspace::isGone) ? view.withSettings(settings) : view;
+    if (!takesOver && settled.lowestFreeSlot().isEmpty()) {
+      OptionalInt longest = settled.oldestTakeoverSlot();
+      settled = longest.isPresent() ? settled.withSlotFreed(longest.getAsInt()) : settled;
     }
     OptionalInt free = chooseSlot(settled);
-    return Optional.of(free.isPresent() ? settled.joined(free.getAsInt(), node, incarnation) : now);
+    return Optional.of(
+        free.isPresent() ? settled.afterJoin(free.getAsInt(), node, incarnation) : view);
   }
 
   /**
@@ -107,56 +109,57 @@ final class LockspaceJoinProcedure {
    * a takeover, no member is left to perform it, so this node takes slot 0. A node that takes a
    * dead node's slot before the takeover inherits that node's unfinished work.
    */
-  private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
-    OptionalInt free = now.lowestFree();
-    List<SlotState> slots = now.slots();
+  private static OptionalInt chooseSlot(LockspaceMembershipRecord view) {
+    OptionalInt free = view.lowestFreeSlot();
+    List<SlotState> slots = view.slots();
     boolean abandoned = slots.stream().allMatch(SlotState.NeedsTakeover.class::isInstance);
     return abandoned ? OptionalInt.of(0) : free;
   }
 
-  private void done(LockspaceMembershipRecord now) {
-    OptionalInt slot = now.slotOf(incarnation);
-    Optional<JoinOutcome> refusal = refusal(now);
+  private void onViewUpdated(LockspaceMembershipRecord view) {
+    OptionalInt slot = view.slotOf(incarnation);
+    Optional<JoinOutcome> refusal = settingsMismatch(view);
     if (slot.isEmpty() && refusal.isPresent()) {
-      member.notJoined(refusal.get());
+      lockspace.onJoinFailed(refusal.get());
       return;
     }
-    if (slot.isEmpty() && !now.dead(member::isGone).isEmpty()) {
+    if (slot.isEmpty() && !view.deadSlots(lockspace::isGone).isEmpty()) {
       // The purge of the dead members is in progress.
-      var _ = member.loop().after(PURGE_RETRY, this::retry);
+      var _ = lockspace.loop().after(PURGE_RETRY_DELAY, this::retry);
       return;
     }
     if (slot.isEmpty()) {
-      long members = now.slots().stream().filter(SlotState.Member.class::isInstance).count();
-      member.notJoined(new JoinOutcome.Full((int) members, now.slots().size() - (int) members));
+      long members = view.slots().stream().filter(SlotState.Member.class::isInstance).count();
+      lockspace.onJoinFailed(
+          new JoinOutcome.Full((int) members, view.slots().size() - (int) members));
       return;
     }
     long generation =
-        now.log().stream()
+        view.log().stream()
             .filter(event -> event.kind() == LockspaceMembershipRecord.Kind.JOINED)
             .filter(event -> event.incarnation() == incarnation)
             .mapToLong(LockspaceMembershipRecord.Event::generation)
             .max()
-            .orElse(now.generation());
-    member.joined(slot.getAsInt(), generation);
+            .orElse(view.generation());
+    lockspace.onJoined(slot.getAsInt(), generation);
   }
 
   /** Creates the lockspace, with this node in its first slot. */
   private void createLockspace(LockspaceMembershipRecord first) {
-    LockspaceZnodePaths paths = member.paths();
+    LockspaceZnodePaths paths = lockspace.paths();
     List<StoreOp> ops =
         List.of(
-            member.standing().check(),
-            create(paths.home(), Bytes.EMPTY),
+            lockspace.standing().check(),
+            create(paths.base(), Bytes.EMPTY),
             create(paths.locks(), Bytes.EMPTY),
             create(paths.view(), LockspaceViewCodec.encode(first)));
-    member.commit(
+    lockspace.commit(
         ops,
-        "joining lockspace " + member.name(),
+        "joining lockspace " + lockspace.name(),
         () -> {
-          follower.wrote(first);
-          done(first);
-          follower.accept();
+          viewTracker.onCommitted(first);
+          onViewUpdated(first);
+          viewTracker.processView();
         },
         refused -> {
           if (refused.reason() == CommitResult.Reason.NO_ENTRY) {
@@ -170,17 +173,18 @@ final class LockspaceJoinProcedure {
 
   /** Creates the parent of all lockspaces, unless another node has just done so. */
   private void createParent() {
-    member.onResult(
-        member
+    lockspace.onResult(
+        lockspace
             .store()
             .commit(
-                List.of(member.standing().check(), create(LockspaceZnodePaths.ALL, Bytes.EMPTY))),
+                List.of(
+                    lockspace.standing().check(), create(LockspaceZnodePaths.ROOT, Bytes.EMPTY))),
         _ -> retry(),
         this::retry);
   }
 
   private void retry() {
-    follower.refresh();
+    viewTracker.refresh();
     start();
   }
 

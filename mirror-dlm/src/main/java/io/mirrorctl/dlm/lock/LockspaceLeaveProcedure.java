@@ -10,14 +10,14 @@ import java.util.Optional;
 
 /** The procedure that releases all locks of a member that is leaving the lockspace, in batches. */
 final class LockspaceLeaveProcedure {
-  private static final int BATCH = 32;
+  private static final int BATCH_SIZE = 32;
 
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final List<DefaultLock> locks;
   private final Runnable done;
 
-  LockspaceLeaveProcedure(DefaultLockspace member, List<DefaultLock> locks, Runnable done) {
-    this.member = member;
+  LockspaceLeaveProcedure(DefaultLockspace lockspace, List<DefaultLock> locks, Runnable done) {
+    this.lockspace = lockspace;
     this.locks = locks.stream().filter(lock -> lock.record().wasRead()).toList();
     this.done = done;
   }
@@ -30,55 +30,57 @@ final class LockspaceLeaveProcedure {
     if (from >= locks.size()) {
       done.run();
     } else {
-      member.whenReady(() -> read(from, locks.subList(from, Math.min(locks.size(), from + BATCH))));
+      lockspace.whenReady(
+          () -> read(from, locks.subList(from, Math.min(locks.size(), from + BATCH_SIZE))));
     }
   }
 
   private void read(int from, List<DefaultLock> batch) {
     batch.forEach(lock -> lock.record().invalidate());
-    DefaultLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
+    DefaultLock.readAll(batch, () -> lockspace.whenReady(() -> commit(from, batch)));
   }
 
   private void commit(int from, List<DefaultLock> batch) {
     List<StoreOp> ops = new ArrayList<>();
-    Map<DefaultLock, LockRecord> left = new LinkedHashMap<>();
-    ops.add(member.standing().check());
-    ops.add(member.viewCheck());
+    Map<DefaultLock, LockRecord> updated = new LinkedHashMap<>();
+    ops.add(lockspace.standing().check());
+    ops.add(lockspace.viewCheck());
     for (DefaultLock lock : batch) {
       LockRecord record = lock.record().content();
-      LockRecord without =
+      LockRecord unlocked =
           LockGrantRules.apply(
                   record,
-                  member.owner(),
-                  member.runs().next(),
+                  lockspace.owner(),
+                  lockspace.batches().nextRequestId(),
                   new LockRecordOperation.Unlock(Optional.empty()),
-                  member.wallMillis())
+                  lockspace.wallMillis())
               .record();
-      if (!without.equals(record)) {
-        ops.add(LockCommitPlan.write(lock.record(), without.at(member.generation())));
-        left.put(lock, without.at(member.generation()));
+      if (!unlocked.equals(record)) {
+        ops.add(
+            LockCommitPlan.writeOp(lock.record(), unlocked.withGeneration(lockspace.generation())));
+        updated.put(lock, unlocked.withGeneration(lockspace.generation()));
       }
     }
     if (ops.size() == 2) {
-      unlock(from + BATCH);
+      unlock(from + BATCH_SIZE);
       return;
     }
-    member.commit(
+    lockspace.commit(
         ops,
-        "leaving lockspace " + member.name(),
+        "leaving lockspace " + lockspace.name(),
         () -> {
-          left.forEach((lock, record) ->
-              member
-                  .sweep()
-                  .wrote(
+          updated.forEach((lock, record) ->
+              lockspace
+                  .cleaner()
+                  .onRecordWritten(
                       lock.resource(),
                       record,
                       EntryVersionArithmetic.next(lock.record().version())));
-          unlock(from + BATCH);
+          unlock(from + BATCH_SIZE);
         },
         refused -> {
           if (refused.index() == 1) {
-            member.viewMoved();
+            lockspace.refreshView();
           }
           unlock(from);
         },

@@ -2,8 +2,9 @@ package io.mirrorctl.dlm.lock;
 
 /**
  * A listener that is notified when members join or leave a lockspace. All members receive the same
- * events in the same order. A member receives only the events that follow its own join. From the call of {@link #prep} until the call of {@link
- * #done}, no grants or blocking callbacks are delivered, and new requests wait.
+ * events in the same order. A member receives only the events that follow its own join. From the
+ * call of {@link #prep} until the call of {@link #done}, no grants or blocking callbacks are
+ * delivered, and new requests wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */

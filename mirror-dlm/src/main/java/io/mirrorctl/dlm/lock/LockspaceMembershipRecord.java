@@ -58,7 +58,7 @@ record LockspaceMembershipRecord(
   }
 
   /** Returns the view of a lockspace that no node has joined yet. */
-  static LockspaceMembershipRecord first(LockspaceSettings settings) {
+  static LockspaceMembershipRecord initial(LockspaceSettings settings) {
     return new LockspaceMembershipRecord(
         0,
         Collections.nCopies(settings.slots(), new SlotState.Free()),
@@ -71,7 +71,7 @@ record LockspaceMembershipRecord(
    * Returns whether the lockspace has no live member. Once no live member remains, the settings of
    * the former members no longer apply.
    */
-  boolean isDeserted(LongPredicate isGone) {
+  boolean hasNoLiveMembers(LongPredicate isGone) {
     return slots.stream()
         .noneMatch(
             slot -> slot instanceof SlotState.Member member && !isGone.test(member.incarnation()));
@@ -83,7 +83,7 @@ record LockspaceMembershipRecord(
    * settings have too few slots to include them.
    */
   LockspaceMembershipRecord withSettings(LockspaceSettings settings) {
-    List<SlotState> next = new ArrayList<>(first(settings).slots());
+    List<SlotState> next = new ArrayList<>(initial(settings).slots());
     for (int slot = 0; slot < Math.min(next.size(), slots.size()); slot++) {
       next.set(slot, slots.get(slot));
     }
@@ -106,13 +106,13 @@ record LockspaceMembershipRecord(
     return OptionalInt.empty();
   }
 
-  OptionalInt lowestFree() {
+  OptionalInt lowestFreeSlot() {
     int slot = slots.indexOf(new SlotState.Free());
     return slot < 0 ? OptionalInt.empty() : OptionalInt.of(slot);
   }
 
   /** Returns the slot that has been waiting longest for a takeover. */
-  OptionalInt longestWaiting() {
+  OptionalInt oldestTakeoverSlot() {
     return IntStream.range(0, slots.size())
         .filter(slot -> slots.get(slot) instanceof SlotState.NeedsTakeover)
         .boxed()
@@ -127,7 +127,7 @@ record LockspaceMembershipRecord(
    * Returns the slots of the members whose incarnation has ended, including the slots that are
    * being purged.
    */
-  Set<Integer> dead(LongPredicate isGone) {
+  Set<Integer> deadSlots(LongPredicate isGone) {
     ImmutableSortedSet.Builder<Integer> dead = ImmutableSortedSet.naturalOrder();
     for (int slot = 0; slot < slots.size(); slot++) {
       if (slots.get(slot) instanceof SlotState.Member member
@@ -145,11 +145,11 @@ record LockspaceMembershipRecord(
         && member.incarnation() == owner.incarnation();
   }
 
-  LockspaceMembershipRecord joined(int slot, int node, long incarnation) {
+  LockspaceMembershipRecord afterJoin(int slot, int node, long incarnation) {
     return with(slot, new SlotState.Member(node, incarnation), Kind.JOINED, node, incarnation);
   }
 
-  LockspaceMembershipRecord left(int slot, Lockspace.Leaving how) {
+  LockspaceMembershipRecord afterLeave(int slot, Lockspace.Leaving how) {
     SlotState.Member member = (SlotState.Member) slots.get(slot);
     return switch (how) {
       case CLEAN ->
@@ -164,7 +164,7 @@ record LockspaceMembershipRecord(
     };
   }
 
-  LockspaceMembershipRecord freed(int slot) {
+  LockspaceMembershipRecord withSlotFreed(int slot) {
     SlotState.NeedsTakeover last = (SlotState.NeedsTakeover) slots.get(slot);
     return with(slot, new SlotState.Free(), Kind.FREED, last.node(), last.incarnation());
   }
@@ -173,7 +173,7 @@ record LockspaceMembershipRecord(
    * Returns whether the member in the given slot is the only member. Dead members that are being
    * purged still count as members.
    */
-  boolean isAlone(int slot) {
+  boolean isOnlyMember(int slot) {
     return IntStream.range(0, slots.size())
         .noneMatch(other -> other != slot && slots.get(other) instanceof SlotState.Member);
   }
@@ -190,14 +190,14 @@ record LockspaceMembershipRecord(
 
   /**
    * Returns this view with the given slots marked as dying. Lock activity is suspended until {@link
-   * #recovered}.
+   * #finishRecovery}.
    */
-  LockspaceMembershipRecord recovering(Set<Integer> dead) {
+  LockspaceMembershipRecord beginRecovery(Set<Integer> dead) {
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
   }
 
   /** Returns the view that follows once the locks of the dead members have been purged. */
-  LockspaceMembershipRecord recovered() {
+  LockspaceMembershipRecord finishRecovery() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();
     for (int slot : dying) {

@@ -116,7 +116,7 @@ final class LockspaceViewCodec {
     for (int i = 0; i < parameterCount; i++) {
       parameters.put(in.text("name of a parameter"), in.text("parameter"));
     }
-    in.end();
+    in.expectEnd();
     return new LockspaceMembershipRecord(generation, slots, dying, parameters, log);
   }
 

@@ -8,45 +8,46 @@ final class LockspaceViewTracker {
   /** The placeholder for an unknown version, which is outside the range of real versions. */
   private static final long UNKNOWN = Long.MIN_VALUE;
 
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final LockspaceListener listener;
   private final CachedStoreEntry<LockspaceMembershipRecord> view;
-  private final CachedStoreEntry<Long> numbers;
-  private final OnDemandStoreWatch watching;
-  private final DeadMemberLockPurger recovery;
-  private long delivered = Long.MAX_VALUE;
-  private long prepared;
+  private final CachedStoreEntry<Long> grantBase;
+  private final OnDemandStoreWatch watch;
+  private final DeadMemberLockPurger purger;
+  private long deliveredGeneration = Long.MAX_VALUE;
+  private long preparedGeneration;
   private boolean delivering;
 
   /**
-   * The version of the lockspace view for which the cached grant number base is valid.
-   * Grant numbers are computed from a base value, which changes only when the view changes.
+   * The version of the lockspace view for which the cached grant number base is valid. Grant
+   * numbers are computed from a base value, which changes only when the view changes.
    */
-  private long numbersOf = UNKNOWN;
+  private long grantBaseViewVersion = UNKNOWN;
 
-  private long lastNumbers;
+  private long lastGrantBase;
 
   LockspaceViewTracker(
-      DefaultLockspace member, LockspaceListener listener, LockspaceSettings settings) {
-    this.member = member;
+      DefaultLockspace lockspace, LockspaceListener listener, LockspaceSettings settings) {
+    this.lockspace = lockspace;
     this.listener = listener;
     view =
         new CachedStoreEntry<>(
-            member,
-            member.paths().view(),
+            lockspace,
+            lockspace.paths().view(),
             LockspaceViewCodec::decode,
-            LockspaceMembershipRecord.first(settings));
-    numbers =
-        new CachedStoreEntry<>(member, member.paths().numbers(), GrantNumberBaseCodec::decode, 0L);
-    watching = new OnDemandStoreWatch(member, view.path(), this::changed, this::refresh);
-    recovery = new DeadMemberLockPurger(member, this);
+            LockspaceMembershipRecord.initial(settings));
+    grantBase =
+        new CachedStoreEntry<>(
+            lockspace, lockspace.paths().grantBase(), GrantNumberBaseCodec::decode, 0L);
+    watch = new OnDemandStoreWatch(lockspace, view.path(), this::onViewChanged, this::refresh);
+    purger = new DeadMemberLockPurger(lockspace, this);
   }
 
-  CachedStoreEntry<LockspaceMembershipRecord> tracked() {
+  CachedStoreEntry<LockspaceMembershipRecord> viewEntry() {
     return view;
   }
 
-  LockspaceMembershipRecord now() {
+  LockspaceMembershipRecord current() {
     return view.content();
   }
 
@@ -54,8 +55,8 @@ final class LockspaceViewTracker {
    * Returns the base from which lock grants are numbered. The number of a grant is this base plus
    * the version of the lock record.
    */
-  CachedStoreEntry<Long> numbers() {
-    return numbers;
+  CachedStoreEntry<Long> grantBase() {
+    return grantBase;
   }
 
   /**
@@ -64,16 +65,19 @@ final class LockspaceViewTracker {
    * numbers. A recovery is in progress while the locks of a member are being purged.
    */
   boolean isSettled() {
-    return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();
+    return view.isFresh()
+        && grantBaseViewVersion == view.version()
+        && !delivering
+        && !current().isRecovering();
   }
 
   void start() {
-    watching.enable();
+    watch.enable();
   }
 
   void stop() {
-    watching.drop();
-    recovery.stop();
+    watch.disable();
+    purger.stop();
   }
 
   /**
@@ -81,53 +85,53 @@ final class LockspaceViewTracker {
    * view.
    */
   void deliverAfter(long generation) {
-    delivered = generation;
-    prepared = generation;
+    deliveredGeneration = generation;
+    preparedGeneration = generation;
   }
 
-  private void changed() {
-    view.changed();
-    view.read(this::accept);
+  private void onViewChanged() {
+    view.onChanged();
+    view.read(this::processView);
   }
 
   /** Rereads the view, because the cached copy may be stale. */
   void refresh() {
     view.invalidate();
-    view.read(this::accept);
+    view.read(this::processView);
   }
 
   /** Caches the view that this node has just committed. */
-  void wrote(LockspaceMembershipRecord next) {
-    boolean known = numbersOf == view.version();
-    view.wrote(next);
-    numbersOf = known ? view.version() : UNKNOWN;
+  void onCommitted(LockspaceMembershipRecord next) {
+    boolean known = grantBaseViewVersion == view.version();
+    view.onCommitted(next);
+    grantBaseViewVersion = known ? view.version() : UNKNOWN;
   }
 
   /**
    * Updates the cached state after this node has deleted lock records. The same commit stored
    * {@code next} as the new base value from which grant numbers are computed.
    */
-  void removed(long next) {
-    numbers.wrote(next);
-    wrote(now());
-    renumber();
-    accept();
+  void onRecordsRemoved(long next) {
+    grantBase.onCommitted(next);
+    onCommitted(current());
+    checkGrantBase();
+    processView();
   }
 
-  private void renumber() {
-    if (numbers.content() != lastNumbers) {
-      lastNumbers = numbers.content();
-      member.recordsWereRemoved();
+  private void checkGrantBase() {
+    if (grantBase.content() != lastGrantBase) {
+      lastGrantBase = grantBase.content();
+      lockspace.onRecordsRemoved();
     }
   }
 
-  private void readNumbers() {
+  private void readGrantBase() {
     int version = view.version();
-    numbers.invalidate();
-    numbers.read(() -> {
-      numbersOf = version;
-      renumber();
-      accept();
+    grantBase.invalidate();
+    grantBase.read(() -> {
+      grantBaseViewVersion = version;
+      checkGrantBase();
+      processView();
     });
   }
 
@@ -135,78 +139,78 @@ final class LockspaceViewTracker {
    * Processes the cached view: notifies the listener of new events, continues any purge, and
    * resumes waiting tasks. Rereads the view if the cached copy is stale.
    */
-  void accept() {
-    if (member.isEnded() || delivering) {
+  void processView() {
+    if (lockspace.isEnded() || delivering) {
       return;
     }
-    member.publishView(view.content());
-    if (member.isJoined()) {
+    lockspace.publishView(view.content());
+    if (lockspace.isJoined()) {
       delivering = true;
       deliver();
       delivering = false;
     }
-    if (member.isEnded()) {
+    if (lockspace.isEnded()) {
       return;
     }
     if (view.isFresh()) {
-      recovery.step();
-      if (numbersOf == view.version()) {
-        member.wake();
+      purger.step();
+      if (grantBaseViewVersion == view.version()) {
+        lockspace.resumeParked();
       } else {
-        readNumbers();
+        readGrantBase();
       }
     } else {
-      view.read(this::accept);
+      view.read(this::processView);
     }
   }
 
   /** Checks whether the lockspace still contains nodes that have left the cluster. */
-  void nodesGone() {
+  void onNodesGone() {
     if (view.isFresh()) {
-      recovery.step();
+      purger.step();
     }
   }
 
   private void deliver() {
-    LockspaceMembershipRecord now = view.content();
-    if (now.slotOf(member.owner().incarnation()).isEmpty()) {
-      if (member.isLeaving()) {
+    LockspaceMembershipRecord current = view.content();
+    if (current.slotOf(lockspace.owner().incarnation()).isEmpty()) {
+      if (lockspace.isLeaving()) {
         return;
       }
-      member.membershipRevoked(
+      lockspace.onMembershipRevoked(
           "%s is no longer a member of lockspace %s, generation %d"
-              .formatted(member.owner(), member.name(), now.generation()));
+              .formatted(lockspace.owner(), lockspace.name(), current.generation()));
       return;
     }
-    if (now.generation() - delivered > LockspaceMembershipRecord.LOG_GENERATIONS) {
-      member.membershipRevoked(
+    if (current.generation() - deliveredGeneration > LockspaceMembershipRecord.LOG_GENERATIONS) {
+      lockspace.onMembershipRevoked(
           "lockspace %s went from generation %d to %d while this node was stalled; events are kept only for the last %d"
               .formatted(
-                  member.name(),
-                  delivered,
-                  now.generation(),
+                  lockspace.name(),
+                  deliveredGeneration,
+                  current.generation(),
                   LockspaceMembershipRecord.LOG_GENERATIONS));
       return;
     }
-    List<Event> log = now.log();
-    for (int i = 0; i < log.size() && !member.isEnded(); i++) {
+    List<Event> log = current.log();
+    for (int i = 0; i < log.size() && !lockspace.isEnded(); i++) {
       Event event = log.get(i);
-      if (event.generation() > delivered) {
+      if (event.generation() > deliveredGeneration) {
         boolean last = i + 1 == log.size() || log.get(i + 1).generation() > event.generation();
         notifyListener(event, last);
-        delivered = last ? event.generation() : delivered;
+        deliveredGeneration = last ? event.generation() : deliveredGeneration;
       }
     }
-    if (now.isRecovering()) {
-      prepare(now.generation() + 1);
+    if (current.isRecovering()) {
+      prepare(current.generation() + 1);
     }
   }
 
   private void prepare(long generation) {
-    if (prepared < generation) {
-      prepared = generation;
-      member.keptLocks().close();
-      member.runCallback(() -> listener.prep(generation));
+    if (preparedGeneration < generation) {
+      preparedGeneration = generation;
+      lockspace.lockCache().suspendLocalGrants();
+      lockspace.runCallback(() -> listener.prep(generation));
     }
   }
 
@@ -215,15 +219,16 @@ final class LockspaceViewTracker {
     int slot = event.slot();
     int node = event.node();
     switch (event.kind()) {
-      case JOINED -> member.runCallback(() -> listener.joined(slot, node, generation));
-      case LEFT -> member.runCallback(() -> listener.left(slot, node, false, generation));
-      case LEFT_WITH_WORK -> member.runCallback(() -> listener.left(slot, node, true, generation));
-      case FREED -> member.runCallback(() -> listener.freed(slot, generation));
+      case JOINED -> lockspace.runCallback(() -> listener.joined(slot, node, generation));
+      case LEFT -> lockspace.runCallback(() -> listener.left(slot, node, false, generation));
+      case LEFT_WITH_WORK ->
+          lockspace.runCallback(() -> listener.left(slot, node, true, generation));
+      case FREED -> lockspace.runCallback(() -> listener.freed(slot, generation));
       case DIED -> {
         prepare(generation);
-        member.runCallback(() -> listener.slot(slot, node, generation));
+        lockspace.runCallback(() -> listener.slot(slot, node, generation));
         if (last) {
-          member.runCallback(() -> listener.done(generation));
+          lockspace.runCallback(() -> listener.done(generation));
         }
       }
     }

@@ -14,8 +14,8 @@ import java.util.function.Function;
  * longer needed.
  */
 final class LockspaceViewUpdate {
-  private final DefaultLockspace member;
-  private final LockspaceViewTracker follower;
+  private final DefaultLockspace lockspace;
+  private final LockspaceViewTracker viewTracker;
   private final Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> change;
   private final Consumer<LockspaceMembershipRecord> done;
   private final List<CachedStoreEntry<LockRecord>> zeroed = new ArrayList<>();
@@ -28,12 +28,12 @@ final class LockspaceViewUpdate {
    * @param done called with the resulting view
    */
   LockspaceViewUpdate(
-      DefaultLockspace member,
-      LockspaceViewTracker follower,
+      DefaultLockspace lockspace,
+      LockspaceViewTracker viewTracker,
       Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> change,
       Consumer<LockspaceMembershipRecord> done) {
-    this.member = member;
-    this.follower = follower;
+    this.lockspace = lockspace;
+    this.viewTracker = viewTracker;
     this.change = change;
     this.done = done;
   }
@@ -46,18 +46,21 @@ final class LockspaceViewUpdate {
     for (String resource : resources) {
       zeroed.add(
           new CachedStoreEntry<>(
-              member, member.paths().resource(resource), LockRecordCodec::decode, LockRecord.NEW));
+              lockspace,
+              lockspace.paths().resource(resource),
+              LockRecordCodec::decode,
+              LockRecord.NEW));
     }
     return this;
   }
 
   void start() {
-    member.whenReady(() -> read(follower.tracked().version(), 0));
+    lockspace.whenReady(() -> read(viewTracker.viewEntry().version(), 0));
   }
 
   private void read(int version, int index) {
     if (index == zeroed.size()) {
-      member.whenReady(() -> commit(version));
+      lockspace.whenReady(() -> commit(version));
     } else if (zeroed.get(index).isFresh()) {
       read(version, index + 1);
     } else {
@@ -66,65 +69,65 @@ final class LockspaceViewUpdate {
   }
 
   private void commit(int version) {
-    if (!zeroed.isEmpty() && follower.tracked().version() != version) {
+    if (!zeroed.isEmpty() && viewTracker.viewEntry().version() != version) {
       // The view has changed, so the lock records may have been recreated since they were read.
       zeroed.forEach(CachedStoreEntry::invalidate);
       start();
       return;
     }
-    LockspaceMembershipRecord now = follower.now();
-    Optional<LockspaceMembershipRecord> next = change.apply(now);
+    LockspaceMembershipRecord current = viewTracker.current();
+    Optional<LockspaceMembershipRecord> next = change.apply(current);
     if (next.isEmpty()) {
-      done.accept(now);
-      follower.accept();
+      done.accept(current);
+      viewTracker.processView();
       return;
     }
-    boolean stays = next.get().equals(now);
+    boolean unchanged = next.get().equals(current);
     List<StoreOp> ops = new ArrayList<>();
-    ops.add(member.standing().check());
+    ops.add(lockspace.standing().check());
     ops.add(
-        stays
-            ? member.viewCheck()
+        unchanged
+            ? lockspace.viewCheck()
             : new StoreOp.Put(
-                follower.tracked().path(),
+                viewTracker.viewEntry().path(),
                 LockspaceViewCodec.encode(next.get()),
-                follower.tracked().version()));
+                viewTracker.viewEntry().version()));
     for (CachedStoreEntry<LockRecord> tracked : zeroed) {
       LockRecord record = tracked.content();
       if (tracked.version() != CachedStoreEntry.ABSENT) {
         ops.add(
-            LockCommitPlan.write(
+            LockCommitPlan.writeOp(
                 tracked,
                 new LockRecord(next.get().generation(), ValueBlock.ZERO, record.entries())));
       }
     }
-    member.commit(
+    lockspace.commit(
         ops,
-        "a change of lockspace " + member.name(),
-        () -> committed(next.get(), stays),
-        this::refused,
-        this::unknown);
+        "a change of lockspace " + lockspace.name(),
+        () -> onCommitted(next.get(), unchanged),
+        this::onRefused,
+        this::onOutcomeUnknown);
   }
 
-  private void committed(LockspaceMembershipRecord next, boolean stays) {
-    if (!stays) {
-      follower.wrote(next);
+  private void onCommitted(LockspaceMembershipRecord next, boolean unchanged) {
+    if (!unchanged) {
+      viewTracker.onCommitted(next);
     }
     done.accept(next);
-    follower.accept();
+    viewTracker.processView();
   }
 
-  private void refused(CommitResult.Refused refused) {
+  private void onRefused(CommitResult.Refused refused) {
     if (refused.index() == 1) {
-      follower.refresh();
+      viewTracker.refresh();
     }
     zeroed.forEach(CachedStoreEntry::invalidate);
     start();
   }
 
-  private void unknown() {
+  private void onOutcomeUnknown() {
     zeroed.forEach(CachedStoreEntry::invalidate);
-    follower.refresh();
+    viewTracker.refresh();
     start();
   }
 }

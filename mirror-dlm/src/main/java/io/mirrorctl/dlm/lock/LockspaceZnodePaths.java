@@ -5,15 +5,15 @@ import java.util.regex.Pattern;
 
 /** The ZooKeeper paths of one lockspace's entries; see docs/reference/formats.md. */
 record LockspaceZnodePaths(String lockspace) {
-  static final String ALL = "/lockspaces";
+  static final String ROOT = "/lockspaces";
 
   private static final Pattern NAME = Pattern.compile("(?!\\.{1,2}$)[A-Za-z0-9._:-]{1,64}");
 
   LockspaceZnodePaths {
-    check(lockspace);
+    checkName(lockspace);
   }
 
-  static void check(String name) {
+  static void checkName(String name) {
     Preconditions.checkArgument(
         NAME.matcher(name).matches(),
         "'%s' is not a valid name: use 1 to 64 letters, digits and . _ : - characters;"
@@ -21,20 +21,20 @@ record LockspaceZnodePaths(String lockspace) {
         name);
   }
 
-  String home() {
-    return ALL + "/" + lockspace;
+  String base() {
+    return ROOT + "/" + lockspace;
   }
 
   String view() {
-    return home() + "/view";
+    return base() + "/view";
   }
 
-  String numbers() {
-    return home() + "/numbers";
+  String grantBase() {
+    return base() + "/numbers";
   }
 
   String locks() {
-    return home() + "/locks";
+    return base() + "/locks";
   }
 
   String resource(String resource) {

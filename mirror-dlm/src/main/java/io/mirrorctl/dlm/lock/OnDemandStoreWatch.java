@@ -6,10 +6,10 @@ import java.util.Optional;
 
 /** A watch on one store entry that is registered and removed on demand. */
 final class OnDemandStoreWatch {
-  private final DefaultLockspace member;
+  private final DefaultLockspace lockspace;
   private final String path;
   private final Runnable onChange;
-  private final Runnable onInPlace;
+  private final Runnable onActive;
   private Optional<StoreWatch> watch = Optional.empty();
   private boolean requested;
   private boolean enabled;
@@ -17,22 +17,24 @@ final class OnDemandStoreWatch {
   /**
    * Creates an inactive watch.
    *
-   * @param onInPlace called once the watch is registered; changes before that point are not
-   *     reported
+   * @param onActive called once the watch is registered; changes before that point are not reported
    */
-  OnDemandStoreWatch(DefaultLockspace member, String path, Runnable onChange, Runnable onInPlace) {
-    this.member = member;
+  OnDemandStoreWatch(
+      DefaultLockspace lockspace, String path, Runnable onChange, Runnable onActive) {
+    this.lockspace = lockspace;
     this.path = path;
     this.onChange = onChange;
-    this.onInPlace = onInPlace;
+    this.onActive = onActive;
   }
 
   void enable() {
     enabled = true;
     if (!requested) {
       requested = true;
-      member.onResult(
-          member.store().watch(path, WatchDepth.ENTRY, _ -> member.guarded(this::changed)),
+      lockspace.onResult(
+          lockspace
+              .store()
+              .watch(path, WatchDepth.ENTRY, _ -> lockspace.runUnlessEnded(this::onEntryChanged)),
           this::onRegistered);
     }
   }
@@ -46,22 +48,22 @@ final class OnDemandStoreWatch {
     return enabled && watch.isPresent();
   }
 
-  private void changed() {
+  private void onEntryChanged() {
     if (enabled) {
       onChange.run();
     }
   }
 
-  private void onRegistered(StoreWatch placed) {
-    watch = Optional.of(placed);
+  private void onRegistered(StoreWatch registered) {
+    watch = Optional.of(registered);
     if (enabled) {
-      onInPlace.run();
+      onActive.run();
     } else {
-      drop();
+      disable();
     }
   }
 
-  void drop() {
+  void disable() {
     enabled = false;
     if (watch.isPresent()) {
       watch.get().close();

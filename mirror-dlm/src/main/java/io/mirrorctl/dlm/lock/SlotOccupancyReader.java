@@ -24,31 +24,32 @@ public final class SlotOccupancyReader {
    */
   public static CompletableFuture<Map<Integer, Set<String>>> read(Store store) {
     return store
-        .children(LockspaceZnodePaths.ALL)
+        .children(LockspaceZnodePaths.ROOT)
         .thenCompose(names -> {
-          var tenures = new TreeMap<Integer, Set<String>>();
+          var lockspacesByNode = new TreeMap<Integer, Set<String>>();
           List<CompletableFuture<?>> reads = new ArrayList<>();
           for (String name : names) {
-            reads.add(slots(store, name).thenAccept(slots -> add(tenures, name, slots)));
+            reads.add(slots(store, name).thenAccept(slots -> add(lockspacesByNode, name, slots)));
           }
           return CompletableFuture.allOf(reads.toArray(CompletableFuture[]::new))
-              .thenApply(_ -> tenures);
+              .thenApply(_ -> lockspacesByNode);
         });
   }
 
-  private static void add(Map<Integer, Set<String>> tenures, String name, List<SlotState> slots) {
+  private static void add(
+      Map<Integer, Set<String>> lockspacesByNode, String name, List<SlotState> slots) {
     for (SlotState slot : slots) {
       switch (slot) {
         case SlotState.Free _ -> {}
-        case SlotState.Member(int node, long _) -> add(tenures, name, node);
-        case SlotState.NeedsTakeover(int node, long _, long _) -> add(tenures, name, node);
+        case SlotState.Member(int node, long _) -> add(lockspacesByNode, name, node);
+        case SlotState.NeedsTakeover(int node, long _, long _) -> add(lockspacesByNode, name, node);
       }
     }
   }
 
-  private static void add(Map<Integer, Set<String>> tenures, String name, int node) {
-    synchronized (tenures) {
-      tenures.computeIfAbsent(node, _ -> new TreeSet<>()).add(name);
+  private static void add(Map<Integer, Set<String>> lockspacesByNode, String name, int node) {
+    synchronized (lockspacesByNode) {
+      lockspacesByNode.computeIfAbsent(node, _ -> new TreeSet<>()).add(name);
     }
   }
 
@@ -58,7 +59,7 @@ public final class SlotOccupancyReader {
    * fails with a {@link StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
-    return CachedStoreEntry.once(
+    return CachedStoreEntry.readOnce(
             store, new LockspaceZnodePaths(name).view(), LockspaceViewCodec::decode)
         .thenApply(view -> view.map(LockspaceMembershipRecord::slots).orElse(List.of()));
   }

@@ -20,7 +20,7 @@ final class WithdrawableLockRequest<T> {
   private final List<Step> steps;
   private final Supplier<CompletableFuture<T>> request;
   private final List<CallbackDispatchingLock> locks = new ArrayList<>();
-  private final Map<Lock, LockMode> before = new HashMap<>();
+  private final Map<Lock, LockMode> previousModes = new HashMap<>();
   private final CompletableFuture<T> outcome = new CompletableFuture<>();
 
   WithdrawableLockRequest(Loop loop, List<Step> steps, Supplier<CompletableFuture<T>> request) {
@@ -46,7 +46,7 @@ final class WithdrawableLockRequest<T> {
   }
 
   private void start() {
-    locks.forEach(lock -> before.put(lock, modeOf(lock)));
+    locks.forEach(lock -> previousModes.put(lock, modeOf(lock)));
     BackgroundTasks.onCompletion(
         request.get(),
         (result, failure) -> {
@@ -74,13 +74,13 @@ final class WithdrawableLockRequest<T> {
    * because cancelling one would leave the lock held.
    */
   private boolean isRelease(Step step) {
-    LockMode held = before.get(step.lock());
+    LockMode held = previousModes.get(step.lock());
     return held != step.request().mode() && held.includes(step.request().mode());
   }
 
   private CompletableFuture<?> restore(CallbackDispatchingLock lock) {
     LockMode held = modeOf(lock);
-    LockMode retained = held.common(before.get(lock));
+    LockMode retained = held.strongestCommonMode(previousModes.get(lock));
     return retained == held
         ? CompletableFuture.completedFuture(null)
         : lock.internal().convert(retained);

@@ -5,8 +5,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A tie-breaker that decides whether this node keeps running. It is consulted when no more than half of the previous cluster members survive, or when two
- * survivors report each other as unreachable.
+ * A tie-breaker that decides whether this node keeps running. It is consulted when no more than
+ * half of the previous cluster members survive, or when two survivors report each other as
+ * unreachable.
  */
 @FunctionalInterface
 public interface Arbiter {
@@ -28,7 +29,8 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A losing node halts if it and the winner cannot reach each other.
+   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A losing node
+   * halts if it and the winner cannot reach each other.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
    * exception means that this node loses. If further failures occur before the arbiter has

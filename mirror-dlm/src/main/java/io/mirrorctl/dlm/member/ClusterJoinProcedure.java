@@ -22,9 +22,10 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure by which a node joins the cluster. It starts by opening a ZooKeeper
- * session, and ends when the node is in the view (the list of cluster members). In between, it stores or inherits the cluster's settings, and waits until dead nodes can be removed. A single
- * commit adds the node to the view and creates the node's member and lease entries. {@link
+ * The procedure by which a node joins the cluster. It starts by opening a ZooKeeper session, and
+ * ends when the node is in the view (the list of cluster members). In between, it stores or
+ * inherits the cluster's settings, and waits until dead nodes can be removed. A single commit adds
+ * the node to the view and creates the node's member and lease entries. {@link
  * MembershipStateMachine} handles all later steps.
  *
  * <p>Threading: confined to the event loop.
@@ -34,15 +35,15 @@ final class ClusterJoinProcedure {
   /**
    * The result of adding this node to the membership view.
    *
-   * @param sent the time at which the node sent the commit that added it to the view. That commit
+   * @param sentAt the time at which the node sent the commit that added it to the view. That commit
    *     counts as the first lease renewal
    */
   record Entered(
-      Incarnation id, MembershipSession link, Heartbeat heartbeat, DualClockTimestamp sent) {}
+      Incarnation id, MembershipSession session, Heartbeat heartbeat, DualClockTimestamp sentAt) {}
 
   /** The outcome of one attempt to enter the view. */
   private sealed interface Step {
-    record In(Incarnation id) implements Step {}
+    record Admitted(Incarnation id) implements Step {}
 
     record Fault(String why) implements Step {}
 
@@ -53,29 +54,29 @@ final class ClusterJoinProcedure {
      * The attempt did not join the cluster, but did update the cluster view. The update flags the
      * nodes that this node knows to be fenced.
      */
-    record Marked() implements Step {}
+    record FencesRecorded() implements Step {}
 
     /** The cluster's settings differ from those that were read earlier. */
-    record Again() implements Step {}
+    record SettingsChanged() implements Step {}
   }
 
-  private static final String SESSION = "a session with the ZooKeeper servers";
+  private static final String WAITING_FOR_SESSION = "a session with the ZooKeeper servers";
   private static final Duration RECONNECT_DELAY = Duration.ofSeconds(1);
 
   private final MemberSettings settings;
   private final MemberPorts ports;
   private final FailStopEventLoop loop;
   private final Lease lease;
-  private final MembershipSession.Events events;
+  private final MembershipSession.Listener events;
   private final CompletableFuture<Entered> entered = new CompletableFuture<>();
   private final CompletableFuture<JoinResult> failed = new CompletableFuture<>();
   private Heartbeat heartbeat;
-  private MembershipSession link;
+  private MembershipSession session;
   private boolean open;
-  private StoredClusterSettings cluster;
+  private StoredClusterSettings clusterSettings;
   private int clusterVersion;
-  private DualClockTimestamp sent;
-  private boolean trying;
+  private DualClockTimestamp sentAt;
+  private boolean attemptInProgress;
 
   /**
    * Whether this node may already be in the membership view although no confirmation has arrived.
@@ -85,15 +86,15 @@ final class ClusterJoinProcedure {
   private boolean finished;
   private boolean lostSession;
   private Optional<Duration> timeLimit = Optional.empty();
-  private Optional<String> noSession = Optional.empty();
-  private String waiting = SESSION;
+  private Optional<String> connectFailure = Optional.empty();
+  private String waitingFor = WAITING_FOR_SESSION;
 
   ClusterJoinProcedure(
       MemberSettings settings,
       MemberPorts ports,
       FailStopEventLoop loop,
       Lease lease,
-      MembershipSession.Events events) {
+      MembershipSession.Listener events) {
     this.settings = settings;
     this.ports = ports;
     this.loop = loop;
@@ -120,19 +121,19 @@ final class ClusterJoinProcedure {
   }
 
   /** Returns a human-readable description of what the join is waiting for. */
-  String waiting() {
-    return waiting + noSession.map(why -> ": " + why).orElse("");
+  String waitingFor() {
+    return waitingFor + connectFailure.map(why -> ": " + why).orElse("");
   }
 
-  Optional<MembershipSession> link() {
-    return Optional.ofNullable(link);
+  Optional<MembershipSession> session() {
+    return Optional.ofNullable(session);
   }
 
   /** Abandons the join and closes the session, including a session that is established later. */
   void stop() {
     finished = true;
-    if (link != null) {
-      link.close();
+    if (session != null) {
+      session.close();
     }
   }
 
@@ -143,7 +144,7 @@ final class ClusterJoinProcedure {
     }
   }
 
-  void fault(String why) {
+  void failPermanently(String why) {
     fail(new JoinResult.Fault("node %d cannot join: %s".formatted(settings.node(), why)));
   }
 
@@ -151,33 +152,34 @@ final class ClusterJoinProcedure {
    * Handles the expiry of the join timeout. If the node later learns that it entered the view
    * despite the timeout, the node must leave.
    */
-  void timeout(Duration limit) {
+  void onTimeout(Duration limit) {
     timeLimit = Optional.of(limit);
-    if (!entering || link.isSuspended()) {
-      timedOut(limit);
+    if (!entering || session.isSuspended()) {
+      failWithTimeout(limit);
     }
   }
 
   /** Records that this node is not in the view, and fails the join if it has timed out. */
-  private void notEntered() {
+  private void markNotEntered() {
     entering = false;
-    timeLimit.ifPresent(this::timedOut);
+    timeLimit.ifPresent(this::failWithTimeout);
   }
 
-  private void timedOut(Duration limit) {
+  private void failWithTimeout(Duration limit) {
     String text =
         "node %d has not joined in %d ms; it waited for: %s"
-            .formatted(settings.node(), limit.toMillis(), waiting());
-    fail(noSession.isPresent() ? new JoinResult.Transient(text) : new JoinResult.Timeout(text));
+            .formatted(settings.node(), limit.toMillis(), waitingFor());
+    fail(
+        connectFailure.isPresent() ? new JoinResult.Transient(text) : new JoinResult.Timeout(text));
   }
 
-  void sessionLost() {
+  void onSessionLost() {
     handleFailure(new SessionLostException("the ZooKeeper session has ended"));
   }
 
   private void handleFailure(Throwable failure) {
     if (isPermanent(failure)) {
-      fault(failure.getMessage());
+      failPermanently(failure.getMessage());
     } else {
       lostSession |= !finished && failure instanceof SessionLostException;
       fail(
@@ -194,49 +196,50 @@ final class ClusterJoinProcedure {
     if (finished) {
       return;
     }
-    waiting = SESSION;
+    waitingFor = WAITING_FOR_SESSION;
     try {
-      loop.then(ports.connector().connect(heartbeat.sessionTimeout()), this::connected);
+      loop.whenCompleteOnLoop(
+          ports.connector().connect(heartbeat.sessionTimeout()), this::onConnected);
     } catch (RuntimeException e) {
-      connected(null, e);
+      onConnected(null, e);
     }
   }
 
-  private void connected(Store store, Throwable failure) {
+  private void onConnected(Store store, Throwable failure) {
     if (failure != null) {
-      noSession(failure.getCause() instanceof StoreException why ? why : failure);
+      onConnectFailure(failure.getCause() instanceof StoreException why ? why : failure);
     } else if (finished) {
       store.close();
     } else {
-      noSession = Optional.empty();
-      link = new MembershipSession(store, loop, settings, ports, events);
+      connectFailure = Optional.empty();
+      session = new MembershipSession(store, loop, settings, ports, events);
       open = false;
       readSettings();
     }
   }
 
-  private void noSession(Throwable failure) {
+  private void onConnectFailure(Throwable failure) {
     if (isPermanent(failure) || !(failure instanceof StoreException)) {
       handleFailure(failure);
     } else {
-      noSession = Optional.of(failure.getMessage());
+      connectFailure = Optional.of(failure.getMessage());
       loop.after(RECONNECT_DELAY, this::start);
     }
   }
 
   private void readSettings() {
-    notEntered();
+    markNotEntered();
     if (finished) {
       return;
     }
-    waiting = "the cluster's settings";
-    loop.when(
-        link.store().read(MembershipZnodes.CLUSTER),
+    waitingFor = "the cluster's settings";
+    loop.whenComplete(
+        session.store().read(MembershipZnodes.CLUSTER),
         unlessFinished(entry -> {
           if (entry.isEmpty()) {
             createRecords();
           } else {
-            settingsRead(entry.get());
+            onSettingsRead(entry.get());
           }
         }));
   }
@@ -263,8 +266,9 @@ final class ClusterJoinProcedure {
 
   /** Creates the cluster's initial records. Another node may do so concurrently. */
   private void createRecords() {
-    loop.when(
-        link.store()
+    loop.whenComplete(
+        session
+            .store()
             .commit(
                 List.of(
                     create(MembershipZnodes.CLUSTER, StoredClusterSettings.of(settings).encode()),
@@ -274,7 +278,7 @@ final class ClusterJoinProcedure {
         unlessFinished(result -> {
           if (result instanceof CommitResult.Refused(int index, var reason)
               && !(index == 0 && reason == CommitResult.Reason.EXISTS)) {
-            fault(
+            failPermanently(
                 "the cluster's initial records cannot be created: operation %d of the commit failed with %s"
                     .formatted(index, reason));
           } else {
@@ -287,92 +291,94 @@ final class ClusterJoinProcedure {
     return new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private void settingsRead(StoreEntry entry) {
+  private void onSettingsRead(StoreEntry entry) {
     try {
-      cluster = StoredClusterSettings.decode(MembershipZnodes.CLUSTER, entry.data());
+      clusterSettings = StoredClusterSettings.decode(MembershipZnodes.CLUSTER, entry.data());
     } catch (UnreadableRecordException e) {
-      fault(e.getMessage());
+      failPermanently(e.getMessage());
       return;
     }
     clusterVersion = entry.version();
-    loop.when(
-        link.store().read(MembershipZnodes.VIEW),
+    loop.whenComplete(
+        session.store().read(MembershipZnodes.VIEW),
         unlessFinished(view -> {
           if (view.isEmpty()) {
-            fault(MembershipZnodes.VIEW + " does not exist: the records have been deleted");
+            failPermanently(
+                MembershipZnodes.VIEW + " does not exist: the records have been deleted");
           } else {
-            viewRead(view.get());
+            onViewRead(view.get());
           }
         }));
   }
 
-  private void viewRead(StoreEntry entry) {
+  private void onViewRead(StoreEntry entry) {
     ClusterView found;
     try {
       found = ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.data());
     } catch (UnreadableRecordException e) {
-      fault(e.getMessage());
+      failPermanently(e.getMessage());
       return;
     }
-    Heartbeat counts = found.active().isEmpty() ? settings.heartbeat() : cluster.heartbeat();
-    boolean sameSession = counts.sessionTimeout().equals(heartbeat.sessionTimeout());
-    heartbeat = counts;
+    Heartbeat effective =
+        found.active().isEmpty() ? settings.heartbeat() : clusterSettings.heartbeat();
+    boolean sameSession = effective.sessionTimeout().equals(heartbeat.sessionTimeout());
+    heartbeat = effective;
     if (!sameSession) {
-      link.close();
+      session.close();
       start();
     } else if (!open) {
-      waiting = "the view";
+      waitingFor = "the view";
       open = true;
-      loop.when(link.open(), unlessFinished(_ -> ready()));
+      loop.whenComplete(session.open(), unlessFinished(_ -> startNextAttempt()));
     } else {
-      ready();
+      startNextAttempt();
     }
   }
 
-  private void ready() {
-    trying = false;
-    progress();
+  private void startNextAttempt() {
+    attemptInProgress = false;
+    tryEnter();
   }
 
   /** Attempts to enter the view, unless an attempt is in progress. */
-  void progress() {
-    if (finished || !open || trying) {
+  void tryEnter() {
+    if (finished || !open || attemptInProgress) {
       return;
     }
-    trying = true;
-    loop.when(link.view().change(this::attempt), this::onAttemptResult);
+    attemptInProgress = true;
+    loop.whenComplete(session.viewStore().change(this::attempt), this::onAttemptResult);
   }
 
-  private Attempt<Step> attempt(ClusterView now) {
+  private Attempt<Step> attempt(ClusterView current) {
     Optional<MembershipViewEntry> self =
-        now.node(settings.node()).filter(m -> m.session() == link.store().sessionId());
+        current.node(settings.node()).filter(m -> m.session() == session.store().sessionId());
     if (self.isPresent()) {
-      return new Attempt<>(now, new Step.In(self.get().id()));
+      return new Attempt<>(current, new Step.Admitted(self.get().id()));
     }
-    if (!link.fencing().isKnown()) {
-      return new Attempt<>(now, new Step.Wait("the cluster's fencing setting"));
+    if (!session.fencing().isKnown()) {
+      return new Attempt<>(current, new Step.Wait("the cluster's fencing setting"));
     }
-    PeerLivenessTracker peers = link.peers();
-    Set<Incarnation> sure = link.deaths().advanceAndGetDead(now);
-    ClusterView marked = link.deaths().marked(now);
-    if (!marked.equals(now)) {
-      return new Attempt<>(marked, new Step.Marked());
+    PeerLivenessTracker peers = session.peers();
+    Set<Incarnation> confirmedDead = session.deathDetector().advanceAndGetDead(current);
+    ClusterView marked = session.deathDetector().withConfirmedFences(current);
+    if (!marked.equals(current)) {
+      return new Attempt<>(marked, new Step.FencesRecorded());
     }
-    List<Incarnation> others = new ArrayList<>(now.active());
-    others.removeAll(sure);
+    List<Incarnation> others = new ArrayList<>(current.active());
+    others.removeAll(confirmedDead);
     boolean alone = others.stream().allMatch(peers::isUnableToRenew);
     if (!alone) {
-      if (!cluster.heartbeat().equals(heartbeat)) {
-        return new Attempt<>(now, new Step.Again());
+      if (!clusterSettings.heartbeat().equals(heartbeat)) {
+        return new Attempt<>(current, new Step.SettingsChanged());
       }
-      List<String> mismatches = cluster.mismatches(settings);
+      List<String> mismatches = clusterSettings.mismatches(settings);
       if (!mismatches.isEmpty()) {
         String differs = String.join("; ", mismatches);
-        boolean oneLives =
+        boolean anyAlive =
             others.stream().anyMatch(id -> !peers.isUnableToRenew(id) && peers.hasRenewed(id));
         return new Attempt<>(
-            now,
-            oneLives
+            current,
+            anyAlive
                 ? new Step.Fault(differs)
                 : new Step.Wait(
                     "a lease renewal from the members, whose settings differ: " + differs));
@@ -382,7 +388,7 @@ final class ClusterJoinProcedure {
         others.stream().filter(id -> id.node() == settings.node()).findFirst();
     if (same.isPresent() && !peers.isUnableToRenew(same.get())) {
       return new Attempt<>(
-          now,
+          current,
           peers.hasRenewed(same.get())
               ? new Step.Fault(
                   same.get()
@@ -393,30 +399,32 @@ final class ClusterJoinProcedure {
     }
     // Joining starts a regroup, which would pause the I/O of all nodes until these members are
     // declared dead.
-    for (MembershipViewEntry member : link.deaths().pending(now)) {
+    for (MembershipViewEntry member : session.deathDetector().unreachableMembers(current)) {
       boolean quiet = member.state() == MembershipViewEntry.State.QUIET;
-      if (!sure.contains(member.id()) && (alone || !quiet || isSameNumber(member))) {
+      if (!confirmedDead.contains(member.id()) && (alone || !quiet || isSameNumber(member))) {
         return new Attempt<>(
-            now,
+            current,
             new Step.Wait(
-                member.id() + ": " + link.deaths().waiting(member).orElse("it is unreachable")));
+                member.id()
+                    + ": "
+                    + session.deathDetector().describeWait(member).orElse("it is unreachable")));
       }
     }
-    return enter(now, sure, others.isEmpty());
+    return enter(current, confirmedDead, others.isEmpty());
   }
 
   private boolean isSameNumber(MembershipViewEntry member) {
     return member.id().node() == settings.node();
   }
 
-  private Attempt<Step> enter(ClusterView now, Set<Incarnation> dead, boolean first) {
-    var id = new Incarnation(settings.node(), now.nextIncarnation());
-    Store store = link.store();
+  private Attempt<Step> enter(ClusterView current, Set<Incarnation> dead, boolean first) {
+    var id = new Incarnation(settings.node(), current.nextIncarnation());
+    Store store = session.store();
     long timeoutMillis = store.sessionTimeout().toMillis();
-    var own = new StoredClusterSettings(heartbeat, settings.announced());
+    var own = new StoredClusterSettings(heartbeat, settings.sharedParameters());
     List<StoreOp> guards = new ArrayList<>();
     guards.add(
-        first && !own.equals(cluster)
+        first && !own.equals(clusterSettings)
             ? new StoreOp.Put(MembershipZnodes.CLUSTER, own.encode(), clusterVersion)
             : new StoreOp.Check(MembershipZnodes.CLUSTER, clusterVersion));
     var record = MemberRecord.of(id, timeoutMillis, settings, ports);
@@ -424,21 +432,22 @@ final class ClusterJoinProcedure {
         new StoreOp.Create(MembershipZnodes.node(id), record.encode(), StoreOp.Lifetime.EPHEMERAL));
     guards.add(
         new StoreOp.Create(
-            MembershipZnodes.lease(id), LeaseRenewer.first(), StoreOp.Lifetime.EPHEMERAL));
+            MembershipZnodes.lease(id), LeaseRenewer.initialData(), StoreOp.Lifetime.EPHEMERAL));
     guards.add(
-        new StoreOp.Create(MembershipZnodes.aware(id), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
-    if (!ports.fence().isNone() && !link.fencing().isRequired()) {
-      guards.add(link.fencing().change(true));
+        new StoreOp.Create(
+            MembershipZnodes.capabilityMarker(id), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
+    if (!ports.fence().isNone() && !session.fencing().isRequired()) {
+      guards.add(session.fencing().updateOp(true));
     }
     ClusterView next =
-        ClusterViewTransitionRules.begin(
-            now,
+        ClusterViewTransitionRules.beginRegroup(
+            current,
             dead,
             Optional.of(MembershipViewEntry.joining(id, store.sessionId(), timeoutMillis)),
             id + " joins");
-    sent = lease.now();
+    sentAt = lease.now();
     entering = true;
-    return new Attempt<>(next, guards, new Step.In(id));
+    return new Attempt<>(next, guards, new Step.Admitted(id));
   }
 
   private void onAttemptResult(Outcome<Step> outcome) {
@@ -446,21 +455,21 @@ final class ClusterJoinProcedure {
       return;
     }
     switch (outcome) {
-      case Outcome.Done<Step>(Step.In(var id)) -> {
+      case Outcome.Done<Step>(Step.Admitted(var id)) -> {
         finished = true;
-        entered.complete(new Entered(id, link, heartbeat, sent));
+        entered.complete(new Entered(id, session, heartbeat, sentAt));
       }
-      case Outcome.Done<Step>(Step.Fault(var why)) -> fault(why);
+      case Outcome.Done<Step>(Step.Fault(var why)) -> failPermanently(why);
       case Outcome.Done<Step>(Step.Wait(var what)) -> {
-        waiting = what;
-        trying = false;
-        notEntered();
+        waitingFor = what;
+        attemptInProgress = false;
+        markNotEntered();
       }
-      case Outcome.Done<Step>(Step.Marked()) -> ready();
+      case Outcome.Done<Step>(Step.FencesRecorded()) -> startNextAttempt();
       // The settings have changed. The next attempt starts after they have been read.
-      case Outcome.Done<Step>(Step.Again()) -> readSettings();
+      case Outcome.Done<Step>(Step.SettingsChanged()) -> readSettings();
       case Outcome.Refused<Step> _ -> readSettings();
-      case Outcome.Over<Step>() -> {}
+      case Outcome.Closed<Step>() -> {}
     }
   }
 }

@@ -16,15 +16,16 @@ import java.util.stream.Collectors;
  *
  * @param nodes the numbers of all nodes in the view, including nodes that have not been declared
  *     dead yet
- * @param unaware the nodes that run an older release, which assumes that a node number always keeps
- *     the same name
- * @param unchanged a store check that fails once this list is out of date, or empty if no node has
- *     ever joined
+ * @param legacyNodes the nodes that run an older release, which assumes that a node number always
+ *     keeps the same name
+ * @param versionCheck a store check that fails once this list is out of date, or empty if no node
+ *     has ever joined
  */
-public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<StoreOp> unchanged) {
+public record ClusterRoster(
+    Set<Integer> nodes, Set<Integer> legacyNodes, Optional<StoreOp> versionCheck) {
   public ClusterRoster {
     nodes = Set.copyOf(nodes);
-    unaware = Set.copyOf(unaware);
+    legacyNodes = Set.copyOf(legacyNodes);
   }
 
   /**
@@ -46,10 +47,10 @@ public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<S
           } catch (UnreadableRecordException e) {
             return CompletableFuture.failedFuture(new StoreException(e.getMessage(), e));
           }
-          StoreOp unchanged = new StoreOp.Check(MembershipZnodes.VIEW, entry.get().version());
+          StoreOp versionCheck = new StoreOp.Check(MembershipZnodes.VIEW, entry.get().version());
           return store
               .children(MembershipZnodes.CLUSTER)
-              .thenApply(names -> of(members, Set.copyOf(names), unchanged));
+              .thenApply(names -> of(members, Set.copyOf(names), versionCheck));
         });
   }
 
@@ -58,26 +59,28 @@ public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<S
    * reports a lost session with a disk server. The result is false if the member has no readable
    * entry.
    */
-  public static CompletableFuture<Boolean> knowsCut(Store store, Incarnation member) {
+  public static CompletableFuture<Boolean> supportsCut(Store store, Incarnation member) {
     String path = MembershipZnodes.node(member);
     return store
         .read(path)
         .thenApply(entry ->
             entry
                 .flatMap(e -> PeerLivenessTracker.record(path, e))
-                .filter(MemberRecord::knowsCut)
+                .filter(MemberRecord::supportsCut)
                 .isPresent());
   }
 
-  private static ClusterRoster of(List<Incarnation> members, Set<String> below, StoreOp unchanged) {
+  private static ClusterRoster of(
+      List<Incarnation> members, Set<String> children, StoreOp versionCheck) {
     return new ClusterRoster(
         members.stream().map(Incarnation::node).collect(Collectors.toSet()),
         members.stream()
             .filter(id ->
-                !below.contains(
-                    MembershipZnodes.aware(id).substring(MembershipZnodes.CLUSTER.length() + 1)))
+                !children.contains(
+                    MembershipZnodes.capabilityMarker(id)
+                        .substring(MembershipZnodes.CLUSTER.length() + 1)))
             .map(Incarnation::node)
             .collect(Collectors.toSet()),
-        Optional.of(unchanged));
+        Optional.of(versionCheck));
   }
 }

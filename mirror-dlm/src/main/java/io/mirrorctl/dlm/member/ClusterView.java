@@ -16,29 +16,29 @@ import java.util.stream.Collectors;
  * defines how the view may change.
  *
  * @param epoch the epoch of the current regroup, or of the last regroup if {@code stage} is STABLE
- * @param reached the furthest regroup stage that has been reached since I/O was paused. Once
+ * @param furthestStage the furthest regroup stage that has been reached since I/O was paused. Once
  *     NEW_VIEW has been reached, I/O can no longer resume under the previous view
  * @param nextIncarnation the incarnation number for the next node that joins
  * @param members the members, sorted by node number. During a regroup, these are the members of the
  *     upcoming view
- * @param news the nodes that joined or went down since the last completed regroup, in order
+ * @param events the nodes that joined or went down since the last completed regroup, in order
  * @param arbitrate whether this regroup consults the arbiters
  * @param winner the winner of the arbitration, or empty until it has been decided
  * @param owner the quorum owner
- * @param accusations the reports of unreachable nodes in this regroup
+ * @param unreachableReports the reports of unreachable nodes in this regroup
  * @param cause the human-readable cause of the regroup
  */
 record ClusterView(
     long epoch,
     Stage stage,
-    Stage reached,
+    Stage furthestStage,
     long nextIncarnation,
     List<MembershipViewEntry> members,
-    List<MemberEvent> news,
+    List<MemberEvent> events,
     boolean arbitrate,
     Optional<Incarnation> winner,
     Optional<Incarnation> owner,
-    List<Accusation> accusations,
+    List<UnreachableReport> unreachableReports,
     String cause) {
 
   /** A membership change: a node joined, left or died in the regroup with the given epoch. */
@@ -51,7 +51,7 @@ record ClusterView(
   }
 
   /** A report that one member cannot reach another. */
-  record Accusation(Incarnation by, Incarnation of) {}
+  record UnreachableReport(Incarnation reporter, Incarnation target) {}
 
   /** The view of a cluster that no node has joined yet. */
   static final ClusterView EMPTY =
@@ -70,11 +70,11 @@ record ClusterView(
 
   ClusterView {
     members = List.copyOf(members);
-    news = List.copyOf(news);
-    accusations = List.copyOf(accusations);
+    events = List.copyOf(events);
+    unreachableReports = List.copyOf(unreachableReports);
   }
 
-  boolean stable() {
+  boolean isStable() {
     return stage == Stage.STABLE;
   }
 
@@ -89,16 +89,16 @@ record ClusterView(
 
   /** Returns the members that have not announced that they have left or halted. */
   List<Incarnation> active() {
-    return ids(m -> !m.isOut());
+    return ids(m -> !m.hasDeparted());
   }
 
-  List<Incarnation> ids(Predicate<MembershipViewEntry> which) {
-    return members.stream().filter(which).map(MembershipViewEntry::id).toList();
+  List<Incarnation> ids(Predicate<MembershipViewEntry> filter) {
+    return members.stream().filter(filter).map(MembershipViewEntry::id).toList();
   }
 
   /** Returns the nodes that went down without leaving cleanly since the last completed regroup. */
   Set<Incarnation> dead() {
-    return news.stream()
+    return events.stream()
         .filter(item -> item.kind() == MemberEvent.Kind.DIED)
         .map(MemberEvent::id)
         .collect(Collectors.toUnmodifiableSet());
@@ -113,7 +113,7 @@ record ClusterView(
    * Returns whether the arbitration was already won in the previous regroup (the agreement on a new
    * view). The arbiter is not consulted again while that winner is carried over.
    */
-  boolean isWonBefore() {
+  boolean hasCarriedOverWinner() {
     return arbitrationWinner()
         .flatMap(this::member)
         .filter(member -> member.vote() != MembershipViewEntry.Vote.WON)
@@ -121,57 +121,57 @@ record ClusterView(
   }
 
   ClusterView with(MembershipViewEntry changed) {
-    return each(m -> m.id().equals(changed.id()) ? changed : m);
+    return mapMembers(m -> m.id().equals(changed.id()) ? changed : m);
   }
 
-  ClusterView each(UnaryOperator<MembershipViewEntry> change) {
+  ClusterView mapMembers(UnaryOperator<MembershipViewEntry> change) {
     return with(members.stream().map(change).toList());
   }
 
   ClusterView with(List<MembershipViewEntry> others) {
     List<MembershipViewEntry> sorted = new ArrayList<>(others);
     sorted.sort(Comparator.comparing(MembershipViewEntry::id));
-    return changed(draft -> draft.members = sorted);
+    return copyWith(draft -> draft.members = sorted);
   }
 
-  ClusterView at(Stage other) {
-    return changed(draft -> draft.stage = other);
+  ClusterView withStage(Stage other) {
+    return copyWith(draft -> draft.stage = other);
   }
 
-  ClusterView wonBy(Optional<Incarnation> who) {
-    return changed(draft -> draft.winner = who);
+  ClusterView withWinner(Optional<Incarnation> node) {
+    return copyWith(draft -> draft.winner = node);
   }
 
   /**
    * Returns a copy of this view with a new arbitration state. The state consists of whether the
    * arbiter commands are consulted, and the winning node, if there is one.
    */
-  ClusterView arbitrated(boolean asked, Optional<Incarnation> who) {
-    return changed(draft -> draft.arbitrate = asked).wonBy(who);
+  ClusterView withArbitration(boolean required, Optional<Incarnation> node) {
+    return copyWith(draft -> draft.arbitrate = required).withWinner(node);
   }
 
-  ClusterView ownedBy(Optional<Incarnation> who) {
-    return changed(draft -> draft.owner = who);
+  ClusterView withQuorumOwner(Optional<Incarnation> node) {
+    return copyWith(draft -> draft.owner = node);
   }
 
-  ClusterView accusedOf(List<Accusation> reports) {
-    return changed(draft -> draft.accusations = reports);
+  ClusterView withUnreachableReports(List<UnreachableReport> reports) {
+    return copyWith(draft -> draft.unreachableReports = reports);
   }
 
-  private ClusterView changed(Consumer<Draft> change) {
+  private ClusterView copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
     return new ClusterView(
         epoch,
         draft.stage,
-        reached,
+        furthestStage,
         nextIncarnation,
         draft.members,
-        news,
+        events,
         draft.arbitrate,
         draft.winner,
         draft.owner,
-        draft.accusations,
+        draft.unreachableReports,
         cause);
   }
 
@@ -185,6 +185,6 @@ record ClusterView(
     boolean arbitrate = arbitrate();
     Optional<Incarnation> winner = winner();
     Optional<Incarnation> owner = owner();
-    List<Accusation> accusations = accusations();
+    List<UnreachableReport> unreachableReports = unreachableReports();
   }
 }

@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.member;
 
-import static io.mirrorctl.dlm.member.MembershipRecordFormat.incarnation;
-import static io.mirrorctl.dlm.member.MembershipRecordFormat.word;
+import static io.mirrorctl.dlm.member.MembershipRecordFormat.formatIncarnation;
+import static io.mirrorctl.dlm.member.MembershipRecordFormat.parseIncarnation;
 
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.dlm.member.ClusterView.Accusation;
 import io.mirrorctl.dlm.member.ClusterView.MemberEvent;
+import io.mirrorctl.dlm.member.ClusterView.UnreachableReport;
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.HashSet;
@@ -25,26 +25,30 @@ final class ClusterViewCodec {
     var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("epoch", view.epoch());
     text.line("stage", view.stage().name());
-    text.line("reached", view.reached().name());
+    text.line("reached", view.furthestStage().name());
     text.line("next-incarnation", view.nextIncarnation());
     text.line("arbitrate", view.arbitrate() ? "yes" : "no");
-    text.line("winner", view.winner().map(MembershipRecordFormat::word).orElse(NONE));
-    text.line("owner", view.owner().map(MembershipRecordFormat::word).orElse(NONE));
+    text.line("winner", view.winner().map(MembershipRecordFormat::formatIncarnation).orElse(NONE));
+    text.line("owner", view.owner().map(MembershipRecordFormat::formatIncarnation).orElse(NONE));
     text.line("cause", view.cause());
     for (MembershipViewEntry member : view.members()) {
       text.line(
           "member",
-          word(member.id()),
+          formatIncarnation(member.id()),
           member.state().name(),
           member.session(),
           member.timeoutMillis(),
-          member.passed().map(Stage::name).orElse(NONE),
+          member.completedStage().map(Stage::name).orElse(NONE),
           member.vote().name(),
-          member.vouched() ? "vouched" : NONE);
+          member.fenceConfirmed() ? "vouched" : NONE);
     }
-    view.news()
-        .forEach(item -> text.line("news", item.epoch(), item.kind().name(), word(item.id())));
-    view.accusations().forEach(one -> text.line("accuses", word(one.by()), word(one.of())));
+    view.events()
+        .forEach(item ->
+            text.line("news", item.epoch(), item.kind().name(), formatIncarnation(item.id())));
+    view.unreachableReports()
+        .forEach(one ->
+            text.line(
+                "accuses", formatIncarnation(one.reporter()), formatIncarnation(one.target())));
     return Bytes.utf8(text.toString());
   }
 
@@ -54,16 +58,19 @@ final class ClusterViewCodec {
 
   private static ClusterView view(TextRecordReader lines) {
     long epoch = lines.number("epoch", 0, Long.MAX_VALUE - 1);
-    Stage stage = lines.named(lines.value("stage"), Stage.class);
-    Stage reached = lines.named(lines.value("reached"), Stage.class);
+    Stage stage = lines.parseEnum(lines.value("stage"), Stage.class);
+    Stage reached = lines.parseEnum(lines.value("reached"), Stage.class);
     long nextIncarnation = lines.number("next-incarnation", 1, Long.MAX_VALUE - 1);
-    boolean arbitrate = lines.flag(lines.value("arbitrate"), "yes", "no");
-    Optional<Incarnation> winner = given(lines.value("winner")).map(id -> incarnation(lines, id));
-    Optional<Incarnation> owner = given(lines.value("owner")).map(id -> incarnation(lines, id));
+    boolean arbitrate = lines.parseFlag(lines.value("arbitrate"), "yes", "no");
+    Optional<Incarnation> winner =
+        optionalField(lines.value("winner")).map(id -> parseIncarnation(lines, id));
+    Optional<Incarnation> owner =
+        optionalField(lines.value("owner")).map(id -> parseIncarnation(lines, id));
     String cause = lines.value("cause");
     List<MembershipViewEntry> members = lines.all("member", 7, words -> member(lines, words));
-    List<MemberEvent> news = lines.all("news", 3, words -> news(lines, words, epoch));
-    List<Accusation> accusations = lines.all("accuses", 2, words -> accusation(lines, words));
+    List<MemberEvent> events = lines.all("news", 3, words -> event(lines, words, epoch));
+    List<UnreachableReport> reports =
+        lines.all("accuses", 2, words -> unreachableReport(lines, words));
     checkMembers(members, nextIncarnation);
     return new ClusterView(
         epoch,
@@ -71,34 +78,35 @@ final class ClusterViewCodec {
         reached,
         nextIncarnation,
         members,
-        news,
+        events,
         arbitrate,
         winner,
         owner,
-        accusations,
+        reports,
         cause);
   }
 
   private static MembershipViewEntry member(TextRecordReader lines, List<String> words) {
     return new MembershipViewEntry(
-        incarnation(lines, words.get(0)),
-        lines.named(words.get(1), MembershipViewEntry.State.class),
-        lines.parsed(words.get(2), Long.MIN_VALUE, Long.MAX_VALUE),
-        lines.parsed(words.get(3), 1, Integer.MAX_VALUE),
-        given(words.get(4)).map(stage -> lines.named(stage, Stage.class)),
-        lines.named(words.get(5), MembershipViewEntry.Vote.class),
-        lines.flag(words.get(6), "vouched", NONE));
+        parseIncarnation(lines, words.get(0)),
+        lines.parseEnum(words.get(1), MembershipViewEntry.State.class),
+        lines.parseNumber(words.get(2), Long.MIN_VALUE, Long.MAX_VALUE),
+        lines.parseNumber(words.get(3), 1, Integer.MAX_VALUE),
+        optionalField(words.get(4)).map(stage -> lines.parseEnum(stage, Stage.class)),
+        lines.parseEnum(words.get(5), MembershipViewEntry.Vote.class),
+        lines.parseFlag(words.get(6), "vouched", NONE));
   }
 
-  private static MemberEvent news(TextRecordReader lines, List<String> words, long epoch) {
+  private static MemberEvent event(TextRecordReader lines, List<String> words, long epoch) {
     return new MemberEvent(
-        lines.parsed(words.get(0), 1, epoch),
-        lines.named(words.get(1), MemberEvent.Kind.class),
-        incarnation(lines, words.get(2)));
+        lines.parseNumber(words.get(0), 1, epoch),
+        lines.parseEnum(words.get(1), MemberEvent.Kind.class),
+        parseIncarnation(lines, words.get(2)));
   }
 
-  private static Accusation accusation(TextRecordReader lines, List<String> words) {
-    return new Accusation(incarnation(lines, words.get(0)), incarnation(lines, words.get(1)));
+  private static UnreachableReport unreachableReport(TextRecordReader lines, List<String> words) {
+    return new UnreachableReport(
+        parseIncarnation(lines, words.get(0)), parseIncarnation(lines, words.get(1)));
   }
 
   private static void checkMembers(List<MembershipViewEntry> members, long nextIncarnation) {
@@ -117,7 +125,7 @@ final class ClusterViewCodec {
     }
   }
 
-  private static Optional<String> given(String word) {
+  private static Optional<String> optionalField(String word) {
     return word.equals(NONE) ? Optional.empty() : Optional.of(word);
   }
 }

@@ -54,24 +54,24 @@ final class ClusterViewStore {
     record Refused<R>(StoreOp guard) implements Outcome<R> {}
 
     /** The session or this node's membership has ended. */
-    record Over<R>() implements Outcome<R> {}
+    record Closed<R>() implements Outcome<R> {}
   }
 
   /**
    * A queued change.
    *
-   * @param surely whether to commit a version check even if the attempt changes nothing; the check
-   *     confirms that the attempt used the latest view
+   * @param verifyVersion whether to commit a version check even if the attempt changes nothing; the
+   *     check confirms that the attempt used the latest view
    */
   private record Request<R>(
       Function<ClusterView, Attempt<R>> change,
-      boolean surely,
+      boolean verifyVersion,
       CompletableFuture<Outcome<R>> outcome) {}
 
   private final Store store;
   private final FailStopEventLoop loop;
   private final Consumer<ClusterView> onChange;
-  private final Consumer<String> onBroken;
+  private final Consumer<String> onFailure;
   private final Deque<Request<?>> requests = new ArrayDeque<>();
   private ClusterView view = ClusterView.EMPTY;
   private int version;
@@ -83,17 +83,17 @@ final class ClusterViewStore {
    * Creates the cache, which does not read the view yet.
    *
    * @param onChange called when the view has changed
-   * @param onBroken called with the reason if the entry is unusable
+   * @param onFailure called with the reason if the entry is unusable
    */
   ClusterViewStore(
       Store store,
       FailStopEventLoop loop,
       Consumer<ClusterView> onChange,
-      Consumer<String> onBroken) {
+      Consumer<String> onFailure) {
     this.store = store;
     this.loop = loop;
     this.onChange = onChange;
-    this.onBroken = onBroken;
+    this.onFailure = onFailure;
   }
 
   ClusterView view() {
@@ -124,10 +124,10 @@ final class ClusterViewStore {
   }
 
   private <R> CompletableFuture<Outcome<R>> enqueue(
-      Function<ClusterView, Attempt<R>> change, boolean surely) {
-    var request = new Request<>(change, surely, new CompletableFuture<Outcome<R>>());
+      Function<ClusterView, Attempt<R>> change, boolean verifyVersion) {
+    var request = new Request<>(change, verifyVersion, new CompletableFuture<Outcome<R>>());
     if (closed) {
-      over(request);
+      completeAsClosed(request);
     } else {
       requests.add(request);
       processQueue();
@@ -135,16 +135,16 @@ final class ClusterViewStore {
     return request.outcome();
   }
 
-  /** Completes all pending and future requests with {@link Outcome.Over}. */
+  /** Completes all pending and future requests with {@link Outcome.Closed}. */
   void close() {
     closed = true;
-    List<Request<?>> left = new ArrayList<>(requests);
+    List<Request<?>> pending = new ArrayList<>(requests);
     requests.clear();
-    left.forEach(ClusterViewStore::over);
+    pending.forEach(ClusterViewStore::completeAsClosed);
   }
 
-  private static <R> void over(Request<R> request) {
-    request.outcome().complete(new Outcome.Over<>());
+  private static <R> void completeAsClosed(Request<R> request) {
+    request.outcome().complete(new Outcome.Closed<>());
   }
 
   private void processQueue() {
@@ -154,7 +154,7 @@ final class ClusterViewStore {
       }
       if (stale) {
         busy = true;
-        loop.when(store.read(MembershipZnodes.VIEW), this::onViewRead);
+        loop.whenComplete(store.read(MembershipZnodes.VIEW), this::onViewRead);
       } else if (requests.isEmpty()) {
         return;
       } else {
@@ -169,9 +169,9 @@ final class ClusterViewStore {
       return;
     }
     if (failure != null) {
-      broken(failure.getMessage());
+      fail(failure.getMessage());
     } else if (entry.isEmpty()) {
-      broken(MembershipZnodes.VIEW + " does not exist: the cluster's records have been removed");
+      fail(MembershipZnodes.VIEW + " does not exist: the cluster's records have been removed");
     } else {
       stale = false;
       try {
@@ -179,30 +179,30 @@ final class ClusterViewStore {
             ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()),
             entry.get().version());
       } catch (UnreadableRecordException e) {
-        broken(e.getMessage());
+        fail(e.getMessage());
       }
     }
     processQueue();
   }
 
-  private void install(ClusterView newer, int itsVersion) {
+  private void install(ClusterView newer, int newVersion) {
     boolean differs = !newer.equals(view);
     view = newer;
-    version = itsVersion;
+    version = newVersion;
     if (differs) {
       onChange.accept(newer);
     }
   }
 
-  private void broken(String why) {
+  private void fail(String why) {
     close();
-    onBroken.accept(why);
+    onFailure.accept(why);
   }
 
   private <R> void attempt(Request<R> request) {
     Attempt<R> attempt = request.change().apply(view);
-    boolean stays = attempt.next().equals(view);
-    if (stays && !request.surely()) {
+    boolean unchanged = attempt.next().equals(view);
+    if (unchanged && !request.verifyVersion()) {
       requests.remove(request);
       request.outcome().complete(new Outcome.Done<>(attempt.answer()));
       return;
@@ -210,15 +210,16 @@ final class ClusterViewStore {
     busy = true;
     List<StoreOp> ops = new ArrayList<>(attempt.guards());
     ops.add(
-        stays
+        unchanged
             ? new StoreOp.Check(MembershipZnodes.VIEW, version)
             : new StoreOp.Put(
                 MembershipZnodes.VIEW, ClusterViewCodec.encode(attempt.next()), version));
-    loop.when(
-        store.commit(ops), (result, failure) -> committed(request, attempt, ops, result, failure));
+    loop.whenComplete(
+        store.commit(ops),
+        (result, failure) -> onCommitResult(request, attempt, ops, result, failure));
   }
 
-  private <R> void committed(
+  private <R> void onCommitResult(
       Request<R> request,
       Attempt<R> attempt,
       List<StoreOp> ops,
@@ -229,7 +230,7 @@ final class ClusterViewStore {
       return;
     }
     if (failure != null && !(failure instanceof OutcomeUnknownException)) {
-      broken(failure.getMessage());
+      fail(failure.getMessage());
       return;
     }
     switch (result) {

@@ -43,7 +43,9 @@ final class DeathDetector {
    * write. Nodes without a fence agent skip the delay. Without a fence agent, the disk servers do
    * the fencing, and they block only the member's earlier incarnation.
    *
-   * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that their own earlier incarnations have stopped writing, but they accept such confirmations from other nodes.
+   * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that
+   * their own earlier incarnations have stopped writing, but they accept such confirmations from
+   * other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -53,7 +55,7 @@ final class DeathDetector {
      * The fence agent has not been called. Every member is in this state until its lease has
      * expired.
      */
-    NOT_ASKED,
+    NOT_REQUESTED,
 
     /**
      * The member was lost in an outage, and fencing is delayed for {@link #OUTAGE_GRACE_PERIOD}.
@@ -69,7 +71,7 @@ final class DeathDetector {
     WRITES_IN_FLIGHT,
 
     /** The first request to the fence agent is in progress. */
-    ASKED,
+    REQUESTED,
 
     /** The fence agent has not succeeded yet, and is retried until it succeeds. */
     RETRYING,
@@ -79,7 +81,7 @@ final class DeathDetector {
 
     /** Returns whether this node has yet to decide whether to call the fence agent. */
     boolean isUndecided() {
-      return this == NOT_ASKED || this == GRACE_PERIOD;
+      return this == NOT_REQUESTED || this == GRACE_PERIOD;
     }
   }
 
@@ -106,7 +108,7 @@ final class DeathDetector {
    * state change independently of each other.
    */
   private static final class Evidence {
-    FenceState fence = FenceState.NOT_ASKED;
+    FenceState fence = FenceState.NOT_REQUESTED;
     LocalIo io = LocalIo.UNKNOWN;
 
     /**
@@ -122,14 +124,14 @@ final class DeathDetector {
   private final Store store;
   private final PeerLivenessTracker peers;
   private final FencingPolicy fencing;
-  private final PastIncarnationIoTracker past;
+  private final PastIncarnationIoTracker pastIncarnations;
   private final int node;
   private final FenceAgent agent;
   private final MembershipListener listener;
   private final FailStopEventLoop loop;
   private final Duration ioMargin;
-  private final Duration retry;
-  private final Runnable progress;
+  private final Duration fenceRetryDelay;
+  private final Runnable onProgress;
 
   /**
    * The fencing evidence for each member of the view. An entry is removed when its member leaves
@@ -142,7 +144,7 @@ final class DeathDetector {
   /**
    * Creates the detector.
    *
-   * @param progress called when the result of {@link #advanceAndGetDead} may have changed
+   * @param onProgress called when the result of {@link #advanceAndGetDead} may have changed
    */
   DeathDetector(
       Store store,
@@ -151,18 +153,18 @@ final class DeathDetector {
       MemberPorts ports,
       FailStopEventLoop loop,
       MemberSettings settings,
-      Runnable progress) {
+      Runnable onProgress) {
     this.store = store;
     this.peers = peers;
     this.fencing = fencing;
-    this.past = ports.past();
+    this.pastIncarnations = ports.past();
     this.node = settings.node();
     this.agent = ports.fence();
     this.listener = ports.listener();
     this.loop = loop;
     this.ioMargin = settings.ioMargin();
-    this.retry = settings.fenceRetry();
-    this.progress = progress;
+    this.fenceRetryDelay = settings.fenceRetry();
+    this.onProgress = onProgress;
   }
 
   void close() {
@@ -173,9 +175,9 @@ final class DeathDetector {
    * Returns the members that are unreachable and have not left, whether or not they have been
    * declared dead.
    */
-  List<MembershipViewEntry> pending(ClusterView view) {
+  List<MembershipViewEntry> unreachableMembers(ClusterView view) {
     return view.members().stream()
-        .filter(m -> !m.isOut() && peers.isUnableToRenew(m.id()))
+        .filter(m -> !m.hasDeparted() && peers.isUnableToRenew(m.id()))
         .toList();
   }
 
@@ -185,8 +187,8 @@ final class DeathDetector {
    */
   Set<Incarnation> advanceAndGetDead(ClusterView view) {
     evidence.keySet().removeIf(id -> view.member(id).isEmpty());
-    view.members().forEach(this::awaitEnd);
-    return pending(view).stream()
+    view.members().forEach(this::trackPastIo);
+    return unreachableMembers(view).stream()
         .filter(this::advanceAndCheckDead)
         .map(MembershipViewEntry::id)
         .collect(Collectors.toUnmodifiableSet());
@@ -196,11 +198,11 @@ final class DeathDetector {
    * Returns the next view, given the members that are unreachable or have left. Members that are
    * declared dead are removed. The regroup continues without the remaining unreachable members if
    * all of them have already paused their I/O. If an unreachable member may still be doing I/O, the
-   * regroup is postponed. If a fenced member has to remain in the view, {@link #marked} flags it as
-   * fenced. Returns the same view if there is nothing to do.
+   * regroup is postponed. If a fenced member has to remain in the view, {@link
+   * #withConfirmedFences} flags it as fenced. Returns the same view if there is nothing to do.
    */
-  ClusterView nextView(ClusterView now) {
-    return marked(nextView(now, advanceAndGetDead(now)));
+  ClusterView nextView(ClusterView view) {
+    return withConfirmedFences(nextView(view, advanceAndGetDead(view)));
   }
 
   /**
@@ -210,11 +212,11 @@ final class DeathDetector {
    * stopped writing. The flag saves the other nodes, which may have no fence agent, from fencing
    * the same member again.
    */
-  ClusterView marked(ClusterView now) {
-    ClusterView next = now;
-    for (MembershipViewEntry member : now.members()) {
-      if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {
-        next = ClusterViewTransitionRules.fenceConfirmed(next, member.id());
+  ClusterView withConfirmedFences(ClusterView view) {
+    ClusterView next = view;
+    for (MembershipViewEntry member : view.members()) {
+      if (isConfirmedByAgent(member.id()) || hasIoEnded(member.id())) {
+        next = ClusterViewTransitionRules.confirmFence(next, member.id());
       }
     }
     return next;
@@ -230,16 +232,16 @@ final class DeathDetector {
   }
 
   private FenceState fenceState(Incarnation id) {
-    Evidence known = evidence.get(id);
-    return known == null ? FenceState.NOT_ASKED : known.fence;
+    Evidence memberEvidence = evidence.get(id);
+    return memberEvidence == null ? FenceState.NOT_REQUESTED : memberEvidence.fence;
   }
 
   private LocalIo localIo(Incarnation id) {
-    Evidence known = evidence.get(id);
-    return known == null ? LocalIo.UNKNOWN : known.io;
+    Evidence memberEvidence = evidence.get(id);
+    return memberEvidence == null ? LocalIo.UNKNOWN : memberEvidence.io;
   }
 
-  private boolean hasEnded(Incarnation id) {
+  private boolean hasIoEnded(Incarnation id) {
     return localIo(id) == LocalIo.ENDED;
   }
 
@@ -252,13 +254,14 @@ final class DeathDetector {
    * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this
    * node. An earlier incarnation may still have requests in flight.
    */
-  private void awaitEnd(MembershipViewEntry member) {
+  private void trackPastIo(MembershipViewEntry member) {
     Incarnation id = member.id();
-    past.end(member)
+    pastIncarnations
+        .whenDrained(member)
         .filter(_ -> localIo(id) == LocalIo.UNKNOWN)
         .ifPresent(end -> {
           evidenceOf(id).io = LocalIo.DRAINING;
-          loop.then(end, (_, _) -> loop.after(ioMargin, () -> markEnded(id)));
+          loop.whenCompleteOnLoop(end, (_, _) -> loop.after(ioMargin, () -> markIoEnded(id)));
         });
   }
 
@@ -267,61 +270,63 @@ final class DeathDetector {
    * safety delay that lets the incarnation's I/O drain. The delay is needed because a disk may
    * still execute a request that was reported as failed when its path broke.
    */
-  private void markEnded(Incarnation id) {
+  private void markIoEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
       evidenceOf(id).io = LocalIo.ENDED;
       notifyProgress();
     }
   }
 
-  private ClusterView nextView(ClusterView now, Set<Incarnation> sure) {
+  private ClusterView nextView(ClusterView view, Set<Incarnation> confirmedDead) {
     List<MembershipViewEntry> awaited =
-        pending(now).stream()
-            .filter(m -> !sure.contains(m.id()) && m.state() != MembershipViewEntry.State.QUIET)
+        unreachableMembers(view).stream()
+            .filter(m ->
+                !confirmedDead.contains(m.id()) && m.state() != MembershipViewEntry.State.QUIET)
             .toList();
     if (awaited.isEmpty()) {
-      boolean atRest = now.stable() || now.stage() == Stage.PUT_OFF;
-      boolean left = now.members().stream().anyMatch(MembershipViewEntry::isOut);
-      return sure.isEmpty() && !(left && atRest) && now.stage() != Stage.PUT_OFF
-          ? now
-          : ClusterViewTransitionRules.begin(
-              now, sure, Optional.empty(), describeDepartures(now, sure));
+      boolean atRest = view.isStable() || view.stage() == Stage.PUT_OFF;
+      boolean left = view.members().stream().anyMatch(MembershipViewEntry::hasDeparted);
+      return confirmedDead.isEmpty() && !(left && atRest) && view.stage() != Stage.PUT_OFF
+          ? view
+          : ClusterViewTransitionRules.beginRegroup(
+              view, confirmedDead, Optional.empty(), describeDepartures(view, confirmedDead));
     }
     Set<Incarnation> quiet =
         awaited.stream()
-            .filter(m -> ClusterViewTransitionRules.isQuiet(now, m))
+            .filter(m -> ClusterViewTransitionRules.isQuiet(view, m))
             .map(MembershipViewEntry::id)
             .collect(Collectors.toUnmodifiableSet());
     if (quiet.size() == awaited.size()) {
       return ClusterViewTransitionRules.restart(
-          now, sure, quiet, "without " + names(quiet.stream()));
+          view, confirmedDead, quiet, "without " + names(quiet.stream()));
     }
-    return switch (now.stage()) {
+    return switch (view.stage()) {
       case HOLD ->
-          now.reached() == Stage.HOLD
+          view.furthestStage() == Stage.HOLD
               ? ClusterViewTransitionRules.postpone(
-                  now,
+                  view,
                   quiet,
                   "put off: " + names(awaited.stream().map(MembershipViewEntry::id)) + " is away")
-              : now;
+              : view;
       // I/O is already running under the new view.
-      case RESUME, TELL -> passedFor(now, awaited);
-      default -> now;
+      case RESUME, TELL -> completeStageFor(view, awaited);
+      default -> view;
     };
   }
 
-  private static ClusterView passedFor(ClusterView now, List<MembershipViewEntry> away) {
-    ClusterView next = now;
-    for (MembershipViewEntry member : away) {
+  private static ClusterView completeStageFor(
+      ClusterView view, List<MembershipViewEntry> unreachable) {
+    ClusterView next = view;
+    for (MembershipViewEntry member : unreachable) {
       next =
-          ClusterViewTransitionRules.passed(
-              next, member.id(), now.epoch(), now.stage(), MembershipViewEntry.Vote.NONE);
+          ClusterViewTransitionRules.completeStage(
+              next, member.id(), view.epoch(), view.stage(), MembershipViewEntry.Vote.NONE);
     }
     return next;
   }
 
-  private static String describeDepartures(ClusterView now, Set<Incarnation> dead) {
-    List<Incarnation> left = now.ids(MembershipViewEntry::isOut);
+  private static String describeDepartures(ClusterView view, Set<Incarnation> dead) {
+    List<Incarnation> left = view.ids(MembershipViewEntry::hasDeparted);
     if (dead.isEmpty() && left.isEmpty()) {
       return "goes on";
     }
@@ -329,8 +334,8 @@ final class DeathDetector {
         + (dead.isEmpty() ? " left" : " gone");
   }
 
-  private static String names(Stream<Incarnation> who) {
-    return who.sorted().map(Incarnation::toString).collect(Collectors.joining(", "));
+  private static String names(Stream<Incarnation> nodes) {
+    return nodes.sorted().map(Incarnation::toString).collect(Collectors.joining(", "));
   }
 
   private boolean advanceAndCheckDead(MembershipViewEntry member) {
@@ -338,19 +343,19 @@ final class DeathDetector {
       // The member itself has reported that its I/O has ended.
       return true;
     }
-    Duration left = leaseLeft(member);
+    Duration left = remainingLease(member);
     if (left.isPositive()) {
       loop.after(left, this::notifyProgress);
       return false;
     }
-    return member.vouched() || hasEnded(member.id()) || fenceIfDue(member);
+    return member.fenceConfirmed() || hasIoEnded(member.id()) || fenceIfDue(member);
   }
 
   /**
    * Returns how long to wait until the member's lease has certainly expired and its last I/O has
    * ended. The result allows for clock drift between nodes.
    */
-  private Duration leaseLeft(MembershipViewEntry member) {
+  private Duration remainingLease(MembershipViewEntry member) {
     Duration wait = member.leaseLength().plus(ioMargin);
     return wait.plus(wait.dividedBy(CLOCK_DRIFT_DIVISOR)).minus(peers.leaseAge(member.id()));
   }
@@ -359,11 +364,11 @@ final class DeathDetector {
    * Returns how much longer this node waits before it asks its fence agent to fence the member. The
    * member's lease has already expired.
    */
-  private Duration gracePeriodLeft(MembershipViewEntry member) {
+  private Duration remainingGracePeriod(MembershipViewEntry member) {
     Incarnation id = member.id();
     // The grace period is pointless for an earlier process of this node, because no returning
     // incarnation could confirm that its I/O has ended.
-    boolean canReturn = id.node() != node || past.end(member).isPresent();
+    boolean canReturn = id.node() != node || pastIncarnations.whenDrained(member).isPresent();
     if (!agent.isNone() && canReturn && (isInGracePeriod(id) || peers.isOutage(id))) {
       evidenceOf(id).fence = FenceState.GRACE_PERIOD;
       return OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id));
@@ -378,12 +383,12 @@ final class DeathDetector {
   private boolean fenceIfDue(MembershipViewEntry member) {
     Incarnation id = member.id();
     if (fenceState(id).isUndecided()) {
-      Duration left = gracePeriodLeft(member);
+      Duration left = remainingGracePeriod(member);
       if (left.isPositive()) {
         loop.after(left, this::notifyProgress);
         return false;
       }
-      if (!agent.isNone() && past.end(member).isPresent()) {
+      if (!agent.isNone() && pastIncarnations.whenDrained(member).isPresent()) {
         // A fence agent is reliable only for other hosts. For its own host, the agent may report
         // success without stopping any writes.
         evidenceOf(id).fence = FenceState.WRITES_IN_FLIGHT;
@@ -391,9 +396,9 @@ final class DeathDetector {
         return false;
       }
       boolean hadGracePeriod = isInGracePeriod(id);
-      evidenceOf(id).fence = FenceState.ASKED;
+      evidenceOf(id).fence = FenceState.REQUESTED;
       if (hadGracePeriod) {
-        requestFenceUnlessVouched(id);
+        requestFenceIfNeeded(id);
       } else {
         requestFence(id);
       }
@@ -419,15 +424,15 @@ final class DeathDetector {
   /** Returns whether another node may have a fence agent. */
   private boolean mayPeerHaveAgent() {
     return !fencing.isKnown()
-        || peers.living().stream()
+        || peers.liveMembers().stream()
             .anyMatch(id ->
                 peers.record(id).map(MemberRecord::fenceAgent).filter(Agent.NO::equals).isEmpty());
   }
 
   private void reportUnfenced(Incarnation id, String why) {
-    Evidence known = evidenceOf(id);
-    if (!known.reported) {
-      known.reported = true;
+    Evidence memberEvidence = evidenceOf(id);
+    if (!memberEvidence.reported) {
+      memberEvidence.reported = true;
       listener.unfenced(id, why);
     }
   }
@@ -438,8 +443,8 @@ final class DeathDetector {
    * that the member cannot write. The view is reread because this node may have been paused while
    * another node confirmed the fencing.
    */
-  private void requestFenceUnlessVouched(Incarnation id) {
-    loop.when(
+  private void requestFenceIfNeeded(Incarnation id) {
+    loop.whenComplete(
         store.read(MembershipZnodes.VIEW),
         (entry, failure) -> {
           if (!isBeingFenced(id)) {
@@ -458,7 +463,7 @@ final class DeathDetector {
     try {
       return ClusterViewCodec.decode(MembershipZnodes.VIEW, view.data())
           .member(id)
-          .filter(member -> !member.isOut() && !member.vouched())
+          .filter(member -> !member.hasDeparted() && !member.fenceConfirmed())
           .isPresent();
     } catch (UnreadableRecordException e) {
       return false;
@@ -467,7 +472,8 @@ final class DeathDetector {
 
   private void requestFence(Incarnation id) {
     try {
-      loop.then(agent.fence(id), (answer, failure) -> onFenceResult(id, answer, failure));
+      loop.whenCompleteOnLoop(
+          agent.fence(id), (answer, failure) -> onFenceResult(id, answer, failure));
     } catch (RuntimeException e) {
       onFenceResult(id, null, e);
     }
@@ -486,12 +492,12 @@ final class DeathDetector {
         failure != null
             ? "the fence agent failed: " + Throwables.getRootCause(failure)
             : ((FenceAgent.Answer.NotYet) answer).reason();
-    Evidence known = evidenceOf(id);
-    known.fence = FenceState.RETRYING;
-    known.agentFailure = reason;
+    Evidence memberEvidence = evidenceOf(id);
+    memberEvidence.fence = FenceState.RETRYING;
+    memberEvidence.agentFailure = reason;
     reportUnfenced(id, reason);
     loop.after(
-        retry,
+        fenceRetryDelay,
         () -> {
           if (isBeingFenced(id)) {
             requestFence(id);
@@ -501,7 +507,7 @@ final class DeathDetector {
 
   private void notifyProgress() {
     if (!closed) {
-      progress.run();
+      onProgress.run();
     }
   }
 
@@ -511,11 +517,11 @@ final class DeathDetector {
    */
   boolean isUnfenced(MembershipViewEntry member) {
     return peers.isUnableToRenew(member.id())
-        && !member.isOut()
+        && !member.hasDeparted()
         && member.state() != MembershipViewEntry.State.STOPPING
-        && !leaseLeft(member).isPositive()
-        && !member.vouched()
-        && !hasEnded(member.id())
+        && !remainingLease(member).isPositive()
+        && !member.fenceConfirmed()
+        && !hasIoEnded(member.id())
         && !isInGracePeriod(member.id())
         && !isFenced(member.id());
   }
@@ -529,22 +535,22 @@ final class DeathDetector {
    * Describes what must happen before the member is removed from the view. Returns empty unless the
    * member is unreachable.
    */
-  Optional<String> waiting(MembershipViewEntry member) {
-    if (!peers.isUnableToRenew(member.id()) || member.isOut()) {
+  Optional<String> describeWait(MembershipViewEntry member) {
+    if (!peers.isUnableToRenew(member.id()) || member.hasDeparted()) {
       return Optional.empty();
     }
     String why = peers.hasSessionEnded(member.id()) ? "its session has ended" : "it was ejected";
-    Duration left = leaseLeft(member);
+    Duration left = remainingLease(member);
     if (left.isPositive() && member.state() != MembershipViewEntry.State.STOPPING) {
       return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
     }
-    if (member.vouched() || hasEnded(member.id())) {
+    if (member.fenceConfirmed() || hasIoEnded(member.id())) {
       return Optional.of(why + ", it can no longer write");
     }
     Incarnation id = member.id();
     return Optional.of(
         switch (fenceState(id)) {
-          case NOT_ASKED -> why;
+          case NOT_REQUESTED -> why;
           case GRACE_PERIOD ->
               "%s, the fence agent will be called in %d ms unless the node returns"
                   .formatted(
@@ -553,7 +559,7 @@ final class DeathDetector {
                           0,
                           OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id)).toMillis() + 1));
           case WRITES_IN_FLIGHT -> why + ", " + WRITES_IN_FLIGHT_REASON;
-          case ASKED -> why + ", fencing is in progress";
+          case REQUESTED -> why + ", fencing is in progress";
           case RETRYING -> why + ", fencing has not succeeded yet: " + evidenceOf(id).agentFailure;
           case FENCED -> why + ", " + describeConfirmation();
         });

@@ -8,7 +8,8 @@ import java.util.function.IntFunction;
 import java.util.function.Predicate;
 
 /**
- * A diagnostic snapshot of this node's cluster membership, including its lease and the state of its peers.
+ * A diagnostic snapshot of this node's cluster membership, including its lease and the state of its
+ * peers.
  *
  * @param state the state of this node (new, joining, up, stopping, left or halted), with the reason
  * @param cause the cause of the regroup in progress, or of the last regroup
@@ -41,7 +42,8 @@ public record Diagnostics(
    * The state of one member.
    *
    * @param reached the last stage of the regroup that the member has passed; empty if none
-   * @param sinceRenewal the time since the member last renewed its lease; a lower bound if this node may have missed a renewal
+   * @param sinceRenewal the time since the member last renewed its lease; a lower bound if this
+   *     node may have missed a renewal
    * @param waiting what must happen before the member is removed from the view; empty for a live
    *     member
    * @param unfenced whether the removal is waiting for a confirmation from a fence agent or an

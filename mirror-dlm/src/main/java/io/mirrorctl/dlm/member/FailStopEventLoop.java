@@ -15,11 +15,11 @@ import java.util.function.Consumer;
  */
 final class FailStopEventLoop implements Executor {
   private final Loop loop;
-  private final Consumer<Throwable> bug;
+  private final Consumer<Throwable> onFailure;
 
-  FailStopEventLoop(Loop loop, Consumer<Throwable> bug) {
+  FailStopEventLoop(Loop loop, Consumer<Throwable> onFailure) {
     this.loop = loop;
-    this.bug = bug;
+    this.onFailure = onFailure;
   }
 
   /** Runs the task as {@link Loop#hop} does, and ends the membership if the task throws. */
@@ -40,7 +40,7 @@ final class FailStopEventLoop implements Executor {
    * Runs {@code next} as soon as the stage completes, on the completing thread. Use this method
    * only for stages that complete on this event loop.
    */
-  <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
+  <T> void whenComplete(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     BackgroundTasks.onCompletion(
         stage, (result, failure) -> run(() -> next.accept(result, failure)));
   }
@@ -49,14 +49,14 @@ final class FailStopEventLoop implements Executor {
    * Runs {@code next} when the stage completes. The stage must not fail; a failure is treated as a
    * bug.
    */
-  <T> void when(CompletionStage<T> stage, Consumer<T> next) {
-    when(
+  <T> void whenComplete(CompletionStage<T> stage, Consumer<T> next) {
+    whenComplete(
         stage,
         (result, failure) -> {
           if (failure == null) {
             next.accept(result);
           } else {
-            bug(failure);
+            fail(failure);
           }
         });
   }
@@ -65,7 +65,7 @@ final class FailStopEventLoop implements Executor {
    * Schedules {@code next} as a task on this loop when the stage completes. Use this for stages
    * that may complete on another thread.
    */
-  <T> void then(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
+  <T> void whenCompleteOnLoop(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     BackgroundTasks.onCompletion(
         stage, (result, failure) -> execute(() -> next.accept(result, failure)));
   }
@@ -74,12 +74,12 @@ final class FailStopEventLoop implements Executor {
     try {
       task.run();
     } catch (RuntimeException | Error e) {
-      bug(e);
+      fail(e);
     }
   }
 
-  private void bug(Throwable thrown) {
-    bug.accept(thrown);
+  private void fail(Throwable thrown) {
+    onFailure.accept(thrown);
     loop.execute(() -> {
       if (thrown instanceof Error error) {
         throw error;

@@ -25,7 +25,7 @@ final class FencingPolicy {
   private final Store store;
   private final FailStopEventLoop loop;
   private final Runnable onKnown;
-  private final Consumer<String> onBroken;
+  private final Consumer<String> onFailure;
   private Optional<StoreEntry> entry = Optional.empty();
   private boolean required;
   private boolean stale = true;
@@ -35,13 +35,13 @@ final class FencingPolicy {
    * Creates the policy, whose setting is unknown at first.
    *
    * @param onKnown called whenever the setting becomes known
-   * @param onBroken called with the reason if the entry cannot be used
+   * @param onFailure called with the reason if the entry cannot be used
    */
-  FencingPolicy(Store store, FailStopEventLoop loop, Runnable onKnown, Consumer<String> onBroken) {
+  FencingPolicy(Store store, FailStopEventLoop loop, Runnable onKnown, Consumer<String> onFailure) {
     this.store = store;
     this.loop = loop;
     this.onKnown = onKnown;
-    this.onBroken = onBroken;
+    this.onFailure = onFailure;
   }
 
   /** Rereads the cluster's fencing setting from the store, because it may have changed. */
@@ -55,7 +55,7 @@ final class FencingPolicy {
   private void read() {
     reading = true;
     stale = false;
-    loop.when(
+    loop.whenComplete(
         store.read(MembershipZnodes.FENCING),
         (found, failure) -> {
           reading = false;
@@ -65,12 +65,12 @@ final class FencingPolicy {
           } else if (stale) {
             read();
           } else {
-            found(found);
+            onRead(found);
           }
         });
   }
 
-  private void found(Optional<StoreEntry> found) {
+  private void onRead(Optional<StoreEntry> found) {
     try {
       required =
           found.isPresent()
@@ -78,7 +78,7 @@ final class FencingPolicy {
                   .required();
     } catch (UnreadableRecordException e) {
       stale = true;
-      onBroken.accept(e.getMessage());
+      onFailure.accept(e.getMessage());
       return;
     }
     entry = found;
@@ -98,7 +98,7 @@ final class FencingPolicy {
    * Returns the store operation that changes the setting. The operation must be part of a commit
    * that changes the view. Call this method only when the current setting is known.
    */
-  StoreOp change(boolean toRequired) {
+  StoreOp updateOp(boolean toRequired) {
     var data = new FencingPolicyRecord(toRequired).encode();
     return entry
         .<StoreOp>map(old -> new StoreOp.Put(MembershipZnodes.FENCING, data, old.version()))

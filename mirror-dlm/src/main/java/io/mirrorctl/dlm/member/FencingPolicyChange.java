@@ -20,40 +20,44 @@ record FencingPolicyChange(MembershipStateMachine member, boolean required) {
    * Computes the change for the given view. If nothing has to change, the returned attempt contains
    * the unchanged view and the result for the caller.
    */
-  Attempt<ServiceResult> attempt(ClusterView now) {
-    FencingPolicy fencing = member.link().fencing();
+  Attempt<ServiceResult> attempt(ClusterView view) {
+    FencingPolicy fencing = member.session().fencing();
     if (!fencing.isKnown()) {
       return new Attempt<>(
-          now, new ServiceResult.Transient("it is not known yet whether fencing is required"));
+          view, new ServiceResult.Transient("it is not known yet whether fencing is required"));
     }
     String rule = required ? "fencing is required" : "fencing is not required";
     if (fencing.isRequired() == required) {
-      return new Attempt<>(now, new ServiceResult.Done(now.epoch(), rule + ", as before"));
+      return new Attempt<>(view, new ServiceResult.Done(view.epoch(), rule + ", as before"));
     }
-    Optional<ServiceResult> obstacle =
+    Optional<ServiceResult> refusal =
         member
-            .services()
-            .regroupRejection(now)
-            .or(() -> required ? Optional.empty() : unfenced(now).or(() -> agents(now)));
-    if (obstacle.isPresent()) {
-      return new Attempt<>(now, obstacle.get());
+            .operations()
+            .regroupRejection(view)
+            .or(() ->
+                required
+                    ? Optional.empty()
+                    : refuseIfUnfenced(view).or(() -> refuseIfAnyAgent(view)));
+    if (refusal.isPresent()) {
+      return new Attempt<>(view, refusal.get());
     }
     ClusterView next =
-        ClusterViewTransitionRules.begin(now, Set.of(), Optional.empty(), rule + " from now on");
+        ClusterViewTransitionRules.beginRegroup(
+            view, Set.of(), Optional.empty(), rule + " from now on");
     return new Attempt<>(
         next,
-        List.of(fencing.change(required)),
+        List.of(fencing.updateOp(required)),
         new ServiceResult.Done(next.epoch(), rule + " from now on"));
   }
 
   /** Converts the outcome of the view change to the result of the request. */
-  ServiceResult answer(Outcome<ServiceResult> outcome) {
+  ServiceResult toResult(Outcome<ServiceResult> outcome) {
     return switch (outcome) {
       case Outcome.Done<ServiceResult>(var answer) -> answer;
       case Outcome.Refused<ServiceResult> _ ->
           new ServiceResult.Transient(
               "another request changed the fencing setting at the same time");
-      case Outcome.Over<ServiceResult>() -> member.services().notMember();
+      case Outcome.Closed<ServiceResult>() -> member.operations().notMember();
     };
   }
 
@@ -61,9 +65,9 @@ record FencingPolicyChange(MembershipStateMachine member, boolean required) {
    * Returns a transient refusal if a dead member has not been fenced yet. Disabling the fencing
    * requirement would allow that member to be removed without a fence.
    */
-  private Optional<ServiceResult> unfenced(ClusterView now) {
-    return now.members().stream()
-        .filter(member.link().deaths()::isUnfenced)
+  private Optional<ServiceResult> refuseIfUnfenced(ClusterView view) {
+    return view.members().stream()
+        .filter(member.session().deathDetector()::isUnfenced)
         .findFirst()
         .map(
             dead -> new ServiceResult.Transient(dead.id() + " is dead and has to be fenced first"));
@@ -73,14 +77,14 @@ record FencingPolicyChange(MembershipStateMachine member, boolean required) {
    * Returns a refusal of the policy change if any node has, or may have, a fence agent. Fencing
    * stays required as long as any member has a fence agent.
    */
-  private Optional<ServiceResult> agents(ClusterView now) {
-    PeerLivenessTracker peers = member.link().peers();
-    if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
+  private Optional<ServiceResult> refuseIfAnyAgent(ClusterView view) {
+    PeerLivenessTracker peers = member.session().peers();
+    if (view.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
       return Optional.of(
           new ServiceResult.Transient("it is not known yet whether any node has a fence agent"));
     }
     List<Incarnation> agents =
-        now.active().stream()
+        view.active().stream()
             .filter(id ->
                 peers.record(id).filter(record -> record.fenceAgent() == Agent.YES).isPresent())
             .toList();

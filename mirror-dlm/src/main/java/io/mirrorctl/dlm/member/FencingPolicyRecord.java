@@ -23,6 +23,6 @@ record FencingPolicyRecord(boolean required) {
   }
 
   private static FencingPolicyRecord read(TextRecordReader lines) {
-    return new FencingPolicyRecord(lines.flag(lines.value("required"), "yes", "no"));
+    return new FencingPolicyRecord(lines.parseFlag(lines.value("required"), "yes", "no"));
   }
 }

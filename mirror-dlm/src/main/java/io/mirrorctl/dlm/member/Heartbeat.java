@@ -39,11 +39,11 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
         " ms");
   }
 
-  private static void checkRange(String what, long value, int least, int most, String unit) {
-    if (value < least || value > most) {
+  private static void checkRange(String what, long value, int min, int max, String unit) {
+    if (value < min || value > max) {
       throw new IllegalArgumentException(
           "heartbeat: the %s is %d%s; it must be %d to %d%s"
-              .formatted(what, value, unit, least, most, unit));
+              .formatted(what, value, unit, min, max, unit));
     }
   }
 

@@ -14,7 +14,7 @@ import java.util.function.Supplier;
 final class IoPauseTracker {
   private final MembershipListener listener;
   private final Set<HoldCause> causes = EnumSet.of(HoldCause.JOINING);
-  private CompletionStage<Void> held;
+  private CompletionStage<Void> drained;
 
   IoPauseTracker(MembershipListener listener) {
     this.listener = listener;
@@ -24,19 +24,19 @@ final class IoPauseTracker {
    * Adds a cause and pauses I/O. The result completes when all previously submitted I/O has
    * returned.
    */
-  CompletionStage<Void> hold(HoldCause cause) {
+  CompletionStage<Void> pause(HoldCause cause) {
     causes.add(cause);
-    if (held == null) {
-      held = invoke(() -> listener.holdIo(cause));
+    if (drained == null) {
+      drained = invoke(() -> listener.holdIo(cause));
     }
-    return held;
+    return drained;
   }
 
   /** Removes a cause, and resumes I/O if it was the last one. */
   CompletionStage<Void> release(HoldCause cause) {
     boolean removed = causes.remove(cause);
     if (removed && causes.isEmpty()) {
-      held = null;
+      drained = null;
       return invoke(listener::resumeIo);
     }
     return CompletableFuture.completedFuture(null);

@@ -9,13 +9,15 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
- * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. It expires as soon as either the monotonic clock or the wall clock shows that this time has passed.
- * A process that resumes after a long suspension therefore sees immediately that its lease has
- * expired. If the wall clock is set back to before the last renewal, the age of the lease is
- * unknown. A lease of unknown age is invalid until the next renewal.
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. It expires as
+ * soon as either the monotonic clock or the wall clock shows that this time has passed. A process
+ * that resumes after a long suspension therefore sees immediately that its lease has expired. If
+ * the wall clock is set back to before the last renewal, the age of the lease is unknown. A lease
+ * of unknown age is invalid until the next renewal.
  *
  * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
- * gives no protection if the process pauses between checking the lease and making the system call, or if both clocks were stopped.
+ * gives no protection if the process pauses between checking the lease and making the system call,
+ * or if both clocks were stopped.
  */
 public final class Lease {
   private final Ticker ticker;
@@ -23,7 +25,7 @@ public final class Lease {
   private volatile Duration length = Duration.ZERO;
 
   /** The time at which the last acknowledged renewal was sent, or null if there was none. */
-  private volatile @Nullable DualClockTimestamp renewed;
+  private volatile @Nullable DualClockTimestamp lastRenewal;
 
   private volatile boolean ended;
 
@@ -43,12 +45,12 @@ public final class Lease {
    * operation only if it will finish within the remaining time.
    */
   public Duration remaining() {
-    DualClockTimestamp sent = renewed;
+    DualClockTimestamp sent = lastRenewal;
     if (ended || sent == null) {
       return Duration.ZERO;
     }
-    long spent = sent.nanosUntil(now());
-    return spent >= length.toNanos() ? Duration.ZERO : length.minusNanos(spent);
+    long elapsed = sent.nanosUntil(now());
+    return elapsed >= length.toNanos() ? Duration.ZERO : length.minusNanos(elapsed);
   }
 
   /** Returns the time from a renewal until the lease expires. */
@@ -66,8 +68,8 @@ public final class Lease {
   }
 
   /** Records that a renewal that was sent at the given time has been acknowledged. */
-  void renewed(DualClockTimestamp sent) {
-    renewed = sent;
+  void recordRenewal(DualClockTimestamp sent) {
+    lastRenewal = sent;
   }
 
   /** Ends the lease permanently. */

@@ -31,16 +31,16 @@ final class LeaseRenewer {
      *
      * @param sent the time at which the renewal was sent
      */
-    void renewed(DualClockTimestamp sent);
+    void onRenewed(DualClockTimestamp sent);
 
     /** Called when the lease has expired. A later renewal may make the lease valid again. */
-    void leaseExpired();
+    void onLeaseExpired();
 
     /**
      * Called when the member entry has changed, or when the member entry or the lease entry has
      * been deleted.
      */
-    void leaseRevoked();
+    void onLeaseRevoked();
   }
 
   private final Store store;
@@ -57,7 +57,7 @@ final class LeaseRenewer {
   /**
    * The reason why the servers rejected the last renewal, or an empty string if they accepted it.
    */
-  private String refusal = "";
+  private String lastFailure = "";
 
   private boolean stopped;
 
@@ -77,7 +77,7 @@ final class LeaseRenewer {
   }
 
   /** Returns the content of the lease entry before the first renewal. */
-  static Bytes first() {
+  static Bytes initialData() {
     return data(0);
   }
 
@@ -90,7 +90,7 @@ final class LeaseRenewer {
    * renewal.
    */
   void start(DualClockTimestamp created) {
-    lease.renewed(created);
+    lease.recordRenewal(created);
     loop.after(interval, this::tick);
     loop.after(lease.remaining(), this::checkExpiry);
   }
@@ -107,7 +107,7 @@ final class LeaseRenewer {
     inFlight = true;
     requestedCommits++;
     DualClockTimestamp sent = lease.now();
-    loop.when(
+    loop.whenComplete(
         store.commit(
             List.of(
                 new StoreOp.Check(MembershipZnodes.node(self), 0),
@@ -132,7 +132,7 @@ final class LeaseRenewer {
       return;
     }
     if (!lease.isValid()) {
-      listener.leaseExpired();
+      listener.onLeaseExpired();
     }
     Duration left = lease.remaining();
     loop.after(left.isPositive() ? left : interval, this::checkExpiry);
@@ -144,22 +144,22 @@ final class LeaseRenewer {
       return;
     }
     if (failure instanceof OutcomeUnknownException) {
-      findVersion();
+      rereadVersion();
       return;
     }
     switch (result) {
-      case null -> refused(failure);
+      case null -> logFailure(failure);
       case CommitResult.Committed _ -> {
-        refusal = "";
+        lastFailure = "";
         version = EntryVersionArithmetic.next(version);
         count++;
-        lease.renewed(sent);
-        listener.renewed(sent);
+        lease.recordRenewal(sent);
+        listener.onRenewed(sent);
       }
       case CommitResult.Refused(int index, var reason)
           when index == 1 && reason == CommitResult.Reason.OTHER_VERSION ->
-          findVersion();
-      case CommitResult.Refused _ -> listener.leaseRevoked();
+          rereadVersion();
+      case CommitResult.Refused _ -> listener.onLeaseRevoked();
     }
   }
 
@@ -167,17 +167,17 @@ final class LeaseRenewer {
    * Logs a failed renewal. The next renewal is attempted at its regular time. The end of the
    * session is reported separately.
    */
-  private void refused(Throwable failure) {
+  private void logFailure(Throwable failure) {
     String why = String.valueOf(failure.getMessage());
-    if (!(failure instanceof SessionLostException) && !refusal.equals(why)) {
-      refusal = why;
+    if (!(failure instanceof SessionLostException) && !lastFailure.equals(why)) {
+      lastFailure = why;
       LOG.log(Level.WARNING, "{0}: cannot renew the lease: {1}", self, why);
     }
   }
 
-  private void findVersion() {
+  private void rereadVersion() {
     inFlight = true;
-    loop.when(
+    loop.whenComplete(
         store.read(MembershipZnodes.lease(self)),
         (entry, failure) -> {
           inFlight = false;
@@ -185,9 +185,9 @@ final class LeaseRenewer {
             return;
           }
           if (failure != null) {
-            refused(failure);
+            logFailure(failure);
           } else if (entry.isEmpty()) {
-            listener.leaseRevoked();
+            listener.onLeaseRevoked();
           } else {
             version = entry.get().version();
             renew();

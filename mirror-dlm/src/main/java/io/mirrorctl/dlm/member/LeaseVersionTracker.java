@@ -22,30 +22,30 @@ import java.util.Set;
  * <p>Threading: confined to the event loop.
  */
 final class LeaseVersionTracker {
-  private record Sighting(int version, long nanos) {}
+  private record Observation(int version, long nanos) {}
 
   private final Store store;
   private final FailStopEventLoop loop;
   private final Ticker ticker;
-  private final Runnable changed;
-  private final Map<Incarnation, Sighting> sightings = new HashMap<>();
+  private final Runnable onProgress;
+  private final Map<Incarnation, Observation> observations = new HashMap<>();
 
   /**
    * The members whose lease entry has been read since the last reconnection. This node has seen
    * every lease renewal of these members.
    */
-  private final Set<Incarnation> current = new HashSet<>();
+  private final Set<Incarnation> upToDate = new HashSet<>();
 
   /**
    * Creates the tracker.
    *
-   * @param changed called when a version is found to be unchanged after a reconnection
+   * @param onProgress called when a version is found to be unchanged after a reconnection
    */
-  LeaseVersionTracker(Store store, FailStopEventLoop loop, Ticker ticker, Runnable changed) {
+  LeaseVersionTracker(Store store, FailStopEventLoop loop, Ticker ticker, Runnable onProgress) {
     this.store = store;
     this.loop = loop;
     this.ticker = ticker;
-    this.changed = changed;
+    this.onProgress = onProgress;
   }
 
   /**
@@ -53,22 +53,22 @@ final class LeaseVersionTracker {
    * ZooKeeper.
    */
   void read(Incarnation id) {
-    loop.when(
+    loop.whenComplete(
         store.read(MembershipZnodes.lease(id)),
         (entry, failure) -> {
           if (failure == null) {
-            entry.ifPresent(lease -> found(id, lease.version()));
+            entry.ifPresent(lease -> onVersionRead(id, lease.version()));
           }
         });
   }
 
-  private void found(Incarnation id, int version) {
-    Sighting previous = sightings.get(id);
-    current.add(id);
+  private void onVersionRead(Incarnation id, int version) {
+    Observation previous = observations.get(id);
+    upToDate.add(id);
     if (previous != null && previous.version() == version) {
-      changed.run();
+      onProgress.run();
     } else {
-      sightings.put(id, new Sighting(version, ticker.read()));
+      observations.put(id, new Observation(version, ticker.read()));
     }
   }
 
@@ -76,19 +76,20 @@ final class LeaseVersionTracker {
    * Records that a member has renewed its lease. The store always delivers the notification of a
    * renewal before any read returns the renewed entry.
    */
-  void renewed(Incarnation id) {
-    sightings.computeIfPresent(
-        id, (_, last) -> new Sighting(EntryVersionArithmetic.next(last.version()), ticker.read()));
+  void onRenewed(Incarnation id) {
+    observations.computeIfPresent(
+        id,
+        (_, last) -> new Observation(EntryVersionArithmetic.next(last.version()), ticker.read()));
   }
 
-  void reconnected() {
-    current.clear();
+  void onReconnected() {
+    upToDate.clear();
   }
 
   /** Discards the state of all members except the given ones. */
   void retain(Set<Incarnation> members) {
-    sightings.keySet().retainAll(members);
-    current.retainAll(members);
+    observations.keySet().retainAll(members);
+    upToDate.retainAll(members);
   }
 
   /**
@@ -96,8 +97,8 @@ final class LeaseVersionTracker {
    * node may have missed a renewal.
    */
   Duration unchangedFor(Incarnation id) {
-    Sighting last = sightings.get(id);
-    return last != null && current.contains(id)
+    Observation last = observations.get(id);
+    return last != null && upToDate.contains(id)
         ? Duration.ofNanos(ticker.read() - last.nanos())
         : Duration.ZERO;
   }

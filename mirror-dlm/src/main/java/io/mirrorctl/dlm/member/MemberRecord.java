@@ -11,13 +11,14 @@ import java.util.SortedMap;
  * The content of a member's ephemeral entry. The member writes its own description into the entry,
  * and a node that ejects the member adds the reason. See docs/reference/formats.md.
  *
- * @param poison which node ejected the member and why; empty if the member has not been ejected
+ * @param ejectionReason which node ejected the member and why; empty if the member has not been
+ *     ejected
  */
 record MemberRecord(
     Incarnation id,
     long timeoutMillis,
     SortedMap<String, String> parameters,
-    Optional<String> poison) {
+    Optional<String> ejectionReason) {
   private static final int VERSION = 1;
   private static final String KIND = "mirrorctl-member";
   private static final String FENCE_AGENT = "mirrorctl.fence-agent";
@@ -27,7 +28,7 @@ record MemberRecord(
   /** Returns the record of a member that has not been ejected. */
   static MemberRecord of(
       Incarnation id, long timeoutMillis, MemberSettings settings, MemberPorts ports) {
-    var parameters = settings.announced();
+    var parameters = settings.sharedParameters();
     parameters.put(FENCE_AGENT, ports.fence().isNone() ? "no" : "yes");
     parameters.put(ARBITER, ports.arbiter().isNone() ? "no" : "yes");
     parameters.put(CUT, "yes");
@@ -36,11 +37,11 @@ record MemberRecord(
 
   Bytes encode() {
     var text = new TextRecordReader.Writer(KIND, VERSION);
-    text.line("id", MembershipRecordFormat.word(id));
+    text.line("id", MembershipRecordFormat.formatIncarnation(id));
     text.line("session-timeout-millis", timeoutMillis);
     text.line("lease-millis", MembershipViewEntry.leaseLength(timeoutMillis).toMillis());
-    MembershipRecordFormat.write(text, parameters);
-    poison.ifPresent(why -> text.line("poison", why));
+    MembershipRecordFormat.writeParameters(text, parameters);
+    ejectionReason.ifPresent(why -> text.line("poison", why));
     return Bytes.utf8(text.toString());
   }
 
@@ -49,14 +50,14 @@ record MemberRecord(
   }
 
   private static MemberRecord read(TextRecordReader lines) {
-    Incarnation id = MembershipRecordFormat.incarnation(lines, lines.value("id"));
+    Incarnation id = MembershipRecordFormat.parseIncarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
     long lease = MembershipViewEntry.leaseLength(timeout).toMillis();
     lines.number("lease-millis", lease, lease);
-    SortedMap<String, String> parameters = MembershipRecordFormat.parameters(lines);
-    Optional<String> poison =
-        lines.at("poison") ? Optional.of(lines.value("poison")) : Optional.empty();
-    return new MemberRecord(id, timeout, parameters, poison);
+    SortedMap<String, String> parameters = MembershipRecordFormat.readParameters(lines);
+    Optional<String> ejectionReason =
+        lines.nextKeyIs("poison") ? Optional.of(lines.value("poison")) : Optional.empty();
+    return new MemberRecord(id, timeout, parameters, ejectionReason);
   }
 
   Agent fenceAgent() {
@@ -67,19 +68,19 @@ record MemberRecord(
     return reportedAgent(ARBITER);
   }
 
-  boolean knowsCut() {
+  boolean supportsCut() {
     return parameters.containsKey(CUT);
   }
 
   private Agent reportedAgent(String parameter) {
-    String told = parameters.get(parameter);
-    if (told == null) {
+    String value = parameters.get(parameter);
+    if (value == null) {
       return Agent.NOT_TOLD;
     }
-    return told.equals("yes") ? Agent.YES : Agent.NO;
+    return value.equals("yes") ? Agent.YES : Agent.NO;
   }
 
-  MemberRecord poisoned(String why) {
+  MemberRecord withEjectionReason(String why) {
     return new MemberRecord(id, timeoutMillis, parameters, Optional.of(why));
   }
 }

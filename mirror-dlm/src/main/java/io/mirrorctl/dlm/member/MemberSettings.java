@@ -111,22 +111,22 @@ public record MemberSettings(
 
   /** Returns a copy with the given heartbeat. */
   public MemberSettings with(Heartbeat other) {
-    return changed(draft -> draft.heartbeat = other);
+    return copyWith(draft -> draft.heartbeat = other);
   }
 
   /** Returns a copy with the given parameters. */
   public MemberSettings with(Map<String, String> other) {
-    return changed(draft -> draft.parameters = new TreeMap<>(other));
+    return copyWith(draft -> draft.parameters = new TreeMap<>(other));
   }
 
   /** Returns a copy with the given I/O margin. */
   public MemberSettings withIoMargin(Duration other) {
-    return changed(draft -> draft.ioMargin = other);
+    return copyWith(draft -> draft.ioMargin = other);
   }
 
   /** Returns a copy with the given time limits for arbitration. */
   public MemberSettings withArbitration(Duration timeout, Duration otherEqualiser) {
-    return changed(draft -> {
+    return copyWith(draft -> {
       draft.arbitrationTimeout = timeout;
       draft.equaliser = otherEqualiser;
     });
@@ -134,7 +134,7 @@ public record MemberSettings(
 
   /** Returns a copy with the given time limit for a stage of a regroup. */
   public MemberSettings withStageLimit(Duration other) {
-    return changed(draft -> draft.stageLimit = other);
+    return copyWith(draft -> draft.stageLimit = other);
   }
 
   /**
@@ -146,7 +146,7 @@ public record MemberSettings(
   }
 
   /** Returns all settings that must be the same on all nodes, by name. */
-  SortedMap<String, String> announced() {
+  SortedMap<String, String> sharedParameters() {
     var all = new TreeMap<>(parameters);
     all.put("mirrorctl.version", Integer.toString(version));
     all.put("mirrorctl.max-nodes", Integer.toString(maxNodes));
@@ -154,7 +154,7 @@ public record MemberSettings(
     return all;
   }
 
-  private MemberSettings changed(Consumer<Draft> change) {
+  private MemberSettings copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
     return new MemberSettings(

@@ -83,7 +83,8 @@ public interface Membership extends AutoCloseable {
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
    * lease. The cluster removes the ejected node from the view once its lease has certainly expired
    * and the fence agent has confirmed the fence. The future completes as soon as the node can no
-   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. If the node is already down, this method only records the operator's fence confirmation, if one is given.
+   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. If the node is
+   * already down, this method only records the operator's fence confirmation, if one is given.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */

@@ -20,35 +20,35 @@ import java.util.function.Function;
 final class MembershipChangeStageRunner {
   private final Incarnation self;
   private final MembershipListener listener;
-  private final IoPauseTracker gate;
+  private final IoPauseTracker ioPause;
   private final FailStopEventLoop loop;
   private final TimeLimitedArbiterClient arbitration;
   private final Consumer<ClusterView> adoptView;
   private final Function<ClusterView, ClusterInfo> info;
   private final Set<MemberEvent> reported = new LinkedHashSet<>();
-  private CompletionStage<Void> settled = CompletableFuture.completedFuture(null);
-  private boolean begun;
+  private CompletionStage<Void> settleCompletion = CompletableFuture.completedFuture(null);
+  private boolean reportingStarted;
 
   /**
    * Creates the stage runner for one incarnation.
    *
-   * @param goBy makes the given view this node's current view
+   * @param viewAdopter makes the given view this node's current view
    * @param info converts a view into the form that the listener receives
    */
   MembershipChangeStageRunner(
       Incarnation self,
       MembershipListener listener,
-      IoPauseTracker gate,
+      IoPauseTracker ioPause,
       FailStopEventLoop loop,
       TimeLimitedArbiterClient arbitration,
-      Consumer<ClusterView> goBy,
+      Consumer<ClusterView> viewAdopter,
       Function<ClusterView, ClusterInfo> info) {
     this.self = self;
     this.listener = listener;
-    this.gate = gate;
+    this.ioPause = ioPause;
     this.loop = loop;
     this.arbitration = arbitration;
-    this.adoptView = goBy;
+    this.adoptView = viewAdopter;
     this.info = info;
   }
 
@@ -59,22 +59,24 @@ final class MembershipChangeStageRunner {
    */
   CompletionStage<Vote> run(ClusterView view) {
     return switch (view.stage()) {
-      case PUT_OFF -> passed(gate.release(HoldCause.REGROUP));
+      case PUT_OFF -> withoutVote(ioPause.release(HoldCause.REGROUP));
       case HOLD ->
-          gate.hold(HoldCause.REGROUP).thenComposeAsync(_ -> arbitration.vote(view, self), loop);
+          ioPause
+              .pause(HoldCause.REGROUP)
+              .thenComposeAsync(_ -> arbitration.vote(view, self), loop);
       case NEW_VIEW -> {
         adoptView.accept(view);
         yield done();
       }
-      case CLEAN_UP_1 -> passed(listener.cleanUpFirst(view.dead(), view.epoch()));
-      case CLEAN_UP_2 -> passed(listener.cleanUpSecond(view.dead(), view.epoch()));
+      case CLEAN_UP_1 -> withoutVote(listener.cleanUpFirst(view.dead(), view.epoch()));
+      case CLEAN_UP_2 -> withoutVote(listener.cleanUpSecond(view.dead(), view.epoch()));
       case SETTLE -> {
-        settled = listener.settle(info.apply(view));
-        yield passed(settled);
+        settleCompletion = listener.settle(info.apply(view));
+        yield withoutVote(settleCompletion);
       }
       case RESUME -> {
-        gate.release(HoldCause.JOINING);
-        yield passed(gate.release(HoldCause.REGROUP));
+        ioPause.release(HoldCause.JOINING);
+        yield withoutVote(ioPause.release(HoldCause.REGROUP));
       }
       case TELL -> {
         reportChanges(view);
@@ -85,8 +87,8 @@ final class MembershipChangeStageRunner {
   }
 
   /** Handles a new view, which may end a wait in the current stage. */
-  void viewChanged(ClusterView newer) {
-    arbitration.viewChanged(newer);
+  void onViewChanged(ClusterView newer) {
+    arbitration.onViewChanged(newer);
   }
 
   /**
@@ -94,26 +96,26 @@ final class MembershipChangeStageRunner {
    * The stage may complete on any thread. A {@code settle} callback can still perform I/O while the
    * node's other I/O is paused.
    */
-  CompletionStage<Void> settled() {
-    return settled;
+  CompletionStage<Void> whenSettled() {
+    return settleCompletion;
   }
 
   private static CompletionStage<Vote> done() {
     return CompletableFuture.completedFuture(Vote.NONE);
   }
 
-  private static CompletionStage<Vote> passed(CompletionStage<Void> stage) {
+  private static CompletionStage<Vote> withoutVote(CompletionStage<Void> stage) {
     return stage.thenApply(_ -> Vote.NONE);
   }
 
   private void reportChanges(ClusterView view) {
-    if (!begun) {
+    if (!reportingStarted) {
       // Changes that happened before this node joined are not reported.
-      begun = true;
-      view.news().stream().takeWhile(item -> !item.id().equals(self)).forEach(reported::add);
+      reportingStarted = true;
+      view.events().stream().takeWhile(item -> !item.id().equals(self)).forEach(reported::add);
     }
     Set<Incarnation> down = new LinkedHashSet<>();
-    for (MemberEvent item : view.news()) {
+    for (MemberEvent item : view.events()) {
       if (reported.add(item)) {
         switch (item.kind()) {
           case UP -> {
@@ -128,7 +130,7 @@ final class MembershipChangeStageRunner {
       }
     }
     reportNodesDown(down, view.epoch());
-    reported.retainAll(view.news());
+    reported.retainAll(view.events());
   }
 
   private void reportNodesDown(Set<Incarnation> down, long epoch) {

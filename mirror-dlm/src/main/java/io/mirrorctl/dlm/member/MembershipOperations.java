@@ -41,38 +41,40 @@ final class MembershipOperations {
 
   CompletableFuture<ServiceResult> leave() {
     Phase phase = member.phase();
-    if (member.self().isEmpty() || phase == Phase.OVER || phase == Phase.LEAVING) {
+    if (member.self().isEmpty() || phase == Phase.ENDED || phase == Phase.LEAVING) {
       return done(notMember());
     }
     member.phase(Phase.LEAVING, "leaving");
     Incarnation self = member.self().get();
-    MembershipSession link = member.link();
+    MembershipSession session = member.session();
     var result = new CompletableFuture<ServiceResult>();
     pendingDeparture = result;
     drainIo(
         result,
         "leave",
         () -> {
-          loop.when(
-              link.view()
-                  .change(now ->
+          loop.whenComplete(
+              session
+                  .viewStore()
+                  .change(current ->
                       new Attempt<>(
-                          ClusterViewTransitionRules.out(now, self, MembershipViewEntry.State.LEFT),
+                          ClusterViewTransitionRules.markDeparted(
+                              current, self, MembershipViewEntry.State.LEFT),
                           List.of(new StoreOp.Delete(MembershipZnodes.node(self), 0)),
-                          now.epoch())),
-              outcome -> left(outcome, result));
+                          current.epoch())),
+              outcome -> finishLeave(outcome, result));
         });
     return result;
   }
 
-  private void left(Outcome<Long> outcome, CompletableFuture<ServiceResult> result) {
+  private void finishLeave(Outcome<Long> outcome, CompletableFuture<ServiceResult> result) {
     Incarnation self = member.self().orElseThrow();
     ServiceResult answer =
         switch (outcome) {
           case Outcome.Done<Long>(Long epoch) -> new ServiceResult.Done(epoch, self + " left");
           case Outcome.Refused<Long> _ ->
               new ServiceResult.NotMember(self + " was ejected while leaving");
-          case Outcome.Over<Long>() ->
+          case Outcome.Closed<Long>() ->
               new ServiceResult.NotMember(
                   self
                       + " lost its session while leaving: the other nodes will wait for"
@@ -86,7 +88,7 @@ final class MembershipOperations {
    * Completes a leave or shutdown that is still waiting for its I/O. Called when this incarnation
    * has ended.
    */
-  void ended() {
+  void onIncarnationEnded() {
     pendingDeparture.complete(notMember());
   }
 
@@ -95,11 +97,11 @@ final class MembershipOperations {
    * {@code next}.
    */
   private void drainIo(CompletableFuture<ServiceResult> result, String what, Runnable next) {
-    loop.then(
+    loop.whenCompleteOnLoop(
         member
-            .gate()
-            .hold(HoldCause.LEAVING)
-            .thenComposeAsync(_ -> member.membership().settled(), loop),
+            .ioPause()
+            .pause(HoldCause.LEAVING)
+            .thenComposeAsync(_ -> member.participant().whenSettled(), loop),
         (_, failure) -> {
           if (failure != null) {
             String text =
@@ -130,10 +132,12 @@ final class MembershipOperations {
         result,
         "stop",
         () ->
-            loop.when(
-                member.change(now -> ClusterViewTransitionRules.stopping(now, self)),
+            loop.whenComplete(
+                member.changeView(
+                    current -> ClusterViewTransitionRules.markStopping(current, self)),
                 outcome ->
-                    result.complete(answer(outcome, self + " no longer takes part in regroups"))));
+                    result.complete(
+                        toResult(outcome, self + " no longer takes part in regroups"))));
     return result;
   }
 
@@ -143,25 +147,26 @@ final class MembershipOperations {
    * when none of this node's I/O can still take effect. The session ends even if the halt cannot be
    * recorded.
    */
-  void recordHaltAndClose(MembershipSession link) {
+  void recordHaltAndClose(MembershipSession session) {
     Incarnation self = member.self().orElseThrow();
-    loop.when(
-        link.store().read(MembershipZnodes.node(self)),
+    loop.whenComplete(
+        session.store().read(MembershipZnodes.node(self)),
         (entry, failure) -> {
           if (failure != null || entry.isEmpty()) {
-            link.close();
+            session.close();
             return;
           }
           StoreOp guard = new StoreOp.Delete(MembershipZnodes.node(self), entry.get().version());
-          loop.when(
-              link.view()
-                  .change(now ->
+          loop.whenComplete(
+              session
+                  .viewStore()
+                  .change(current ->
                       new Attempt<>(
-                          ClusterViewTransitionRules.out(
-                              now, self, MembershipViewEntry.State.HALTED),
+                          ClusterViewTransitionRules.markDeparted(
+                              current, self, MembershipViewEntry.State.HALTED),
                           List.of(guard),
-                          now.epoch())),
-              _ -> link.close());
+                          current.epoch())),
+              _ -> session.close());
         });
   }
 
@@ -190,34 +195,36 @@ final class MembershipOperations {
   private CompletableFuture<ServiceResult> ejectMember(
       Incarnation victim, Vouch vouch, String reason) {
     String why = "node %d: %s".formatted(member.settings().node(), reason);
-    CompletableFuture<ServiceResult> word =
+    CompletableFuture<ServiceResult> confirmation =
         vouch == Vouch.NO
             ? done(new ServiceResult.Done(0, ""))
             : member
-                .change(now -> ClusterViewTransitionRules.fenceConfirmed(now, victim))
-                .thenApply(
-                    outcome -> answer(outcome, victim + " is confirmed as fenced by the operator"));
-    return word.thenCompose(
-            said -> said instanceof ServiceResult.Done ? poison(victim, why) : done(said))
-        .thenApply(said ->
-            vouch == Vouch.FENCED && said instanceof ServiceResult.Done(long epoch, String text)
+                .changeView(current -> ClusterViewTransitionRules.confirmFence(current, victim))
+                .thenApply(outcome ->
+                    toResult(outcome, victim + " is confirmed as fenced by the operator"));
+    return confirmation
+        .thenCompose(result ->
+            result instanceof ServiceResult.Done ? markEjected(victim, why) : done(result))
+        .thenApply(result ->
+            vouch == Vouch.FENCED && result instanceof ServiceResult.Done(long epoch, String text)
                 ? new ServiceResult.Done(epoch, text + ", and counts as fenced")
-                : said);
+                : result);
   }
 
   /**
    * Marks the entry of the given member as ejected, so that the member can no longer renew its
    * lease.
    */
-  CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
+  CompletableFuture<ServiceResult> markEjected(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();
-    poison(victim, ClusterViewTransitionRules.shortened(why), result);
+    markEjected(victim, ClusterViewTransitionRules.sanitizeCause(why), result);
     return result;
   }
 
-  private void poison(Incarnation victim, String why, CompletableFuture<ServiceResult> result) {
-    Store store = member.link().store();
-    loop.when(
+  private void markEjected(
+      Incarnation victim, String why, CompletableFuture<ServiceResult> result) {
+    Store store = member.session().store();
+    loop.whenComplete(
         store.read(MembershipZnodes.node(victim)),
         (entry, failure) -> {
           if (failure != null) {
@@ -227,12 +234,12 @@ final class MembershipOperations {
                 new ServiceResult.Done(
                     member.view().epoch(), victim + " was already unable to renew its lease"));
           } else {
-            put(store, victim, entry.get(), why, result);
+            writeEjection(store, victim, entry.get(), why, result);
           }
         });
   }
 
-  private void put(
+  private void writeEjection(
       Store store,
       Incarnation victim,
       StoreEntry entry,
@@ -245,19 +252,19 @@ final class MembershipOperations {
       // The entry is unreadable, so replacing it with a readable one cannot harm its owner.
       record = new MemberRecord(victim, 1, new TreeMap<>(), Optional.of(e.getMessage()));
     }
-    loop.when(
+    loop.whenComplete(
         store.commit(
             List.of(
                 new StoreOp.Check(MembershipZnodes.node(member.self().orElseThrow()), 0),
                 new StoreOp.Put(
                     MembershipZnodes.node(victim),
-                    record.poisoned(why).encode(),
+                    record.withEjectionReason(why).encode(),
                     entry.version()))),
         (done, failure) -> {
           switch (done) {
             case null -> {
               if (failure instanceof OutcomeUnknownException) {
-                poison(victim, why, result);
+                markEjected(victim, why, result);
               } else {
                 result.complete(notMember());
               }
@@ -269,7 +276,7 @@ final class MembershipOperations {
               member.haltWithRecordedCause(HaltCode.REMOVED, "it could not eject " + victim);
               result.complete(notMember());
             }
-            case CommitResult.Refused _ -> poison(victim, why, result);
+            case CommitResult.Refused _ -> markEjected(victim, why, result);
           }
         });
   }
@@ -280,16 +287,17 @@ final class MembershipOperations {
       return done(refusal.get());
     }
     Incarnation self = member.self().orElseThrow();
-    Incarnation accused = member.view().node(node).orElseThrow().id();
-    if (member.link().peers().isUnableToRenew(accused)) {
+    Incarnation suspect = member.view().node(node).orElseThrow().id();
+    if (member.session().peers().isUnableToRenew(suspect)) {
       return done(
           new ServiceResult.Done(
               member.view().epoch(),
-              accused + " is already known to be unreachable and will be removed"));
+              suspect + " is already known to be unreachable and will be removed"));
     }
     return member
-        .change(now -> ClusterViewTransitionRules.accused(now, self, accused))
-        .thenApply(outcome -> answer(outcome, accused + " is being checked to see whether it still responds"));
+        .changeView(current -> ClusterViewTransitionRules.reportUnreachable(current, self, suspect))
+        .thenApply(outcome ->
+            toResult(outcome, suspect + " is being checked to see whether it still responds"));
   }
 
   CompletableFuture<ServiceResult> forceRegroup(String reason) {
@@ -298,9 +306,10 @@ final class MembershipOperations {
       return done(refusal.get());
     }
     return afterRegroup(
-        member.change(now ->
-            ClusterViewTransitionRules.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
-        outcome -> answer(outcome, "the regroup has finished"));
+        member.changeView(current ->
+            ClusterViewTransitionRules.beginRegroup(
+                current, Set.of(), Optional.empty(), "forced: " + reason)),
+        outcome -> toResult(outcome, "the regroup has finished"));
   }
 
   CompletableFuture<ServiceResult> requireFencing(boolean required) {
@@ -309,7 +318,7 @@ final class MembershipOperations {
       return done(refusal.get());
     }
     var change = new FencingPolicyChange(member, required);
-    return afterRegroup(member.attempt(change::attempt), change::answer);
+    return afterRegroup(member.attemptViewChange(change::attempt), change::toResult);
   }
 
   /**
@@ -317,41 +326,43 @@ final class MembershipOperations {
    * They must wait until every unreachable node has returned or been declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
-    DeathDetector deaths = member.link().deaths();
-    return deaths.pending(view).stream()
-        .filter(MembershipViewEntry::takesPart)
+    DeathDetector detector = member.session().deathDetector();
+    return detector.unreachableMembers(view).stream()
+        .filter(MembershipViewEntry::isParticipating)
         .findFirst()
-        .map(away ->
+        .map(unreachable ->
             new ServiceResult.Transient(
                 ("%s is unreachable (%s): a regroup now would pause all I/O until that"
                         + " node is declared dead, which triggers a regroup anyway")
-                    .formatted(away.id(), deaths.waiting(away).orElse("it is gone"))));
+                    .formatted(
+                        unreachable.id(),
+                        detector.describeWait(unreachable).orElse("it is gone"))));
   }
 
   private <R> CompletableFuture<ServiceResult> afterRegroup(
       CompletableFuture<Outcome<R>> change, Function<Outcome<R>, ServiceResult> answer) {
     var result = new CompletableFuture<ServiceResult>();
-    loop.when(
+    loop.whenComplete(
         change,
         outcome ->
             member.whenStable(() ->
                 result.complete(
-                    member.phase() == Phase.OVER ? notMember() : answer.apply(outcome))));
+                    member.phase() == Phase.ENDED ? notMember() : answer.apply(outcome))));
     return result;
   }
 
   // Queries
 
   boolean isNodeUp(int node) {
-    Optional<MembershipViewEntry> found = member.view().node(node).filter(m -> !m.isOut());
-    if (found.isEmpty() || member.self().isEmpty() || member.phase() == Phase.OVER) {
+    Optional<MembershipViewEntry> found = member.view().node(node).filter(m -> !m.hasDeparted());
+    if (found.isEmpty() || member.self().isEmpty() || member.phase() == Phase.ENDED) {
       return false;
     }
     Incarnation id = found.get().id();
     if (member.self().equals(Optional.of(id))) {
       return member.lease().isValid();
     }
-    PeerLivenessTracker peers = member.link().peers();
+    PeerLivenessTracker peers = member.session().peers();
     return !peers.isUnableToRenew(id)
         && peers.sinceRenewal(id).compareTo(Duration.ofMillis(found.get().timeoutMillis())) < 0;
   }
@@ -360,24 +371,29 @@ final class MembershipOperations {
     ClusterView view = member.view();
     List<Diagnostics.Peer> peers = List.of();
     if (member.self().isPresent()) {
-      MembershipSession link = member.link();
+      MembershipSession session = member.session();
       peers =
           view.members().stream()
               .map(m ->
                   new Diagnostics.Peer(
                       m.id(),
-                      m.state().word(),
-                      m.passed(),
-                      link.peers().sinceRenewal(m.id()),
-                      link.deaths().waiting(m),
-                      link.deaths().isUnfenced(m),
-                      link.peers().record(m.id()).map(MemberRecord::fenceAgent).orElse(NOT_KNOWN),
-                      link.peers().record(m.id()).map(MemberRecord::arbiter).orElse(NOT_KNOWN)))
+                      m.state().displayName(),
+                      m.completedStage(),
+                      session.peers().sinceRenewal(m.id()),
+                      session.deathDetector().describeWait(m),
+                      session.deathDetector().isUnfenced(m),
+                      session
+                          .peers()
+                          .record(m.id())
+                          .map(MemberRecord::fenceAgent)
+                          .orElse(NOT_KNOWN),
+                      session.peers().record(m.id()).map(MemberRecord::arbiter).orElse(NOT_KNOWN)))
               .toList();
     }
     String state =
-        member.word() + member.waitingToEnter().map(what -> ", waiting for " + what).orElse("");
-    Set<HoldCause> held = member.gate().causes();
+        member.describePhase()
+            + member.describeJoinWait().map(what -> ", waiting for " + what).orElse("");
+    Set<HoldCause> held = member.ioPause().causes();
     if (!held.isEmpty()) {
       state +=
           ", I/O held by "
@@ -393,8 +409,8 @@ final class MembershipOperations {
         member.lease().length(),
         member.sessionTimeout(),
         member.storeCounts(),
-        member.renewals(),
-        member.self().isPresent() && member.link().fencing().isRequired(),
+        member.renewalCount(),
+        member.self().isPresent() && member.session().fencing().isRequired(),
         peers);
   }
 
@@ -407,7 +423,7 @@ final class MembershipOperations {
   ServiceResult notMember() {
     return new ServiceResult.NotMember(
         "node %d is not a member of the cluster: %s"
-            .formatted(member.settings().node(), member.word()));
+            .formatted(member.settings().node(), member.describePhase()));
   }
 
   /** Returns the reason why this node currently cannot accept operations, or empty if it can. */
@@ -418,7 +434,8 @@ final class MembershipOperations {
     if (member.isSuspended()) {
       return Optional.of(
           new ServiceResult.Transient(
-              "node %d: the ZooKeeper servers are not responding".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers are not responding"
+                  .formatted(member.settings().node())));
     }
     return Optional.empty();
   }
@@ -432,17 +449,17 @@ final class MembershipOperations {
       return Optional.of(
           new ServiceResult.Refused("node %d is this node: %s".formatted(node, ifSelf)));
     }
-    if (member.view().node(node).filter(m -> !m.isOut()).isEmpty()) {
+    if (member.view().node(node).filter(m -> !m.hasDeparted()).isEmpty()) {
       return Optional.of(new ServiceResult.NotMember("node %d is not in the view".formatted(node)));
     }
     return Optional.empty();
   }
 
-  private ServiceResult answer(Outcome<Long> outcome, String text) {
+  private ServiceResult toResult(Outcome<Long> outcome, String text) {
     return switch (outcome) {
       case Outcome.Done<Long>(Long epoch) -> new ServiceResult.Done(epoch, text);
       case Outcome.Refused<Long> _ -> notMember();
-      case Outcome.Over<Long>() -> notMember();
+      case Outcome.Closed<Long>() -> notMember();
     };
   }
 }

@@ -31,13 +31,13 @@ final class MembershipProtocolParticipant implements Standing {
   private final FailStopEventLoop loop;
   private final Lease lease;
   private final Incarnation self;
-  private final MembershipSession link;
+  private final MembershipSession session;
   private final Duration sessionTimeout;
-  private final LeaseRenewer renewals;
-  private final MembershipChangeStageRunner work;
+  private final LeaseRenewer renewer;
+  private final MembershipChangeStageRunner stageRunner;
   private volatile Set<Long> view = Set.of();
   private volatile long nextIncarnation;
-  private boolean working;
+  private boolean stageRunning;
   private long epoch;
   private Stage stage = Stage.STABLE;
 
@@ -58,23 +58,23 @@ final class MembershipProtocolParticipant implements Standing {
     loop = member.loop();
     lease = member.lease();
     self = entered.id();
-    link = entered.link();
+    session = entered.session();
     // Use the timeout recorded in the view, because a later connection may have a different one.
     sessionTimeout =
-        Duration.ofMillis(link.view().view().member(self).orElseThrow().timeoutMillis());
-    renewals =
+        Duration.ofMillis(session.viewStore().view().member(self).orElseThrow().timeoutMillis());
+    renewer =
         new LeaseRenewer(
-            link.store(),
+            session.store(),
             loop,
             self,
             lease,
             entered.heartbeat().renewalInterval(sessionTimeout),
             new RenewalListener());
-    work =
+    stageRunner =
         new MembershipChangeStageRunner(
             self,
             member.ports().listener(),
-            member.gate(),
+            member.ioPause(),
             loop,
             new TimeLimitedArbiterClient(member.ports().arbiter(), loop, settings),
             this::adoptView,
@@ -85,8 +85,8 @@ final class MembershipProtocolParticipant implements Standing {
     return self;
   }
 
-  MembershipSession link() {
-    return link;
+  MembershipSession session() {
+    return session;
   }
 
   Duration sessionTimeout() {
@@ -100,30 +100,30 @@ final class MembershipProtocolParticipant implements Standing {
    */
   void start(DualClockTimestamp entered) {
     lease.setLength(MembershipViewEntry.leaseLength(sessionTimeout.toMillis()));
-    renewals.start(entered);
+    renewer.start(entered);
   }
 
   void stop() {
-    renewals.stop();
+    renewer.stop();
   }
 
   /**
    * Returns a future that completes when this node has finished all its work for the {@code SETTLE}
    * stage of a regroup. The future may complete on any thread.
    */
-  CompletionStage<Void> settled() {
-    return work.settled();
+  CompletionStage<Void> whenSettled() {
+    return stageRunner.whenSettled();
   }
 
   /** Returns the number of commits that were requested to renew the lease. */
-  long renewals() {
-    return renewals.requestedCommits();
+  long renewalCount() {
+    return renewer.requestedCommits();
   }
 
-  void reconnected() {
+  void onReconnected() {
     long now = now();
-    pendingStages.replaceAll((_, debt) -> new PendingStage(now, debt.passed()));
-    renewals.renew();
+    pendingStages.replaceAll((_, pending) -> new PendingStage(now, pending.passed()));
+    renewer.renew();
   }
 
   private long now() {
@@ -134,26 +134,26 @@ final class MembershipProtocolParticipant implements Standing {
 
   private final class RenewalListener implements LeaseRenewer.Listener {
     @Override
-    public void renewed(DualClockTimestamp sent) {
+    public void onRenewed(DualClockTimestamp sent) {
       if (lease.isValid()) {
-        watched(member.gate().release(HoldCause.LEASE));
+        haltOnFailure(member.ioPause().release(HoldCause.LEASE));
       }
       ejectLaggingMembers(sent.nanos());
     }
 
     @Override
-    public void leaseExpired() {
+    public void onLeaseExpired() {
       boolean doesIo =
           member.phase() == MembershipStateMachine.Phase.JOINING
               || member.phase() == MembershipStateMachine.Phase.MEMBER;
-      if (doesIo && !member.gate().causes().contains(HoldCause.LEASE)) {
+      if (doesIo && !member.ioPause().causes().contains(HoldCause.LEASE)) {
         LOG.log(Level.WARNING, "{0}: the lease has expired, so I/O is paused", self);
-        watched(member.gate().hold(HoldCause.LEASE));
+        haltOnFailure(member.ioPause().pause(HoldCause.LEASE));
       }
     }
 
     @Override
-    public void leaseRevoked() {
+    public void onLeaseRevoked() {
       member.haltWithRecordedCause(HaltCode.REMOVED, "its lease cannot be renewed");
     }
   }
@@ -166,34 +166,36 @@ final class MembershipProtocolParticipant implements Standing {
    * events may still be waiting in the event loop's queue.
    */
   private void ejectLaggingMembers(long sent) {
-    ClusterView view = link.view().view();
+    ClusterView view = session.viewStore().view();
     Optional<MembershipViewEntry> me = view.member(self);
-    if (!link.view().isFresh() || me.isEmpty() || !me.get().takesPart()) {
+    if (!session.viewStore().isFresh() || me.isEmpty() || !me.get().isParticipating()) {
       return;
     }
     for (MembershipViewEntry other : view.members()) {
-      if (other.id().equals(self) || other.isOut() || link.peers().isUnableToRenew(other.id())) {
+      if (other.id().equals(self)
+          || other.hasDeparted()
+          || session.peers().isUnableToRenew(other.id())) {
         continue;
       }
-      Duration silent = link.peers().sinceRenewal(other.id(), sent);
+      Duration silence = session.peers().sinceRenewal(other.id(), sent);
       Duration limit = Duration.ofMillis(other.timeoutMillis()).plus(settings.ioMargin());
-      if (silent.compareTo(limit) > 0) {
+      if (silence.compareTo(limit) > 0) {
         var _ =
             member
-                .services()
-                .poison(
-                    other.id(), "no renewal of its lease in %d ms".formatted(silent.toMillis()));
-      } else if (lags(view, other, sent)) {
+                .operations()
+                .markEjected(
+                    other.id(), "no renewal of its lease in %d ms".formatted(silence.toMillis()));
+      } else if (isLagging(view, other, sent)) {
         var _ =
             member
-                .services()
-                .poison(
+                .operations()
+                .markEjected(
                     other.id(),
                     "it has not completed %s of epoch %d in %d ms"
                         .formatted(view.stage(), view.epoch(), settings.stageLimit().toMillis()));
       }
     }
-    if (lags(view, me.get(), sent)) {
+    if (isLagging(view, me.get(), sent)) {
       member.halt(
           HaltCode.STALLED,
           "%s of epoch %d was not completed in %d ms"
@@ -201,9 +203,9 @@ final class MembershipProtocolParticipant implements Standing {
     }
   }
 
-  private boolean lags(ClusterView view, MembershipViewEntry other, long at) {
-    PendingStage debt = pendingStages.get(other.id());
-    return debt != null && at - debt.since() > stageLimit(view).toNanos();
+  private boolean isLagging(ClusterView view, MembershipViewEntry other, long at) {
+    PendingStage pending = pendingStages.get(other.id());
+    return pending != null && at - pending.since() > stageTimeout(view).toNanos();
   }
 
   /**
@@ -211,105 +213,109 @@ final class MembershipProtocolParticipant implements Standing {
    * (regroup). If the regroup restarts, a member that has made no progress does not get a new
    * timeout.
    */
-  private void noteProgress(ClusterView newer, boolean sameEpoch) {
+  private void recordProgress(ClusterView newer, boolean sameEpoch) {
     long now = now();
     Map<Incarnation, PendingStage> before = Map.copyOf(pendingStages);
     pendingStages.clear();
     for (MembershipViewEntry other : newer.members()) {
-      if (!newer.stable() && other.takesPart() && !other.hasPassed(newer.stage())) {
-        PendingStage debt = before.get(other.id());
+      if (!newer.isStable() && other.isParticipating() && !other.hasCompleted(newer.stage())) {
+        PendingStage pending = before.get(other.id());
         boolean stuck =
-            debt != null
-                && (sameEpoch ? other.passed().equals(debt.passed()) : other.passed().isEmpty());
-        pendingStages.put(other.id(), new PendingStage(stuck ? debt.since() : now, other.passed()));
+            pending != null
+                && (sameEpoch
+                    ? other.completedStage().equals(pending.passed())
+                    : other.completedStage().isEmpty());
+        pendingStages.put(
+            other.id(), new PendingStage(stuck ? pending.since() : now, other.completedStage()));
       }
     }
   }
 
-  private Duration stageLimit(ClusterView view) {
+  private Duration stageTimeout(ClusterView view) {
     return view.stage() == Stage.HOLD && view.arbitrate()
         ? settings.stageLimit().plus(settings.arbitrationTimeout())
         : settings.stageLimit();
   }
 
-  private boolean isOver() {
-    return member.phase() == MembershipStateMachine.Phase.OVER;
+  private boolean hasEnded() {
+    return member.phase() == MembershipStateMachine.Phase.ENDED;
   }
 
-  private void watched(CompletionStage<Void> callback) {
-    loop.then(
+  private void haltOnFailure(CompletionStage<Void> callback) {
+    loop.whenCompleteOnLoop(
         callback,
         (_, failure) -> {
-          if (failure != null && !isOver()) {
-            member.callbackFailed(failure);
+          if (failure != null && !hasEnded()) {
+            member.onCallbackFailed(failure);
           }
         });
   }
 
   // Regroups.
 
-  void viewChanged(ClusterView newer) {
+  void onViewChanged(ClusterView newer) {
     boolean sameEpoch = newer.epoch() == epoch;
-    noteProgress(newer, sameEpoch);
+    recordProgress(newer, sameEpoch);
     if (!sameEpoch || newer.stage() != stage) {
       epoch = newer.epoch();
       stage = newer.stage();
       LOG.log(Level.DEBUG, "{0}: epoch {1,number,#}, {2}: {3}", self, epoch, stage, newer.cause());
     }
-    if (working && !sameEpoch) {
+    if (stageRunning && !sameEpoch) {
       try {
         member.ports().listener().regroupRestarted(epoch);
       } catch (RuntimeException e) {
-        member.callbackFailed(e);
+        member.onCallbackFailed(e);
         return;
       }
     }
-    work.viewChanged(newer);
-    drive(newer);
-    act(newer);
+    stageRunner.onViewChanged(newer);
+    runCurrentStage(newer);
+    removeDepartedMembers(newer);
   }
 
   /**
    * Performs this node's part of the current regroup stage, unless that part is already running or
    * complete.
    */
-  private void drive(ClusterView now) {
+  private void runCurrentStage(ClusterView now) {
     Optional<MembershipViewEntry> me = now.member(self);
-    if (working
-        || now.stable()
+    if (stageRunning
+        || now.isStable()
         || me.isEmpty()
-        || !me.get().takesPart()
-        || me.get().hasPassed(now.stage())
+        || !me.get().isParticipating()
+        || me.get().hasCompleted(now.stage())
         || (now.stage() == Stage.SETTLE && member.isLeavingOrStopping())) {
       return;
     }
-    working = true;
+    stageRunning = true;
     try {
-      loop.then(work.run(now), (vote, failure) -> onStageFinished(now, vote, failure));
+      loop.whenCompleteOnLoop(
+          stageRunner.run(now), (vote, failure) -> onStageFinished(now, vote, failure));
     } catch (RuntimeException e) {
       onStageFinished(now, null, e);
     }
   }
 
   private void onStageFinished(ClusterView at, MembershipViewEntry.Vote vote, Throwable failure) {
-    if (isOver()) {
+    if (hasEnded()) {
       return;
     }
     // The outcome of a stage that has since been restarted is irrelevant.
     if (failure != null && at.epoch() == epoch) {
-      member.callbackFailed(failure);
+      member.onCallbackFailed(failure);
       return;
     }
-    loop.when(
-        member.change(
-            now -> ClusterViewTransitionRules.passed(now, self, at.epoch(), at.stage(), vote)),
+    loop.whenComplete(
+        member.changeView(now ->
+            ClusterViewTransitionRules.completeStage(now, self, at.epoch(), at.stage(), vote)),
         outcome -> {
           // Any other outcome means that this node's membership has ended. Other nodes may know
           // that this node has completed the stage, so this node does no more work.
           if (outcome instanceof Outcome.Done) {
-            working = false;
-            if (!isOver()) {
-              drive(link.view().view());
+            stageRunning = false;
+            if (!hasEnded()) {
+              runCurrentStage(session.viewStore().view());
             }
           }
         });
@@ -318,26 +324,26 @@ final class MembershipProtocolParticipant implements Standing {
   /**
    * Updates the view to exclude the members that are confirmed dead, have left or are unreachable.
    */
-  void act(ClusterView now) {
-    Optional<String> poison = link.peers().poison(self);
-    if (poison.isPresent() && !isOver()) {
-      member.ejected(poison.get());
+  void removeDepartedMembers(ClusterView now) {
+    Optional<String> ejectionReason = session.peers().ejectionReason(self);
+    if (ejectionReason.isPresent() && !hasEnded()) {
+      member.onEjected(ejectionReason.get());
       return;
     }
     if (removing
-        || isOver()
-        || !now.member(self).map(MembershipViewEntry::takesPart).orElse(false)) {
+        || hasEnded()
+        || !now.member(self).map(MembershipViewEntry::isParticipating).orElse(false)) {
       return;
     }
-    if (!link.deaths().nextView(now).equals(now)) {
+    if (!session.deathDetector().nextView(now).equals(now)) {
       removing = true;
-      loop.when(
-          member.change(newest -> link.deaths().nextView(newest)),
+      loop.whenComplete(
+          member.changeView(newest -> session.deathDetector().nextView(newest)),
           outcome -> {
             removing = false;
-            if (outcome instanceof Outcome.Done && !isOver()) {
+            if (outcome instanceof Outcome.Done && !hasEnded()) {
               // Handle the changes that arrived in the meantime.
-              act(link.view().view());
+              removeDepartedMembers(session.viewStore().view());
             }
           });
     }
@@ -383,7 +389,7 @@ final class MembershipProtocolParticipant implements Standing {
 
   @Override
   public Optional<String> end() {
-    return member.end();
+    return member.endReason();
   }
 
   @Override
@@ -393,7 +399,7 @@ final class MembershipProtocolParticipant implements Standing {
 
   @Override
   public Optional<String> awareness(int node, long incarnation) {
-    return Optional.of(MembershipZnodes.aware(new Incarnation(node, incarnation)));
+    return Optional.of(MembershipZnodes.capabilityMarker(new Incarnation(node, incarnation)));
   }
 
   @Override

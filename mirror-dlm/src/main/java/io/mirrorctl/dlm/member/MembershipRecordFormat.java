@@ -41,14 +41,14 @@ final class MembershipRecordFormat {
     }
   }
 
-  static void write(TextRecordReader.Writer text, SortedMap<String, String> parameters) {
+  static void writeParameters(TextRecordReader.Writer text, SortedMap<String, String> parameters) {
     parameters.forEach((name, value) -> text.line(PARAMETER, name, value));
   }
 
   /** Reads all consecutive parameter lines. The names must be unique and sorted. */
-  static SortedMap<String, String> parameters(TextRecordReader lines) {
+  static SortedMap<String, String> readParameters(TextRecordReader lines) {
     var parameters = new TreeMap<String, String>();
-    while (lines.at(PARAMETER)) {
+    while (lines.nextKeyIs(PARAMETER)) {
       String text = lines.value(PARAMETER);
       int space = text.indexOf(' ');
       String name = space < 0 ? text : text.substring(0, space);
@@ -61,18 +61,18 @@ final class MembershipRecordFormat {
     return parameters;
   }
 
-  static String word(Incarnation id) {
+  static String formatIncarnation(Incarnation id) {
     return id.node() + "/" + id.number();
   }
 
-  static Incarnation incarnation(TextRecordReader lines, String word) {
+  static Incarnation parseIncarnation(TextRecordReader lines, String word) {
     int slash = word.indexOf('/');
     if (slash < 0) {
       throw lines.invalidLine("\"%s\" is not of the form node/incarnation".formatted(word));
     }
     return new Incarnation(
-        (int) lines.parsed(word.substring(0, slash), 1, MemberSettings.MAX_NODES),
-        lines.parsed(word.substring(slash + 1), 1, Long.MAX_VALUE));
+        (int) lines.parseNumber(word.substring(0, slash), 1, MemberSettings.MAX_NODES),
+        lines.parseNumber(word.substring(slash + 1), 1, Long.MAX_VALUE));
   }
 
   /**

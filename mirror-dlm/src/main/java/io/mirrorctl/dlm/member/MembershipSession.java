@@ -15,28 +15,28 @@ import java.util.concurrent.CompletableFuture;
 final class MembershipSession {
 
   /** A listener for the events that occur until the session is closed. */
-  interface Events {
-    void viewChanged(ClusterView view);
+  interface Listener {
+    void onViewChanged(ClusterView view);
 
-    void viewBroken(String why);
+    void onRecordUnreadable(String why);
 
     /** Called when a member has become unreachable or can be declared dead. */
-    void peersChanged();
+    void onPeersChanged();
 
     /**
      * Called when the state of the session changes. After a reconnection, the session starts to
      * reread the cluster view and the state of the peers before it makes this call.
      */
-    void session(SessionEvent event);
+    void onSessionEvent(SessionEvent event);
   }
 
   private final Store store;
   private final FailStopEventLoop loop;
-  private final Events events;
+  private final Listener listener;
   private final ClusterViewStore view;
   private final PeerLivenessTracker peers;
   private final FencingPolicy fencing;
-  private final DeathDetector deaths;
+  private final DeathDetector deathDetector;
   private boolean closed;
   private boolean suspended;
 
@@ -45,22 +45,23 @@ final class MembershipSession {
       FailStopEventLoop loop,
       MemberSettings settings,
       MemberPorts ports,
-      Events events) {
+      Listener listener) {
     this.store = store;
     this.loop = loop;
-    this.events = events;
-    peers = new PeerLivenessTracker(store, loop, ports.env().ticker(), this::peersChanged);
-    fencing = new FencingPolicy(store, loop, this::peersChanged, this::broken);
-    deaths = new DeathDetector(store, peers, fencing, ports, loop, settings, this::peersChanged);
-    view = new ClusterViewStore(store, loop, this::viewChanged, this::broken);
-    store.onSession(this::session);
+    this.listener = listener;
+    peers = new PeerLivenessTracker(store, loop, ports.env().ticker(), this::onPeersChanged);
+    fencing = new FencingPolicy(store, loop, this::onPeersChanged, this::onRecordUnreadable);
+    deathDetector =
+        new DeathDetector(store, peers, fencing, ports, loop, settings, this::onPeersChanged);
+    view = new ClusterViewStore(store, loop, this::onViewChanged, this::onRecordUnreadable);
+    store.onSession(this::onSessionEvent);
   }
 
   Store store() {
     return store;
   }
 
-  ClusterViewStore view() {
+  ClusterViewStore viewStore() {
     return view;
   }
 
@@ -72,8 +73,8 @@ final class MembershipSession {
     return fencing;
   }
 
-  DeathDetector deaths() {
-    return deaths;
+  DeathDetector deathDetector() {
+    return deathDetector;
   }
 
   /** Returns whether the ZooKeeper servers are currently known not to respond. */
@@ -102,7 +103,7 @@ final class MembershipSession {
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();
-    loop.when(view.catchUp(), _ -> awaitReads(done));
+    loop.whenComplete(view.catchUp(), _ -> awaitReads(done));
     return done;
   }
 
@@ -111,7 +112,7 @@ final class MembershipSession {
    * reads complete in order, this method only has to send one more read and wait for it.
    */
   private void awaitReads(CompletableFuture<Void> done) {
-    loop.when(
+    loop.whenComplete(
         store.read(MembershipZnodes.FENCING),
         (_, failure) -> {
           if (failure == null && !fencing.isKnown()) {
@@ -126,7 +127,7 @@ final class MembershipSession {
   void close() {
     if (!closed) {
       closed = true;
-      deaths.close();
+      deathDetector.close();
       view.close();
       store.close();
     }
@@ -145,35 +146,35 @@ final class MembershipSession {
     }
   }
 
-  private void viewChanged(ClusterView newer) {
-    peers.follow(newer);
+  private void onViewChanged(ClusterView newer) {
+    peers.trackMembers(newer);
     if (!closed) {
-      events.viewChanged(newer);
+      listener.onViewChanged(newer);
     }
   }
 
-  private void broken(String why) {
+  private void onRecordUnreadable(String why) {
     if (!closed) {
-      events.viewBroken(why);
+      listener.onRecordUnreadable(why);
     }
   }
 
-  private void peersChanged() {
+  private void onPeersChanged() {
     if (!closed) {
-      events.peersChanged();
+      listener.onPeersChanged();
     }
   }
 
-  private void session(SessionEvent event) {
+  private void onSessionEvent(SessionEvent event) {
     if (closed) {
       return;
     }
     suspended = event != SessionEvent.RECONNECTED;
     if (event == SessionEvent.RECONNECTED) {
       fencing.refresh();
-      peers.reconnected(view.view());
+      peers.onReconnected(view.view());
       view.invalidate();
     }
-    events.session(event);
+    listener.onSessionEvent(event);
   }
 }

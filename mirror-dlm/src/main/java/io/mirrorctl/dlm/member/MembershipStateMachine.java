@@ -20,8 +20,8 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The state machine of one incarnation of a node. It reacts to changes of the view,
- * the peers and the node's own lease, from the join until the incarnation ends. {@link
+ * The state machine of one incarnation of a node. It reacts to changes of the view, the peers and
+ * the node's own lease, from the join until the incarnation ends. {@link
  * ClusterViewTransitionRules} contains the rules for regroups, and {@link MembershipOperations}
  * implements the operations that callers can request.
  *
@@ -38,42 +38,42 @@ final class MembershipStateMachine {
     MEMBER,
     LEAVING,
     STOPPING,
-    OVER
+    ENDED
   }
 
   private final MemberSettings settings;
   private final MemberPorts ports;
   private final FailStopEventLoop loop;
   private final Lease lease;
-  private final IoPauseTracker gate;
-  private final MembershipOperations services;
+  private final IoPauseTracker ioPause;
+  private final MembershipOperations operations;
 
-  private final List<Runnable> onViewChange = new ArrayList<>();
+  private final List<Runnable> viewChangeTasks = new ArrayList<>();
   private final List<Runnable> waiters = new ArrayList<>();
   private final CompletableFuture<JoinResult> joined = new CompletableFuture<>();
   private volatile Phase phase = Phase.NEW;
   private volatile String phaseText = "new";
   private volatile Optional<HaltCode> haltCode = Optional.empty();
-  private ClusterJoinProcedure joining;
+  private ClusterJoinProcedure joinProcedure;
   private boolean joinTimedOut;
-  private Duration joinLimit = Duration.ZERO;
+  private Duration joinTimeout = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
   private Heartbeat heartbeat;
-  private volatile MembershipProtocolParticipant membership;
+  private volatile MembershipProtocolParticipant participant;
 
   MembershipStateMachine(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
     this.ports = ports;
-    this.loop = new FailStopEventLoop(ports.loop(), this::bug);
+    this.loop = new FailStopEventLoop(ports.loop(), this::onInternalError);
     this.lease = new Lease(ports.env());
-    this.gate = new IoPauseTracker(ports.listener());
+    this.ioPause = new IoPauseTracker(ports.listener());
     this.heartbeat = settings.heartbeat();
-    this.services = new MembershipOperations(this);
+    this.operations = new MembershipOperations(this);
   }
 
-  private void bug(Throwable thrown) {
+  private void onInternalError(Throwable thrown) {
     LOG.log(Level.ERROR, "node %s".formatted(settings.node()), thrown);
-    if (membership != null) {
+    if (participant != null) {
       halt(HaltCode.BUG, thrown.toString());
     }
   }
@@ -87,45 +87,46 @@ final class MembershipStateMachine {
       return joined;
     }
     return CompletableFuture.completedFuture(
-        phase == Phase.OVER
+        phase == Phase.ENDED
             ? new JoinResult.Fault(
                 "node %d: this membership has ended (%s); create a new membership to join again"
                     .formatted(settings.node(), phaseText))
-            : new JoinResult.Already("node %d is already %s".formatted(settings.node(), word())));
+            : new JoinResult.Already(
+                "node %d is already %s".formatted(settings.node(), describePhase())));
   }
 
   private void startJoin(Duration timeout) {
-    joinLimit = timeout;
+    joinTimeout = timeout;
     joinTimer = loop.after(timeout, this::onJoinTimeout);
-    joining = new ClusterJoinProcedure(settings, ports, loop, lease, new LinkEvents());
-    loop.when(joining.entered(), this::entered);
-    loop.when(
-        joining.failed(),
+    joinProcedure = new ClusterJoinProcedure(settings, ports, loop, lease, new SessionListener());
+    loop.whenComplete(joinProcedure.entered(), this::onEnteredView);
+    loop.whenComplete(
+        joinProcedure.failed(),
         result -> {
-          if (joining.hasLostSession()) {
+          if (joinProcedure.hasLostSession()) {
             haltCode = Optional.of(HaltCode.SESSION_LOST);
           }
-          joinFailed(result);
+          failJoin(result);
         });
-    joining.start();
+    joinProcedure.start();
   }
 
   /** Fails the join because this node was removed from the view before the join completed. */
   private void abortJoin(HaltCode code, String text) {
     haltCode = Optional.of(code);
-    joinFailed(new JoinResult.Transient(text));
+    failJoin(new JoinResult.Transient(text));
   }
 
-  private void joinFailed(JoinResult result) {
+  private void failJoin(JoinResult result) {
     if (!joined.complete(result)) {
       return;
     }
     LOG.log(Level.WARNING, "{0}: {1}", result.status(), result.text());
     joinTimer.cancel();
-    if (membership != null && phase != Phase.OVER) {
-      vouchAfter(gate.hold(HoldCause.LEAVING));
+    if (participant != null && phase != Phase.ENDED) {
+      recordIoEndAfter(ioPause.pause(HoldCause.LEAVING));
     }
-    joining.stop();
+    joinProcedure.stop();
     terminate("did not join: " + result.text());
     ports.listener().joinFailed(result);
   }
@@ -135,36 +136,36 @@ final class MembershipStateMachine {
       return;
     }
     joinTimedOut = true;
-    if (membership != null) {
-      withdraw();
+    if (participant != null) {
+      withdrawJoin();
     } else {
-      joining.timeout(joinLimit);
+      joinProcedure.onTimeout(joinTimeout);
     }
   }
 
-  private void entered(ClusterJoinProcedure.Entered entered) {
+  private void onEnteredView(ClusterJoinProcedure.Entered entered) {
     heartbeat = entered.heartbeat();
-    membership = new MembershipProtocolParticipant(this, entered);
-    membership.start(entered.sent());
-    LOG.log(Level.INFO, "{0} is now a member of the cluster", membership.id());
+    participant = new MembershipProtocolParticipant(this, entered);
+    participant.start(entered.sentAt());
+    LOG.log(Level.INFO, "{0} is now a member of the cluster", participant.id());
     if (joinTimedOut) {
-      withdraw();
+      withdrawJoin();
     } else {
-      viewChanged(view());
+      onViewChanged(view());
     }
   }
 
-  private void withdraw() {
+  private void withdrawJoin() {
     JoinResult result =
         new JoinResult.Timeout(
             "node %d has not joined in %d ms; it waited for: %s"
-                .formatted(settings.node(), joinLimit.toMillis(), describeRegroupWait(view())));
+                .formatted(settings.node(), joinTimeout.toMillis(), describeRegroupWait(view())));
     if (isSuspended()) {
-      joinFailed(result);
+      failJoin(result);
     } else {
-      loop.when(services.leave(), _ -> joinFailed(result));
+      loop.whenComplete(operations.leave(), _ -> failJoin(result));
       // If I/O cannot be paused in time, the expiry of the lease stops it.
-      loop.after(settings.ioMargin(), () -> joinFailed(result));
+      loop.after(settings.ioMargin(), () -> failJoin(result));
     }
   }
 
@@ -173,7 +174,7 @@ final class MembershipStateMachine {
    * for.
    */
   private static String describeRegroupWait(ClusterView view) {
-    var missing = view.ids(m -> m.takesPart() && !m.hasPassed(view.stage()));
+    var missing = view.ids(m -> m.isParticipating() && !m.hasCompleted(view.stage()));
     return view.stage() == Stage.PUT_OFF
         ? "%s to be declared dead".formatted(missing)
         : "%s of epoch %d; not completed by %s".formatted(view.stage(), view.epoch(), missing);
@@ -181,41 +182,41 @@ final class MembershipStateMachine {
 
   // Events from the session
 
-  private final class LinkEvents implements MembershipSession.Events {
+  private final class SessionListener implements MembershipSession.Listener {
     @Override
-    public void viewChanged(ClusterView view) {
-      if (membership != null) {
-        MembershipStateMachine.this.viewChanged(view);
+    public void onViewChanged(ClusterView view) {
+      if (participant != null) {
+        MembershipStateMachine.this.onViewChanged(view);
       } else {
-        joining.progress();
+        joinProcedure.tryEnter();
       }
     }
 
     @Override
-    public void viewBroken(String why) {
-      if (membership != null) {
+    public void onRecordUnreadable(String why) {
+      if (participant != null) {
         halt(HaltCode.UNREADABLE, why);
       } else {
-        joining.fault(why);
+        joinProcedure.failPermanently(why);
       }
     }
 
     @Override
-    public void peersChanged() {
-      if (membership != null) {
-        membership.act(view());
+    public void onPeersChanged() {
+      if (participant != null) {
+        participant.removeDepartedMembers(view());
       } else {
-        joining.progress();
+        joinProcedure.tryEnter();
       }
     }
 
     @Override
-    public void session(SessionEvent event) {
-      MembershipStateMachine.this.session(event);
+    public void onSessionEvent(SessionEvent event) {
+      MembershipStateMachine.this.onSessionEvent(event);
     }
   }
 
-  private void session(SessionEvent event) {
+  private void onSessionEvent(SessionEvent event) {
     switch (event) {
       case SUSPENDED ->
           LOG.log(
@@ -227,13 +228,13 @@ final class MembershipStateMachine {
             Level.INFO,
             "node {0,number,#}: the ZooKeeper servers are responding again",
             settings.node());
-        if (membership != null) {
-          membership.reconnected();
+        if (participant != null) {
+          participant.onReconnected();
         }
       }
       case LOST -> {
-        if (membership == null) {
-          joining.sessionLost();
+        if (participant == null) {
+          joinProcedure.onSessionLost();
         } else if (phase == Phase.JOINING) {
           abortJoin(
               HaltCode.SESSION_LOST,
@@ -249,35 +250,35 @@ final class MembershipStateMachine {
 
   // Regroups
 
-  private void viewChanged(ClusterView view) {
-    if (phase == Phase.OVER) {
+  private void onViewChanged(ClusterView view) {
+    if (phase == Phase.ENDED) {
       return;
     }
-    Optional<MembershipViewEntry> me = view.member(membership.id());
-    if (me.isEmpty() || me.get().isOut()) {
+    Optional<MembershipViewEntry> me = view.member(participant.id());
+    if (me.isEmpty() || me.get().hasDeparted()) {
       if (phase != Phase.LEAVING) {
         halt(HaltCode.REMOVED, "epoch %d: %s".formatted(view.epoch(), view.cause()));
       }
     } else if (me.get().state() == MembershipViewEntry.State.QUIET) {
       haltWithRecordedCause(
           HaltCode.REMOVED, "the other nodes are continuing without this node: " + view.cause());
-    } else if (ClusterViewTransitionRules.lostByAll(view)
-        || ClusterViewTransitionRules.lostBy(view, membership.id())) {
+    } else if (ClusterViewTransitionRules.allLostArbitration(view)
+        || ClusterViewTransitionRules.hasLostArbitration(view, participant.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
-      membership.viewChanged(view);
-      if (view.stable()) {
+      participant.onViewChanged(view);
+      if (view.isStable()) {
         onRegroupComplete(view, me.get());
       }
     }
   }
 
-  void callbackFailed(Throwable failure) {
+  void onCallbackFailed(Throwable failure) {
     Throwable cause =
         failure instanceof CompletionException && failure.getCause() != null
             ? failure.getCause()
             : failure;
-    LOG.log(Level.ERROR, "%s: a membership callback failed".formatted(membership.id()), cause);
+    LOG.log(Level.ERROR, "%s: a membership callback failed".formatted(participant.id()), cause);
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
@@ -285,9 +286,9 @@ final class MembershipStateMachine {
     if (phase == Phase.JOINING && me.state() == MembershipViewEntry.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
-      LOG.log(Level.INFO, "{0} has joined, epoch {1,number,#}", membership.id(), view.epoch());
+      LOG.log(Level.INFO, "{0} has joined, epoch {1,number,#}", participant.id(), view.epoch());
       joined.complete(
-          new JoinResult.Joined(membership.id(), info(view), membership.sessionTimeout()));
+          new JoinResult.Joined(participant.id(), info(view), participant.sessionTimeout()));
     }
     wakeWaiters();
   }
@@ -301,7 +302,7 @@ final class MembershipStateMachine {
   // Termination
 
   /** Handles the ejection of this node by another member. */
-  void ejected(String why) {
+  void onEjected(String why) {
     if (phase == Phase.JOINING) {
       abortJoin(
           HaltCode.EJECTED,
@@ -315,37 +316,38 @@ final class MembershipStateMachine {
    * Ends this incarnation after it has lost its membership. This method reads the node's own
    * membership entry to determine whether the node was ejected.
    */
-  void haltWithRecordedCause(HaltCode code, String found) {
-    if (phase == Phase.OVER || membership == null) {
+  void haltWithRecordedCause(HaltCode code, String detail) {
+    if (phase == Phase.ENDED || participant == null) {
       return;
     }
     // The lease is no longer valid, whatever the cause.
     lease.end();
-    Incarnation self = membership.id();
-    loop.when(
-        membership.link().store().read(MembershipZnodes.node(self)),
+    Incarnation self = participant.id();
+    loop.whenComplete(
+        participant.session().store().read(MembershipZnodes.node(self)),
         (entry, failure) -> {
-          if (failure != null || phase == Phase.OVER) {
+          if (failure != null || phase == Phase.ENDED) {
             return;
           }
-          Optional<String> poison =
-              entry.flatMap(e -> PeerLivenessTracker.poison(MembershipZnodes.node(self), e));
-          if (poison.isPresent()) {
-            ejected(poison.get());
+          Optional<String> ejectionReason =
+              entry.flatMap(
+                  e -> PeerLivenessTracker.ejectionReason(MembershipZnodes.node(self), e));
+          if (ejectionReason.isPresent()) {
+            onEjected(ejectionReason.get());
           } else if (phase == Phase.JOINING) {
-            abortJoin(code, self + " could not remain in the view: " + found);
+            abortJoin(code, self + " could not remain in the view: " + detail);
           } else {
-            halt(code, found);
+            halt(code, detail);
           }
         });
   }
 
   /** Ends this incarnation and notifies the membership listener. */
   void halt(HaltCode code, String why) {
-    if (phase == Phase.OVER || phase == Phase.LEAVING || membership == null) {
+    if (phase == Phase.ENDED || phase == Phase.LEAVING || participant == null) {
       return;
     }
-    String text = "%s halts: %s (%s)".formatted(membership.id(), code.text(), why);
+    String text = "%s halts: %s (%s)".formatted(participant.id(), code.text(), why);
     if (phase == Phase.STOPPING) {
       // The node was already shutting down.
       terminate(text);
@@ -358,24 +360,24 @@ final class MembershipStateMachine {
     LOG.log(Level.ERROR, "{0}: {1}", code, text);
     haltCode = Optional.of(code);
     lease.end();
-    membership.stop();
-    phase = Phase.OVER;
+    participant.stop();
+    phase = Phase.ENDED;
     phaseText = text;
     wakeWaiters();
-    services.ended();
-    MembershipSession link = membership.link();
+    operations.onIncarnationEnded();
+    MembershipSession session = participant.session();
     CompletionStage<Void> ioEnded = notifyHalted(code, text);
-    vouchAfter(ioEnded);
+    recordIoEndAfter(ioEnded);
     runOnViewChange();
-    loop.then(
+    loop.whenCompleteOnLoop(
         ioEnded,
         (_, failure) -> {
           if (failure == null && code != HaltCode.SESSION_LOST) {
             // Wait for the I/O margin, because a disk may still execute a request that failed when
             // its path broke.
-            loop.after(settings.ioMargin(), () -> services.recordHaltAndClose(link));
+            loop.after(settings.ioMargin(), () -> operations.recordHaltAndClose(session));
           } else {
-            link.close();
+            session.close();
           }
         });
   }
@@ -386,10 +388,10 @@ final class MembershipStateMachine {
    * to confirm that its previous incarnation no longer writes. The record is made even if this
    * incarnation's event loop has already been closed.
    */
-  private void vouchAfter(CompletionStage<Void> ioEnded) {
+  private void recordIoEndAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
-        ports.past().ending(membership.id(), membership.link().store().sessionId());
-    var _ = ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));
+        ports.past().beginDrain(participant.id(), participant.session().store().sessionId());
+    var _ = ioEnded.thenAcceptBoth(participant.whenSettled(), (_, _) -> end.complete(null));
   }
 
   /**
@@ -400,7 +402,7 @@ final class MembershipStateMachine {
     try {
       return ports.listener().halted(code, text);
     } catch (RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "%s: the halt callback failed".formatted(membership.id()), e);
+      LOG.log(Level.ERROR, "%s: the halt callback failed".formatted(participant.id()), e);
       return CompletableFuture.failedFuture(e);
     }
   }
@@ -408,20 +410,20 @@ final class MembershipStateMachine {
   /** Ends this incarnation without a halt. */
   void terminate(String text) {
     lease.end();
-    phase = Phase.OVER;
+    phase = Phase.ENDED;
     phaseText = text;
-    if (membership != null) {
-      membership.stop();
-      membership.link().close();
+    if (participant != null) {
+      participant.stop();
+      participant.session().close();
     }
     wakeWaiters();
-    services.ended();
-    if (membership != null) {
+    operations.onIncarnationEnded();
+    if (participant != null) {
       runOnViewChange();
     }
-    if (joining != null && !joined.isDone() && !joinTimedOut) {
+    if (joinProcedure != null && !joined.isDone() && !joinTimedOut) {
       // The node was asked to leave before it had joined.
-      joinFailed(new JoinResult.Transient(text));
+      failJoin(new JoinResult.Transient(text));
     }
   }
 
@@ -445,14 +447,14 @@ final class MembershipStateMachine {
   }
 
   /** Returns the phase as text that completes a message such as "node 3 is joining". */
-  String word() {
+  String describePhase() {
     return switch (phase) {
       case NEW -> "new";
       case JOINING -> "joining";
       case MEMBER -> "up";
       case LEAVING -> "leaving";
       case STOPPING -> "stopping";
-      case OVER -> "over: " + phaseText;
+      case ENDED -> "over: " + phaseText;
     };
   }
 
@@ -462,17 +464,17 @@ final class MembershipStateMachine {
   }
 
   /** Returns why this incarnation ended, or empty if it has not ended. */
-  Optional<String> end() {
-    return phase == Phase.OVER ? Optional.of(phaseText) : Optional.empty();
+  Optional<String> endReason() {
+    return phase == Phase.ENDED ? Optional.of(phaseText) : Optional.empty();
   }
 
   Optional<Incarnation> self() {
-    return Optional.ofNullable(membership).map(MembershipProtocolParticipant::id);
+    return Optional.ofNullable(participant).map(MembershipProtocolParticipant::id);
   }
 
   /** Returns the session. May be called only after this node has entered the view. */
-  MembershipSession link() {
-    return membership.link();
+  MembershipSession session() {
+    return participant.session();
   }
 
   FailStopEventLoop loop() {
@@ -487,8 +489,8 @@ final class MembershipStateMachine {
     return ports;
   }
 
-  MembershipOperations services() {
-    return services;
+  MembershipOperations operations() {
+    return operations;
   }
 
   /** Returns the lease. May be called from any thread. */
@@ -497,53 +499,53 @@ final class MembershipStateMachine {
   }
 
   /** Returns this node's membership in the view. May be called from any thread. */
-  MembershipProtocolParticipant membership() {
-    Invariant.check(membership != null, "node %d is not in the view yet", settings.node());
-    return membership;
+  MembershipProtocolParticipant participant() {
+    Invariant.check(participant != null, "node %d is not in the view yet", settings.node());
+    return participant;
   }
 
   void onViewChange(Runnable task) {
-    onViewChange.add(task);
+    viewChangeTasks.add(task);
   }
 
   void runOnViewChange() {
-    List.copyOf(onViewChange).forEach(Runnable::run);
+    List.copyOf(viewChangeTasks).forEach(Runnable::run);
   }
 
-  IoPauseTracker gate() {
-    return gate;
+  IoPauseTracker ioPause() {
+    return ioPause;
   }
 
   /** Returns the operation counts of the session, which are zero before there is a session. */
   StoreCounts storeCounts() {
-    return membership == null ? StoreCounts.NONE : membership.link().store().counts();
+    return participant == null ? StoreCounts.NONE : participant.session().store().counts();
   }
 
   /** Returns how many of the session's commits were lease renewals. */
-  long renewals() {
-    return membership == null ? 0 : membership.renewals();
+  long renewalCount() {
+    return participant == null ? 0 : participant.renewalCount();
   }
 
   boolean isSuspended() {
-    return (membership == null
-            ? Optional.ofNullable(joining).flatMap(ClusterJoinProcedure::link)
-            : Optional.of(membership.link()))
+    return (participant == null
+            ? Optional.ofNullable(joinProcedure).flatMap(ClusterJoinProcedure::session)
+            : Optional.of(participant.session()))
         .map(MembershipSession::isSuspended)
         .orElse(false);
   }
 
-  Optional<String> waitingToEnter() {
-    return membership == null
-        ? Optional.ofNullable(joining).map(ClusterJoinProcedure::waiting)
+  Optional<String> describeJoinWait() {
+    return participant == null
+        ? Optional.ofNullable(joinProcedure).map(ClusterJoinProcedure::waitingFor)
         : Optional.empty();
   }
 
   Duration sessionTimeout() {
-    return membership == null ? Duration.ZERO : membership.sessionTimeout();
+    return participant == null ? Duration.ZERO : participant.sessionTimeout();
   }
 
   ClusterView view() {
-    return membership == null ? ClusterView.EMPTY : membership.link().view().view();
+    return participant == null ? ClusterView.EMPTY : participant.session().viewStore().view();
   }
 
   ClusterInfo info(ClusterView view) {
@@ -561,7 +563,7 @@ final class MembershipStateMachine {
    * this incarnation ends first.
    */
   void whenStable(Runnable task) {
-    if (phase == Phase.OVER || view().stable()) {
+    if (phase == Phase.ENDED || view().isStable()) {
       task.run();
     } else {
       waiters.add(task);
@@ -569,36 +571,38 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Returns a future that completes when this node has seen all earlier cluster changes; see {@link MembershipSession#catchUp}. If the ZooKeeper servers are not responding, the
-   * returned future completes immediately instead.
+   * Returns a future that completes when this node has seen all earlier cluster changes; see {@link
+   * MembershipSession#catchUp}. If the ZooKeeper servers are not responding, the returned future
+   * completes immediately instead.
    */
   CompletableFuture<Void> catchUp() {
     return phase == Phase.MEMBER && !isSuspended()
-        ? membership.link().catchUp()
+        ? participant.session().catchUp()
         : CompletableFuture.completedFuture(null);
   }
 
   /** Changes the view, on the condition that this node is still a member. */
-  CompletableFuture<Outcome<Long>> change(UnaryOperator<ClusterView> change) {
-    return attempt(now -> {
+  CompletableFuture<Outcome<Long>> changeView(UnaryOperator<ClusterView> change) {
+    return attemptViewChange(now -> {
       ClusterView next = change.apply(now);
       return new Attempt<>(next, next.epoch());
     });
   }
 
-  <R> CompletableFuture<Outcome<R>> attempt(Function<ClusterView, Attempt<R>> change) {
-    StoreOp.Check standing = membership.check();
-    return membership
-        .link()
-        .view()
+  <R> CompletableFuture<Outcome<R>> attemptViewChange(Function<ClusterView, Attempt<R>> change) {
+    StoreOp.Check membershipCheck = participant.check();
+    return participant
+        .session()
+        .viewStore()
         .change(now -> {
           Attempt<R> attempt = change.apply(now);
-          List<StoreOp> guards = new ArrayList<>(List.of(standing));
+          List<StoreOp> guards = new ArrayList<>(List.of(membershipCheck));
           guards.addAll(attempt.guards());
           return new Attempt<>(attempt.next(), guards, attempt.answer());
         })
         .thenApply(outcome -> {
-          if (outcome instanceof Outcome.Refused<R>(StoreOp guard) && guard.equals(standing)) {
+          if (outcome instanceof Outcome.Refused<R>(StoreOp guard)
+              && guard.equals(membershipCheck)) {
             haltWithRecordedCause(HaltCode.REMOVED, "this node can no longer change the view");
           }
           return outcome;
@@ -609,13 +613,13 @@ final class MembershipStateMachine {
   void close() {
     lease.end();
     if (phase == Phase.JOINING) {
-      joinFailed(new JoinResult.Transient("node " + settings.node() + " was closed"));
-    } else if (phase != Phase.OVER) {
+      failJoin(new JoinResult.Transient("node " + settings.node() + " was closed"));
+    } else if (phase != Phase.ENDED) {
       terminate("closed");
-    } else if (membership != null) {
+    } else if (participant != null) {
       // The node has halted and may be about to report that its I/O has ended. If the I/O hangs,
       // the node is treated as dead.
-      loop.after(settings.ioMargin().multipliedBy(2), membership.link()::close);
+      loop.after(settings.ioMargin().multipliedBy(2), participant.session()::close);
     }
   }
 }

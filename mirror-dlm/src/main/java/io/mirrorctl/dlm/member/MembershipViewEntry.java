@@ -9,23 +9,24 @@ import java.util.Optional;
  *
  * @param session the ID of the store session, by which a member recognizes its own entry
  * @param timeoutMillis the session timeout that the servers granted when the member joined
- * @param passed the last stage of the regroup that the member has completed
- * @param vouched whether an operator, a fence agent or the node's next incarnation has confirmed that the member can no longer write
+ * @param completedStage the last stage of the regroup that the member has completed
+ * @param fenceConfirmed whether an operator, a fence agent or the node's next incarnation has
+ *     confirmed that the member can no longer write
  */
 record MembershipViewEntry(
     Incarnation id,
     State state,
     long session,
     long timeoutMillis,
-    Optional<Stage> passed,
+    Optional<Stage> completedStage,
     Vote vote,
-    boolean vouched) {
+    boolean fenceConfirmed) {
 
   /** The state of a member with respect to regroups. */
   enum State {
     /**
-     * The member is joining. It takes part in the current regroup, and enters the state
-     * {@link #UP} when that regroup has finished.
+     * The member is joining. It takes part in the current regroup, and enters the state {@link #UP}
+     * when that regroup has finished.
      */
     JOINING,
     /** The member takes part in regroups. */
@@ -36,8 +37,9 @@ record MembershipViewEntry(
      */
     STOPPING,
     /**
-     * The member confirmed that its I/O was paused and then became unreachable, so it cannot resume I/O. The other nodes agree on a new view (regroup) without waiting for this
-     * member. The member remains in the view until it is declared dead.
+     * The member confirmed that its I/O was paused and then became unreachable, so it cannot resume
+     * I/O. The other nodes agree on a new view (regroup) without waiting for this member. The
+     * member remains in the view until it is declared dead.
      */
     QUIET,
     /**
@@ -51,7 +53,7 @@ record MembershipViewEntry(
      */
     HALTED;
 
-    String word() {
+    String displayName() {
       return name().toLowerCase(Locale.ROOT);
     }
   }
@@ -81,41 +83,42 @@ record MembershipViewEntry(
   }
 
   /** Returns whether the stages of a regroup wait for this member. */
-  boolean takesPart() {
+  boolean isParticipating() {
     return state == State.JOINING || state == State.UP;
   }
 
   /** Returns whether this member has announced that it has left or halted. */
-  boolean isOut() {
+  boolean hasDeparted() {
     return state == State.LEFT || state == State.HALTED;
   }
 
-  boolean hasPassed(Stage stage) {
-    return passed.isPresent() && passed.get().covers(stage);
+  boolean hasCompleted(Stage stage) {
+    return completedStage.isPresent() && completedStage.get().isAtLeast(stage);
   }
 
-  MembershipViewEntry at(State other) {
-    return new MembershipViewEntry(id, other, session, timeoutMillis, passed, vote, vouched);
+  MembershipViewEntry withState(State other) {
+    return new MembershipViewEntry(
+        id, other, session, timeoutMillis, completedStage, vote, fenceConfirmed);
   }
 
-  MembershipViewEntry past(Stage stage, Vote said) {
+  MembershipViewEntry withStageCompleted(Stage stage, Vote newVote) {
     return new MembershipViewEntry(
         id,
         state,
         session,
         timeoutMillis,
         Optional.of(stage),
-        said == Vote.NONE ? vote : said,
-        vouched);
+        newVote == Vote.NONE ? vote : newVote,
+        fenceConfirmed);
   }
 
   /** Returns a copy whose stage and vote are reset for the start of a regroup. */
   MembershipViewEntry resetForRegroup() {
     return new MembershipViewEntry(
-        id, state, session, timeoutMillis, Optional.empty(), Vote.NONE, vouched);
+        id, state, session, timeoutMillis, Optional.empty(), Vote.NONE, fenceConfirmed);
   }
 
   MembershipViewEntry withFenceConfirmed() {
-    return new MembershipViewEntry(id, state, session, timeoutMillis, passed, vote, true);
+    return new MembershipViewEntry(id, state, session, timeoutMillis, completedStage, vote, true);
   }
 }

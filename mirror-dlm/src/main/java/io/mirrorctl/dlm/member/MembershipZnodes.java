@@ -12,7 +12,7 @@ final class MembershipZnodes {
   static final String LEASES = CLUSTER + "/leases";
   static final String FENCING = CLUSTER + "/fencing";
 
-  private static final String AWARE = "aware-";
+  private static final String CAPABILITY_PREFIX = "aware-";
 
   private MembershipZnodes() {}
 
@@ -23,8 +23,8 @@ final class MembershipZnodes {
    * another name. The marker disappears when the incarnation's session ends. Nodes that run the
    * first release do not create the marker.
    */
-  static String aware(Incarnation id) {
-    return CLUSTER + "/" + AWARE + name(id);
+  static String capabilityMarker(Incarnation id) {
+    return CLUSTER + "/" + CAPABILITY_PREFIX + name(id);
   }
 
   static String node(Incarnation id) {
@@ -43,7 +43,7 @@ final class MembershipZnodes {
    * Returns the incarnation that owns the entry at {@code path}, or empty if the path is not an
    * incarnation's entry under {@code parent}.
    */
-  static Optional<Incarnation> below(String parent, String path) {
+  static Optional<Incarnation> parseIncarnation(String parent, String path) {
     if (!path.startsWith(parent + "/")) {
       return Optional.empty();
     }

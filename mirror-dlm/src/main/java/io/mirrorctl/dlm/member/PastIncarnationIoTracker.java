@@ -6,9 +6,9 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Tracks whether a node's earlier incarnations in this process still have I/O in flight. The node uses the tracker to confirm that an earlier
- * incarnation no longer writes, so that no fence agent is needed. The tracker outlives
- * incarnations, but not the process.
+ * Tracks whether a node's earlier incarnations in this process still have I/O in flight. The node
+ * uses the tracker to confirm that an earlier incarnation no longer writes, so that no fence agent
+ * is needed. The tracker outlives incarnations, but not the process.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -21,7 +21,7 @@ public final class PastIncarnationIoTracker {
    */
   private record IncarnationKey(Incarnation id, long session) {}
 
-  private final Map<IncarnationKey, CompletableFuture<Void>> ends =
+  private final Map<IncarnationKey, CompletableFuture<Void>> ioCompletions =
       new LinkedHashMap<>() {
         private static final long serialVersionUID = 1;
 
@@ -37,15 +37,17 @@ public final class PastIncarnationIoTracker {
    *
    * @return a future that the caller must complete when the incarnation has no more I/O in flight
    */
-  synchronized CompletableFuture<Void> ending(Incarnation id, long session) {
-    return ends.computeIfAbsent(new IncarnationKey(id, session), _ -> new CompletableFuture<>());
+  synchronized CompletableFuture<Void> beginDrain(Incarnation id, long session) {
+    return ioCompletions.computeIfAbsent(
+        new IncarnationKey(id, session), _ -> new CompletableFuture<>());
   }
 
   /**
    * Returns a future that completes when the cluster member has no more I/O in flight. Returns
    * empty unless the member is an earlier incarnation that ran in this process.
    */
-  synchronized Optional<CompletableFuture<Void>> end(MembershipViewEntry member) {
-    return Optional.ofNullable(ends.get(new IncarnationKey(member.id(), member.session())));
+  synchronized Optional<CompletableFuture<Void>> whenDrained(MembershipViewEntry member) {
+    return Optional.ofNullable(
+        ioCompletions.get(new IncarnationKey(member.id(), member.session())));
   }
 }

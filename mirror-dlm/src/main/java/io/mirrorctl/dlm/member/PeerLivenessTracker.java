@@ -14,7 +14,9 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A tracker of the members' liveness as seen by this node. It records when each member last renewed its lease, and which members can no longer do so because they have lost their session or were ejected.
+ * A tracker of the members' liveness as seen by this node. It records when each member last renewed
+ * its lease, and which members can no longer do so because they have lost their session or were
+ * ejected.
  *
  * <p>This node sees a lease renewal only after the member has sent it, so it never overestimates
  * the age of a lease. While this node is connected to ZooKeeper, it sees every renewal; it can miss
@@ -29,7 +31,7 @@ import java.util.stream.Collectors;
  */
 final class PeerLivenessTracker {
   private static final class PeerState {
-    private long seenNanos;
+    private long lastRenewalNanos;
 
     /**
      * The longest interval between lease renewals that counts as normal. The interval is unlimited
@@ -37,125 +39,125 @@ final class PeerLivenessTracker {
      */
     private long maxSilenceNanos = Long.MAX_VALUE;
 
-    private Optional<Long> missedNanos = Optional.empty();
-    private Optional<Long> awayNanos = Optional.empty();
+    private Optional<Long> lateRenewalNanos = Optional.empty();
+    private Optional<Long> unableToRenewNanos = Optional.empty();
     private int renewals;
     private boolean readRequested;
-    private boolean gone;
-    private Optional<String> poison = Optional.empty();
+    private boolean sessionEnded;
+    private Optional<String> ejectionReason = Optional.empty();
     private Optional<MemberRecord> record = Optional.empty();
   }
 
   private final Store store;
   private final FailStopEventLoop loop;
   private final Ticker ticker;
-  private final Runnable changed;
+  private final Runnable onPeersChanged;
   private final LeaseVersionTracker versions;
-  private final Map<Incarnation, PeerState> tracks = new HashMap<>();
+  private final Map<Incarnation, PeerState> peers = new HashMap<>();
 
   /**
    * Creates a tracker that knows no members yet.
    *
-   * @param changed called when a node is found to be alive or unable to renew its lease, or when
-   *     its record has been read
+   * @param onPeersChanged called when a node is found to be alive or unable to renew its lease, or
+   *     when its record has been read
    */
-  PeerLivenessTracker(Store store, FailStopEventLoop loop, Ticker ticker, Runnable changed) {
+  PeerLivenessTracker(Store store, FailStopEventLoop loop, Ticker ticker, Runnable onPeersChanged) {
     this.store = store;
     this.loop = loop;
     this.ticker = ticker;
-    this.changed = changed;
-    this.versions = new LeaseVersionTracker(store, loop, ticker, changed);
+    this.onPeersChanged = onPeersChanged;
+    this.versions = new LeaseVersionTracker(store, loop, ticker, onPeersChanged);
   }
 
   /** Starts tracking the members of the given view. */
-  void follow(ClusterView view) {
-    tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
-    tracks.values().forEach(track -> track.maxSilenceNanos = Long.MAX_VALUE);
+  void trackMembers(ClusterView view) {
+    peers.entrySet().removeIf(e -> e.getValue().sessionEnded && view.member(e.getKey()).isEmpty());
+    peers.values().forEach(peer -> peer.maxSilenceNanos = Long.MAX_VALUE);
     for (MembershipViewEntry member : view.members()) {
-      if (member.takesPart()) {
-        track(member.id()).maxSilenceNanos =
+      if (member.isParticipating()) {
+        stateOf(member.id()).maxSilenceNanos =
             Duration.ofMillis(member.timeoutMillis()).dividedBy(2).toNanos();
       }
     }
     for (Incarnation id : view.active()) {
-      if (!track(id).readRequested) {
+      if (!stateOf(id).readRequested) {
         readMemberEntry(id);
       }
     }
-    versions.retain(tracks.keySet());
+    versions.retain(peers.keySet());
   }
 
   /**
    * Discards all observations after a reconnection, because this node missed every change that
    * happened during the disconnection.
    */
-  void reconnected(ClusterView view) {
-    tracks.clear();
-    versions.reconnected();
-    follow(view);
+  void onReconnected(ClusterView view) {
+    peers.clear();
+    versions.onReconnected();
+    trackMembers(view);
   }
 
   void onChange(StoreChangeEvent change) {
-    MembershipZnodes.below(MembershipZnodes.LEASES, change.path())
+    MembershipZnodes.parseIncarnation(MembershipZnodes.LEASES, change.path())
         .ifPresent(id -> onLeaseChange(id, change.kind()));
-    MembershipZnodes.below(MembershipZnodes.NODES, change.path())
+    MembershipZnodes.parseIncarnation(MembershipZnodes.NODES, change.path())
         .ifPresent(id -> onNodeChange(id, change.kind()));
   }
 
   private void onLeaseChange(Incarnation id, StoreChangeEvent.Kind kind) {
-    PeerState track = track(id);
+    PeerState peer = stateOf(id);
     switch (kind) {
-      case CREATED -> track.seenNanos = ticker.read();
+      case CREATED -> peer.lastRenewalNanos = ticker.read();
       case CHANGED -> {
         long now = ticker.read();
-        if (now - track.seenNanos > track.maxSilenceNanos) {
-          track.missedNanos = Optional.of(now);
+        if (now - peer.lastRenewalNanos > peer.maxSilenceNanos) {
+          peer.lateRenewalNanos = Optional.of(now);
         }
-        track.seenNanos = now;
-        versions.renewed(id);
-        if (track.renewals++ == 0) {
-          changed.run();
+        peer.lastRenewalNanos = now;
+        versions.onRenewed(id);
+        if (peer.renewals++ == 0) {
+          onPeersChanged.run();
         }
       }
-      case DELETED -> markSessionEnded(track);
+      case DELETED -> markSessionEnded(peer);
     }
   }
 
   private void onNodeChange(Incarnation id, StoreChangeEvent.Kind kind) {
     switch (kind) {
       case CREATED, CHANGED -> readMemberEntry(id);
-      case DELETED -> markSessionEnded(track(id));
+      case DELETED -> markSessionEnded(stateOf(id));
     }
   }
 
-  private PeerState track(Incarnation id) {
-    return tracks.computeIfAbsent(
+  private PeerState stateOf(Incarnation id) {
+    return peers.computeIfAbsent(
         id,
         _ -> {
-          PeerState track = new PeerState();
-          track.seenNanos = ticker.read();
-          return track;
+          PeerState peer = new PeerState();
+          peer.lastRenewalNanos = ticker.read();
+          return peer;
         });
   }
 
-  private void markSessionEnded(PeerState track) {
-    if (!track.gone) {
-      track.gone = true;
-      markUnableToRenew(track);
-      changed.run();
+  private void markSessionEnded(PeerState peer) {
+    if (!peer.sessionEnded) {
+      peer.sessionEnded = true;
+      markUnableToRenew(peer);
+      onPeersChanged.run();
     }
   }
 
-  private void markUnableToRenew(PeerState track) {
-    track.awayNanos = track.awayNanos.or(() -> Optional.of(ticker.read()));
+  private void markUnableToRenew(PeerState peer) {
+    peer.unableToRenewNanos = peer.unableToRenewNanos.or(() -> Optional.of(ticker.read()));
   }
 
   private void readMemberEntry(Incarnation id) {
-    if (!track(id).readRequested) {
+    if (!stateOf(id).readRequested) {
       versions.read(id);
     }
-    track(id).readRequested = true;
-    loop.when(
+    stateOf(id).readRequested = true;
+    loop.whenComplete(
         store.read(MembershipZnodes.node(id)),
         (entry, failure) -> {
           if (failure == null) {
@@ -165,20 +167,20 @@ final class PeerLivenessTracker {
   }
 
   private void onMemberEntryRead(Incarnation id, Optional<StoreEntry> entry) {
-    PeerState track = track(id);
+    PeerState peer = stateOf(id);
     if (entry.isEmpty()) {
-      markSessionEnded(track);
+      markSessionEnded(peer);
       return;
     }
-    boolean first = track.record.isEmpty();
-    track.record = record(MembershipZnodes.node(id), entry.get());
-    Optional<String> poison = poison(MembershipZnodes.node(id), entry.get());
-    if (poison.isPresent() && track.poison.isEmpty()) {
-      track.poison = poison;
-      markUnableToRenew(track);
-      changed.run();
-    } else if (first && track.record.isPresent()) {
-      changed.run();
+    boolean first = peer.record.isEmpty();
+    peer.record = record(MembershipZnodes.node(id), entry.get());
+    Optional<String> ejectionReason = ejectionReason(MembershipZnodes.node(id), entry.get());
+    if (ejectionReason.isPresent() && peer.ejectionReason.isEmpty()) {
+      peer.ejectionReason = ejectionReason;
+      markUnableToRenew(peer);
+      onPeersChanged.run();
+    } else if (first && peer.record.isPresent()) {
+      onPeersChanged.run();
     }
   }
 
@@ -194,13 +196,13 @@ final class PeerLivenessTracker {
    * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the
    * entry has been modified and cannot be decoded, its owner counts as ejected.
    */
-  static Optional<String> poison(String path, StoreEntry entry) {
+  static Optional<String> ejectionReason(String path, StoreEntry entry) {
     if (entry.version() == 0) {
       return Optional.empty();
     }
     try {
       return Optional.of(
-          MemberRecord.decode(path, entry.data()).poison().orElse("its entry was changed"));
+          MemberRecord.decode(path, entry.data()).ejectionReason().orElse("its entry was changed"));
     } catch (UnreadableRecordException e) {
       return Optional.of(e.getMessage());
     }
@@ -208,8 +210,8 @@ final class PeerLivenessTracker {
 
   /** Returns whether the member can no longer renew its lease. */
   boolean isUnableToRenew(Incarnation id) {
-    PeerState track = tracks.get(id);
-    return track != null && (track.gone || track.poison.isPresent());
+    PeerState peer = peers.get(id);
+    return peer != null && (peer.sessionEnded || peer.ejectionReason.isPresent());
   }
 
   /**
@@ -217,46 +219,51 @@ final class PeerLivenessTracker {
    * Anything that this node noticed before its last reconnection is ignored.
    */
   Duration sinceUnableToRenew(Incarnation id) {
-    return Optional.ofNullable(tracks.get(id))
-        .flatMap(track -> track.awayNanos)
-        .map(away -> Duration.ofNanos(ticker.read() - away))
+    return Optional.ofNullable(peers.get(id))
+        .flatMap(peer -> peer.unableToRenewNanos)
+        .map(since -> Duration.ofNanos(ticker.read() - since))
         .orElse(Duration.ZERO);
   }
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
    * nodes. An outage is assumed if a second node, possibly this one, has missed lease renewals
-   * since the member last renewed its lease. An outage is also assumed if this node has seen no renewal from the member since joining or reconnecting.
+   * since the member last renewed its lease. An outage is also assumed if this node has seen no
+   * renewal from the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
-    PeerState dead = tracks.get(id);
+    PeerState dead = peers.get(id);
     if (dead == null || dead.renewals == 0) {
       return true;
     }
     long now = ticker.read();
-    return tracks.values().stream()
+    return peers.values().stream()
         .filter(other -> other != dead)
-        .filter(other -> other.awayNanos.filter(away -> away - dead.seenNanos < 0).isEmpty())
+        .filter(other ->
+            other.unableToRenewNanos.filter(since -> since - dead.lastRenewalNanos < 0).isEmpty())
         .anyMatch(other ->
-            now - other.seenNanos > other.maxSilenceNanos
-                || other.missedNanos.filter(missed -> missed - dead.seenNanos > 0).isPresent());
+            now - other.lastRenewalNanos > other.maxSilenceNanos
+                || other
+                    .lateRenewalNanos
+                    .filter(missed -> missed - dead.lastRenewalNanos > 0)
+                    .isPresent());
   }
 
   /** Returns the members that can still renew their leases, as far as this node knows. */
-  Set<Incarnation> living() {
-    return tracks.keySet().stream()
+  Set<Incarnation> liveMembers() {
+    return peers.keySet().stream()
         .filter(id -> !isUnableToRenew(id))
         .collect(Collectors.toUnmodifiableSet());
   }
 
   /** Returns whether the member's session has ended. */
   boolean hasSessionEnded(Incarnation id) {
-    PeerState track = tracks.get(id);
-    return track != null && track.gone;
+    PeerState peer = peers.get(id);
+    return peer != null && peer.sessionEnded;
   }
 
-  Optional<String> poison(Incarnation id) {
-    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.poison);
+  Optional<String> ejectionReason(Incarnation id) {
+    return Optional.ofNullable(peers.get(id)).flatMap(peer -> peer.ejectionReason);
   }
 
   /**
@@ -264,15 +271,15 @@ final class PeerLivenessTracker {
    * read yet.
    */
   Optional<MemberRecord> record(Incarnation id) {
-    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.record);
+    return Optional.ofNullable(peers.get(id)).flatMap(peer -> peer.record);
   }
 
   /**
    * Returns whether this node has seen the member renew its lease during the current connection.
    */
   boolean hasRenewed(Incarnation id) {
-    PeerState track = tracks.get(id);
-    return track != null && track.renewals > 0;
+    PeerState peer = peers.get(id);
+    return peer != null && peer.renewals > 0;
   }
 
   /**
@@ -296,7 +303,7 @@ final class PeerLivenessTracker {
    * negative if the member has renewed its lease after the given time.
    */
   Duration sinceRenewal(Incarnation id, long nanos) {
-    PeerState track = tracks.get(id);
-    return track == null ? Duration.ZERO : Duration.ofNanos(nanos - track.seenNanos);
+    PeerState peer = peers.get(id);
+    return peer == null ? Duration.ZERO : Duration.ofNanos(nanos - peer.lastRenewalNanos);
   }
 }

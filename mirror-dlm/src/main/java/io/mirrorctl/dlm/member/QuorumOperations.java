@@ -29,23 +29,31 @@ final class QuorumOperations {
         () -> {
           ClusterView view = member.view();
           return CompletableFuture.completedFuture(
-              view.stable() || view.winner().isPresent()
+              view.isStable() || view.winner().isPresent()
                   ? new QuorumResult.Chosen(view.arbitrationWinner(), view.epoch())
                   : undecided(view));
         });
   }
 
-  CompletableFuture<QuorumResult> set(int node, Wait wait) {
-    ClusterView asked = member.view();
+  CompletableFuture<QuorumResult> setOwner(int node, Wait wait) {
+    ClusterView viewAtRequest = member.view();
     return afterRegroup(
-        wait, () -> apply(now -> set(now, node, asked), () -> set(node, wait), wait));
+        wait,
+        () ->
+            apply(
+                current -> setOwner(current, node, viewAtRequest),
+                () -> setOwner(node, wait),
+                wait));
   }
 
-  CompletableFuture<QuorumResult> giveUp(Wait wait) {
+  CompletableFuture<QuorumResult> releaseOwnership(Wait wait) {
     // The response to the commit may be lost. The next attempt then finds that the change has
     // already been made.
     var tried = new AtomicBoolean();
-    return afterRegroup(wait, () -> apply(now -> giveUp(now, tried), () -> giveUp(wait), wait));
+    return afterRegroup(
+        wait,
+        () ->
+            apply(current -> releaseOwnership(current, tried), () -> releaseOwnership(wait), wait));
   }
 
   /**
@@ -53,16 +61,17 @@ final class QuorumOperations {
    * has finished.
    */
   private CompletableFuture<QuorumResult> afterRegroup(
-      Wait wait, Supplier<CompletableFuture<QuorumResult>> question) {
+      Wait wait, Supplier<CompletableFuture<QuorumResult>> operation) {
     Optional<QuorumResult> refusal = refusal();
     if (refusal.isPresent()) {
       return CompletableFuture.completedFuture(refusal.get());
     }
-    if (wait == Wait.NO || member.view().stable()) {
-      return question.get();
+    if (wait == Wait.NO || member.view().isStable()) {
+      return operation.get();
     }
     var result = new CompletableFuture<QuorumResult>();
-    member.whenStable(() -> member.loop().when(afterRegroup(wait, question), result::complete));
+    member.whenStable(
+        () -> member.loop().whenComplete(afterRegroup(wait, operation), result::complete));
     return result;
   }
 
@@ -71,22 +80,23 @@ final class QuorumOperations {
       return Optional.of(
           new QuorumResult.NotMember(
               "node %d is not a member of the cluster: %s"
-                  .formatted(member.settings().node(), member.word())));
+                  .formatted(member.settings().node(), member.describePhase())));
     }
     if (member.isSuspended()) {
       return Optional.of(
           new QuorumResult.Transient(
-              "node %d: the ZooKeeper servers are not responding".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers are not responding"
+                  .formatted(member.settings().node())));
     }
     return Optional.empty();
   }
 
   private CompletableFuture<QuorumResult> apply(
       Function<ClusterView, Attempt<Optional<QuorumResult>>> change,
-      Supplier<CompletableFuture<QuorumResult>> again,
+      Supplier<CompletableFuture<QuorumResult>> retry,
       Wait wait) {
     return member
-        .attempt(change)
+        .attemptViewChange(change)
         .thenCompose(outcome -> {
           if (outcome instanceof Outcome.Done<Optional<QuorumResult>>(var answer)) {
             if (answer.isPresent()) {
@@ -94,7 +104,7 @@ final class QuorumOperations {
             }
             // A regroup has started in the meantime.
             return wait == Wait.FOR_REGROUP
-                ? again.get()
+                ? retry.get()
                 : CompletableFuture.completedFuture(undecided(member.view()));
           }
           return CompletableFuture.completedFuture(
@@ -116,61 +126,67 @@ final class QuorumOperations {
                     .orElse("it has not chosen a winner yet")));
   }
 
-  private static Attempt<Optional<QuorumResult>> answer(ClusterView now, QuorumResult answer) {
-    return new Attempt<>(now, Optional.of(answer));
+  private static Attempt<Optional<QuorumResult>> answer(ClusterView current, QuorumResult answer) {
+    return new Attempt<>(current, Optional.of(answer));
   }
 
-  private Attempt<Optional<QuorumResult>> set(ClusterView now, int node, ClusterView asked) {
-    if (!now.stable()) {
-      return new Attempt<>(now, Optional.empty());
+  private Attempt<Optional<QuorumResult>> setOwner(
+      ClusterView current, int node, ClusterView viewAtRequest) {
+    if (!current.isStable()) {
+      return new Attempt<>(current, Optional.empty());
     }
     Optional<MembershipViewEntry> target =
-        now.node(node).filter(m -> m.state() == MembershipViewEntry.State.UP);
+        current.node(node).filter(m -> m.state() == MembershipViewEntry.State.UP);
     if (target.isEmpty()) {
       return answer(
-          now, new QuorumResult.NotMember("node %d is not an active member".formatted(node)));
+          current, new QuorumResult.NotMember("node %d is not an active member".formatted(node)));
     }
     Optional<Incarnation> wanted = Optional.of(target.get().id());
-    if (now.owner().equals(wanted)) {
-      return answer(now, new QuorumResult.Chosen(wanted, now.epoch()));
+    if (current.owner().equals(wanted)) {
+      return answer(current, new QuorumResult.Chosen(wanted, current.epoch()));
     }
-    boolean regroupBetween = asked.epoch() != now.epoch() || !asked.stable();
-    Optional<Incarnation> winner = regroupBetween ? now.arbitrationWinner() : Optional.empty();
+    boolean regroupBetween = viewAtRequest.epoch() != current.epoch() || !viewAtRequest.isStable();
+    Optional<Incarnation> winner = regroupBetween ? current.arbitrationWinner() : Optional.empty();
     if (winner.isPresent() && !winner.equals(wanted)) {
       return answer(
-          now,
+          current,
           new QuorumResult.Otherwise(
-              winner, "%s won the arbitration of epoch %d".formatted(winner.get(), now.epoch())));
+              winner,
+              "%s won the arbitration of epoch %d".formatted(winner.get(), current.epoch())));
     }
-    if (now.owner().isPresent() && !now.owner().equals(member.self()) && winner.isEmpty()) {
+    if (current.owner().isPresent() && !current.owner().equals(member.self()) && winner.isEmpty()) {
       return answer(
-          now,
+          current,
           new QuorumResult.Otherwise(
-              now.owner(), "%s owns the quorum and can transfer it".formatted(now.owner().get())));
+              current.owner(),
+              "%s owns the quorum and can transfer it".formatted(current.owner().get())));
     }
     return new Attempt<>(
-        now.ownedBy(wanted), Optional.of(new QuorumResult.Chosen(wanted, now.epoch())));
+        current.withQuorumOwner(wanted),
+        Optional.of(new QuorumResult.Chosen(wanted, current.epoch())));
   }
 
-  private Attempt<Optional<QuorumResult>> giveUp(ClusterView now, AtomicBoolean tried) {
-    if (tried.get() && !now.owner().equals(member.self())) {
-      return answer(now, new QuorumResult.Chosen(Optional.empty(), now.epoch()));
+  private Attempt<Optional<QuorumResult>> releaseOwnership(
+      ClusterView current, AtomicBoolean tried) {
+    if (tried.get() && !current.owner().equals(member.self())) {
+      return answer(current, new QuorumResult.Chosen(Optional.empty(), current.epoch()));
     }
-    if (!now.stable()) {
-      return new Attempt<>(now, Optional.empty());
+    if (!current.isStable()) {
+      return new Attempt<>(current, Optional.empty());
     }
-    if (!now.owner().equals(member.self())) {
+    if (!current.owner().equals(member.self())) {
       return answer(
-          now,
+          current,
           new QuorumResult.Otherwise(
-              now.owner(),
-              now.owner()
+              current.owner(),
+              current
+                  .owner()
                   .map(owner -> owner + " owns the quorum, not this node")
                   .orElse("no node owns the quorum")));
     }
     tried.set(true);
     return new Attempt<>(
-        now.ownedBy(Optional.empty()),
-        Optional.of(new QuorumResult.Chosen(Optional.empty(), now.epoch())));
+        current.withQuorumOwner(Optional.empty()),
+        Optional.of(new QuorumResult.Chosen(Optional.empty(), current.epoch())));
   }
 }

@@ -45,7 +45,7 @@ public enum Stage {
   }
 
   /** Returns whether this stage is the same as the other stage or comes after it. */
-  boolean covers(Stage other) {
+  boolean isAtLeast(Stage other) {
     return compareTo(other) >= 0;
   }
 }

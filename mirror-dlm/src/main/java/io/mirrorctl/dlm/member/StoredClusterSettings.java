@@ -19,7 +19,7 @@ record StoredClusterSettings(Heartbeat heartbeat, SortedMap<String, String> para
   private static final String KIND = "mirrorctl-cluster";
 
   static StoredClusterSettings of(MemberSettings settings) {
-    return new StoredClusterSettings(settings.heartbeat(), settings.announced());
+    return new StoredClusterSettings(settings.heartbeat(), settings.sharedParameters());
   }
 
   Bytes encode() {
@@ -27,7 +27,7 @@ record StoredClusterSettings(Heartbeat heartbeat, SortedMap<String, String> para
     text.line("clock-period-millis", heartbeat.clockPeriodMillis());
     text.line("send-multiple", heartbeat.sendMultiple());
     text.line("receive-multiple", heartbeat.receiveMultiple());
-    MembershipRecordFormat.write(text, parameters);
+    MembershipRecordFormat.writeParameters(text, parameters);
     return Bytes.utf8(text.toString());
   }
 
@@ -40,7 +40,7 @@ record StoredClusterSettings(Heartbeat heartbeat, SortedMap<String, String> para
     int send = (int) lines.number("send-multiple", 0, Integer.MAX_VALUE);
     int receive = (int) lines.number("receive-multiple", 0, Integer.MAX_VALUE);
     return new StoredClusterSettings(
-        new Heartbeat(period, send, receive), MembershipRecordFormat.parameters(lines));
+        new Heartbeat(period, send, receive), MembershipRecordFormat.readParameters(lines));
   }
 
   /**
@@ -48,13 +48,13 @@ record StoredClusterSettings(Heartbeat heartbeat, SortedMap<String, String> para
    * Each difference is one line that shows both values.
    */
   List<String> mismatches(MemberSettings settings) {
-    SortedMap<String, String> own = settings.announced();
+    SortedMap<String, String> own = settings.sharedParameters();
     SortedMap<String, String> all = new TreeMap<>(parameters);
     all.putAll(own);
     List<String> found = new ArrayList<>();
     for (String key : all.keySet()) {
-      String here = shown(own, key);
-      String there = shown(parameters, key);
+      String here = displayValue(own, key);
+      String there = displayValue(parameters, key);
       if (!here.equals(there)) {
         found.add("%s: this node has %s, the cluster has %s".formatted(key, here, there));
       }
@@ -62,7 +62,7 @@ record StoredClusterSettings(Heartbeat heartbeat, SortedMap<String, String> para
     return found;
   }
 
-  private static String shown(SortedMap<String, String> from, String key) {
+  private static String displayValue(SortedMap<String, String> from, String key) {
     return from.containsKey(key) ? "\"" + from.get(key) + "\"" : "none";
   }
 }

@@ -25,12 +25,12 @@ final class ThreadSafeMembership implements Membership {
     this.quorum = new QuorumOperations(member);
   }
 
-  private <R> CompletableFuture<R> callOnLoop(Supplier<CompletableFuture<R>> service) {
+  private <R> CompletableFuture<R> callOnLoop(Supplier<CompletableFuture<R>> operation) {
     if (loopReleased) {
-      return service.get();
+      return operation.get();
     }
     var result = new CompletableFuture<R>();
-    loop.hop(() -> loop.when(service.get(), result::complete));
+    loop.hop(() -> loop.whenComplete(operation.get(), result::complete));
     return result;
   }
 
@@ -38,10 +38,11 @@ final class ThreadSafeMembership implements Membership {
    * Catches up with the cluster and then runs a request. Catching up prevents the request from
    * being refused on the basis of outdated state.
    */
-  private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> service) {
+  private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> operation) {
     return callOnLoop(() -> {
       var result = new CompletableFuture<R>();
-      loop.when(member.catchUp(), _ -> loop.when(service.get(), result::complete));
+      loop.whenComplete(
+          member.catchUp(), _ -> loop.whenComplete(operation.get(), result::complete));
       return result;
     });
   }
@@ -53,22 +54,22 @@ final class ThreadSafeMembership implements Membership {
 
   @Override
   public CompletableFuture<ServiceResult> leave() {
-    return callOnLoop(() -> member.services().leave());
+    return callOnLoop(() -> member.operations().leave());
   }
 
   @Override
   public CompletableFuture<ServiceResult> shutdown() {
-    return callOnLoop(() -> member.services().shutdown());
+    return callOnLoop(() -> member.operations().shutdown());
   }
 
   @Override
   public CompletableFuture<ServiceResult> eject(int node, Vouch vouch, String reason) {
-    return callAfterCatchUp(() -> member.services().eject(node, vouch, reason));
+    return callAfterCatchUp(() -> member.operations().eject(node, vouch, reason));
   }
 
   @Override
   public CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason) {
-    return callAfterCatchUp(() -> member.services().eject(victim, vouch, reason));
+    return callAfterCatchUp(() -> member.operations().eject(victim, vouch, reason));
   }
 
   @Override
@@ -83,17 +84,17 @@ final class ThreadSafeMembership implements Membership {
 
   @Override
   public CompletableFuture<ServiceResult> nodeUnreachable(int node) {
-    return callAfterCatchUp(() -> member.services().nodeUnreachable(node));
+    return callAfterCatchUp(() -> member.operations().nodeUnreachable(node));
   }
 
   @Override
   public CompletableFuture<ServiceResult> forceRegroup(String reason) {
-    return callAfterCatchUp(() -> member.services().forceRegroup(reason));
+    return callAfterCatchUp(() -> member.operations().forceRegroup(reason));
   }
 
   @Override
   public CompletableFuture<ServiceResult> requireFencing(boolean required) {
-    return callAfterCatchUp(() -> member.services().requireFencing(required));
+    return callAfterCatchUp(() -> member.operations().requireFencing(required));
   }
 
   @Override
@@ -103,12 +104,12 @@ final class ThreadSafeMembership implements Membership {
 
   @Override
   public CompletableFuture<Boolean> isNodeUp(int node) {
-    return callOnLoop(() -> CompletableFuture.completedFuture(member.services().isNodeUp(node)));
+    return callOnLoop(() -> CompletableFuture.completedFuture(member.operations().isNodeUp(node)));
   }
 
   @Override
   public CompletableFuture<Diagnostics> diagnostics() {
-    return callOnLoop(() -> CompletableFuture.completedFuture(member.services().diagnostics()));
+    return callOnLoop(() -> CompletableFuture.completedFuture(member.operations().diagnostics()));
   }
 
   @Override
@@ -118,12 +119,12 @@ final class ThreadSafeMembership implements Membership {
 
   @Override
   public CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait) {
-    return callAfterCatchUp(() -> quorum.set(node, wait));
+    return callAfterCatchUp(() -> quorum.setOwner(node, wait));
   }
 
   @Override
   public CompletableFuture<QuorumResult> giveUpQuorum(Wait wait) {
-    return callAfterCatchUp(() -> quorum.giveUp(wait));
+    return callAfterCatchUp(() -> quorum.releaseOwnership(wait));
   }
 
   @Override
@@ -133,12 +134,12 @@ final class ThreadSafeMembership implements Membership {
 
   @Override
   public Standing standing() {
-    return member.membership();
+    return member.participant();
   }
 
   @Override
   public Store store() {
-    return member.membership().link().store();
+    return member.participant().session().store();
   }
 
   @Override

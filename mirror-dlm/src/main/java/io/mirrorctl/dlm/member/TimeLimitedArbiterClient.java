@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.dlm.member.Arbiter.Question;
-import io.mirrorctl.dlm.member.ClusterView.Accusation;
+import io.mirrorctl.dlm.member.ClusterView.UnreachableReport;
 import io.mirrorctl.dlm.member.MembershipViewEntry.Vote;
 import java.time.Duration;
 import java.util.HashSet;
@@ -21,19 +21,19 @@ final class TimeLimitedArbiterClient {
   private final Arbiter arbiter;
   private final FailStopEventLoop loop;
   private final Duration timeout;
-  private final Duration equaliser;
+  private final Duration ownerHeadStart;
 
   /** This node's vote in the most recent arbitration, as decided by the arbiter. */
   private CompletableFuture<Vote> vote = new CompletableFuture<>();
 
   private CompletableFuture<Void> mayWin = new CompletableFuture<>();
-  private ClusterView newest = ClusterView.EMPTY;
+  private ClusterView latestView = ClusterView.EMPTY;
 
   TimeLimitedArbiterClient(Arbiter arbiter, FailStopEventLoop loop, MemberSettings settings) {
     this.arbiter = arbiter;
     this.loop = loop;
     this.timeout = settings.arbitrationTimeout();
-    this.equaliser = settings.equaliser();
+    this.ownerHeadStart = settings.equaliser();
   }
 
   /**
@@ -41,39 +41,41 @@ final class TimeLimitedArbiterClient {
    * regroup has restarted since.
    */
   CompletableFuture<Vote> vote(ClusterView view, Incarnation self) {
-    if (!view.arbitrate() || view.epoch() != newest.epoch() || view.isWonBefore()) {
+    if (!view.arbitrate() || view.epoch() != latestView.epoch() || view.hasCarriedOverWinner()) {
       return CompletableFuture.completedFuture(Vote.NONE);
     }
     var question =
         new Question(
             self,
-            ImmutableSet.copyOf(view.ids(MembershipViewEntry::takesPart)),
+            ImmutableSet.copyOf(view.ids(MembershipViewEntry::isParticipating)),
             missing(view),
-            view.accusations().stream().map(Accusation::of).collect(Collectors.toUnmodifiableSet()),
+            view.unreachableReports().stream()
+                .map(UnreachableReport::target)
+                .collect(Collectors.toUnmodifiableSet()),
             view.epoch());
-    boolean defends =
+    boolean skipsDelay =
         view.owner().filter(owner -> view.member(owner).isPresent()).map(self::equals).orElse(true);
-    var given = new CompletableFuture<Vote>();
-    var equal = new CompletableFuture<Void>();
-    vote = given;
-    mayWin = equal;
-    if (defends || newest.arbitrationWinner().isPresent()) {
-      equal.complete(null);
+    var newVote = new CompletableFuture<Vote>();
+    var delayElapsed = new CompletableFuture<Void>();
+    vote = newVote;
+    mayWin = delayElapsed;
+    if (skipsDelay || latestView.arbitrationWinner().isPresent()) {
+      delayElapsed.complete(null);
     } else {
-      loop.after(equaliser, () -> equal.complete(null));
+      loop.after(ownerHeadStart, () -> delayElapsed.complete(null));
     }
-    var limit = loop.after(timeout, () -> given.complete(Vote.LOST));
-    loop.then(
+    var timeoutTask = loop.after(timeout, () -> newVote.complete(Vote.LOST));
+    loop.whenCompleteOnLoop(
         ask(question),
         (won, failure) -> {
           if (failure == null && won) {
-            loop.when(equal, _ -> given.complete(Vote.WON));
+            loop.whenComplete(delayElapsed, _ -> newVote.complete(Vote.WON));
           } else {
-            given.complete(Vote.LOST);
+            newVote.complete(Vote.LOST);
           }
         });
-    loop.when(given, _ -> limit.cancel());
-    return given;
+    loop.whenComplete(newVote, _ -> timeoutTask.cancel());
+    return newVote;
   }
 
   /**
@@ -82,13 +84,13 @@ final class TimeLimitedArbiterClient {
    * equaliser} delay) as soon as the view shows a winner. If the regroup has restarted, this method
    * abandons the current vote.
    */
-  void viewChanged(ClusterView newer) {
-    if (newer.epoch() != newest.epoch()) {
+  void onViewChanged(ClusterView newer) {
+    if (newer.epoch() != latestView.epoch()) {
       vote.complete(Vote.NONE);
     } else if (newer.arbitrationWinner().isPresent()) {
       mayWin.complete(null);
     }
-    newest = newer;
+    latestView = newer;
   }
 
   private static Set<Incarnation> missing(ClusterView view) {

@@ -44,7 +44,8 @@ public sealed interface Answer {
    */
   record Lost(MemberFailureReport losses) implements Answer {
     /**
-     * A departing node's report that its writes may have missed unspecified member disks. The node either does not know those disks or cannot report them.
+     * A departing node's report that its writes may have missed unspecified member disks. The node
+     * either does not know those disks or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 
@@ -98,7 +99,7 @@ public sealed interface Answer {
     if (b.get(0) == FAILING || b.get(0) == MISSED) {
       MemberFailureReport losses =
           b.limit() == 1 + Bits256.SIZE / 8
-              ? new MemberFailureReport(MessageCodec.bits(b, 1), b.get(0) == MISSED)
+              ? new MemberFailureReport(MessageCodec.getBits(b, 1), b.get(0) == MISSED)
               : MemberFailureReport.NONE;
       return losses.equals(MemberFailureReport.NONE)
           ? refused("unreadable answer " + note)

@@ -12,8 +12,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. It uses the protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
- * {@code ack} (docs/protocols/messages.md). Only the holder of the {@code token} lock may send.
+ * A channel for broadcasting messages among the members of a lockspace. It uses the protocol of
+ * Linux's md-cluster, which is built on the locks {@code token}, {@code message} and {@code ack}
+ * (docs/protocols/messages.md). Only the holder of the {@code token} lock may send.
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
  * continues (invariant I6). A node never sends and receives at the same time, and does not receive
@@ -40,9 +41,9 @@ import java.util.function.Function;
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final BroadcastChannelState state;
-  private final BroadcastLockProtocol exchange;
-  private final MessageReceiver receiving;
-  private final MessageSender sending;
+  private final BroadcastLockProtocol protocol;
+  private final MessageReceiver receiver;
+  private final MessageSender sender;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private volatile Optional<CallbackExecutor> callbacks = Optional.empty();
   private boolean closing;
@@ -51,13 +52,14 @@ public final class BroadcastChannel implements LockspaceListener {
   /**
    * Creates a channel that has not joined yet.
    *
-   * @param limit how long a member may take to answer; typically the timeout of a member disk plus
-   *     five seconds
+   * @param answerTimeout how long a member may take to answer; typically the timeout of a member
+   *     disk plus five seconds
    */
   public static BroadcastChannel of(
-      Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
+      Lockspace lockspace, Loop loop, Duration answerTimeout, ChannelListener listener) {
     var locks = new LockspaceMessagingLocks(lockspace);
-    var channel = new BroadcastChannel(locks, loop, limit, listener, PerReceiverAckExchange::new);
+    var channel =
+        new BroadcastChannel(locks, loop, answerTimeout, listener, PerReceiverAckExchange::new);
     locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
   }
@@ -65,19 +67,19 @@ public final class BroadcastChannel implements LockspaceListener {
   BroadcastChannel(
       BroadcastProtocolLocks locks,
       Loop loop,
-      Duration limit,
+      Duration answerTimeout,
       ChannelListener listener,
-      Function<BroadcastChannelState, BroadcastLockProtocol> kind) {
+      Function<BroadcastChannelState, BroadcastLockProtocol> protocolFactory) {
     state = new BroadcastChannelState(locks, loop, listener);
-    exchange = kind.apply(state);
-    receiving = new MessageReceiver(state, exchange, this::armed);
-    sending =
+    protocol = protocolFactory.apply(state);
+    receiver = new MessageReceiver(state, protocol, this::onReceiverIdle);
+    sender =
         new MessageSender(
             state,
-            exchange,
-            receiving,
-            new SlowReceiverWatchdog(state, loop, limit),
-            this::changed);
+            protocol,
+            receiver,
+            new SlowReceiverWatchdog(state, loop, answerTimeout),
+            this::advance);
     state.onEnd(_ -> closed.complete(null));
   }
 
@@ -96,17 +98,17 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   private Pending<Begun> begin(boolean joining) {
-    var transaction = new DefaultBroadcastTransaction(sending, state, joining);
+    var transaction = new DefaultBroadcastTransaction(sender, state, joining);
     CompletableFuture<Begun> begun =
         callbacks
-            .map(caller -> transaction.begun().thenApply(outcome -> relayed(outcome, caller)))
+            .map(executor -> transaction.begun().thenApply(outcome -> relayed(outcome, executor)))
             .orElse(transaction.begun());
-    return pending(transaction, begun);
+    return submit(transaction, begun);
   }
 
-  private static Begun relayed(Begun begun, CallbackExecutor caller) {
+  private static Begun relayed(Begun begun, CallbackExecutor executor) {
     return begun instanceof Begun.Open(Transaction open)
-        ? new Begun.Open(CallbackExecutorProxies.service(Transaction.class, open, caller))
+        ? new Begun.Open(CallbackExecutorProxies.service(Transaction.class, open, executor))
         : begun;
   }
 
@@ -115,8 +117,8 @@ public final class BroadcastChannel implements LockspaceListener {
    * event loop, and abandoning a future withdraws its request. This method is not part of the
    * public API.
    */
-  public void relayThrough(CallbackExecutor caller) {
-    callbacks = Optional.of(caller);
+  public void relayThrough(CallbackExecutor executor) {
+    callbacks = Optional.of(executor);
   }
 
   /**
@@ -127,20 +129,20 @@ public final class BroadcastChannel implements LockspaceListener {
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
-    return pending(new BroadcastTokenRequest.Single(message, delivery), delivery);
+    return submit(new BroadcastTokenRequest.SingleMessage(message, delivery), delivery);
   }
 
-  private <T> Pending<T> pending(BroadcastTokenRequest turn, CompletableFuture<T> outcome) {
+  private <T> Pending<T> submit(BroadcastTokenRequest request, CompletableFuture<T> outcome) {
     if (closed.isDone()) {
       // The event loop may be closed as well.
-      turn.notBegun(state.end().orElse("the channel is closed"));
+      request.reject(state.end().orElse("the channel is closed"));
     } else {
-      state.onLoop(() -> sending.add(turn));
+      state.onLoop(() -> sender.add(request));
     }
-    Runnable cancel = () -> state.onLoop(() -> sending.cancel(turn));
+    Runnable cancel = () -> state.onLoop(() -> sender.cancel(request));
     return new Pending<>(
         callbacks
-            .map(caller -> caller.relay(outcome, () -> withdraw(cancel, outcome)))
+            .map(executor -> executor.relay(outcome, () -> withdraw(cancel, outcome)))
             .orElse(outcome),
         cancel);
   }
@@ -165,17 +167,17 @@ public final class BroadcastChannel implements LockspaceListener {
     state.onLoop(() -> {
       if (!closing && state.end().isEmpty()) {
         closing = true;
-        sending.close();
-        receiving.stopWaiting();
-        changed();
+        sender.close();
+        receiver.stopWaiting();
+        advance();
       }
     });
-    return callbacks.map(caller -> caller.relay(closed)).orElse(closed);
+    return callbacks.map(executor -> executor.relay(closed)).orElse(closed);
   }
 
   /** Returns the lock resource through which this node is notified of messages. */
   String ownAck() {
-    return exchange.ownAck();
+    return protocol.ackResource();
   }
 
   /** Returns the sequence number of the last message that this node applied or sent. */
@@ -185,40 +187,37 @@ public final class BroadcastChannel implements LockspaceListener {
 
   /** Returns whether this node is the sender, which means that it holds the {@code token} lock. */
   boolean holdsToken() {
-    return sending.holdsToken();
+    return sender.holdsToken();
   }
 
   /** Handles another node's request for the {@code ack} lock in EX mode. */
   void onAckRequested() {
     state.onLoop(() -> {
-      receiving.wanted();
-      changed();
+      receiver.onAckRequested();
+      advance();
     });
   }
 
-  private void armed() {
-    sending.armed();
-    changed();
+  private void onReceiverIdle() {
+    sender.onReceiverIdle();
+    advance();
   }
 
-  private void changed() {
+  private void advance() {
     if (state.end().isPresent()) {
       return;
     }
     if (closing) {
       releaseLocksIfIdle();
     }
-    if (!releasing
-        && receiving.isAckRequested()
-        && receiving.isArmed()
-        && sending.allowsReceiving()) {
-      receiving.start();
+    if (!releasing && receiver.isAckRequested() && receiver.isIdle() && sender.allowsReceiving()) {
+      receiver.start();
     }
-    sending.next();
+    sender.startNextRequest();
   }
 
   private void releaseLocksIfIdle() {
-    if (!releasing && sending.isIdle() && receiving.isArmed()) {
+    if (!releasing && sender.isIdle() && receiver.isIdle()) {
       releasing = true;
       BackgroundTasks.onCompletion(
           state.locks().release(),
@@ -228,22 +227,22 @@ public final class BroadcastChannel implements LockspaceListener {
 
   @Override
   public void prep(long generation) {
-    sending.onMemberDeath();
+    sender.onMemberDeath();
   }
 
   @Override
   public void slot(int slot, int node, long generation) {
-    sending.gone(slot);
+    sender.onMemberLeft(slot);
   }
 
   @Override
   public void left(int slot, int node, boolean needsTakeover, long generation) {
-    sending.gone(slot);
+    sender.onMemberLeft(slot);
   }
 
   @Override
   public void done(long generation) {
-    changed();
+    advance();
   }
 
   @Override

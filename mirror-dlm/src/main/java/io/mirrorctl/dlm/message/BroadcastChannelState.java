@@ -15,15 +15,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state that the sending and receiving sides of a node's channel share. It is accessed
- * only on the event loop.
+ * The state that the sending and receiving sides of a node's channel share. It is accessed only on
+ * the event loop.
  */
 final class BroadcastChannelState {
   private final BroadcastProtocolLocks locks;
   private final Loop loop;
   private final ChannelListener listener;
-  private final List<Consumer<String>> onEnd = new ArrayList<>();
-  private volatile Optional<String> end = Optional.empty();
+  private final List<Consumer<String>> endListeners = new ArrayList<>();
+  private volatile Optional<String> endReason = Optional.empty();
   private int sequence;
   private Answer answer = new Answer.Accepted();
   private boolean verified;
@@ -53,9 +53,9 @@ final class BroadcastChannelState {
   }
 
   /** Records the last message that this node has processed and the answer that it gave. */
-  void applied(int newSequence, Answer given) {
+  void recordApplied(int newSequence, Answer reply) {
     sequence = newSequence;
-    answer = given;
+    answer = reply;
   }
 
   /**
@@ -76,24 +76,24 @@ final class BroadcastChannelState {
    * thread.
    */
   Optional<String> end() {
-    return end;
+    return endReason;
   }
 
-  void onEnd(Consumer<String> told) {
-    onEnd.add(told);
+  void onEnd(Consumer<String> callback) {
+    endListeners.add(callback);
   }
 
   /** Stops the channel permanently. */
   void end(String reason) {
-    if (end.isEmpty()) {
-      end = Optional.of(reason);
-      onEnd.forEach(told -> told.accept(reason));
+    if (endReason.isEmpty()) {
+      endReason = Optional.of(reason);
+      endListeners.forEach(callback -> callback.accept(reason));
     }
   }
 
   /** Stops the channel and reports that this node cannot continue as a member. */
   void halt(String reason) {
-    if (end.isEmpty()) {
+    if (endReason.isEmpty()) {
       end(reason);
       listener.halt(reason);
     }
@@ -103,24 +103,24 @@ final class BroadcastChannelState {
    * Executes the lock requests and passes the outcome to {@code next}, unless the channel stops
    * first.
    */
-  void run(List<ResourceRequest> asks, Consumer<RunOutcome> next) {
-    Invariant.check(!asks.isEmpty(), "the list of lock requests is empty");
+  void run(List<ResourceRequest> requests, Consumer<RunOutcome> next) {
+    Invariant.check(!requests.isEmpty(), "the list of lock requests is empty");
     then(
-        locks.run(asks),
-        ran -> {
-          switch (ran.last()) {
+        locks.run(requests),
+        outcome -> {
+          switch (outcome.last()) {
             case LockOutcome.Halted(var reason) -> end(reason);
             case LockOutcome.Left() -> end("this node left the lockspace");
             case LockOutcome.Deadlock() ->
                 halt(
                     ("the lock manager found a deadlock at %s, which the message"
                             + " protocol should make impossible")
-                        .formatted(asks.get(ran.grants().size())));
+                        .formatted(requests.get(outcome.grants().size())));
             case LockOutcome.Granted _,
                 LockOutcome.Released _,
                 LockOutcome.Busy _,
                 LockOutcome.Cancelled _ ->
-                next.accept(ran);
+                next.accept(outcome);
           }
         });
   }
@@ -143,13 +143,13 @@ final class BroadcastChannelState {
     }
     then(
         applying.exceptionally(e -> Answer.refused(String.valueOf(e.getMessage()))),
-        given -> {
-          if (given instanceof Answer.Refused(var reason)
+        reply -> {
+          if (reply instanceof Answer.Refused(var reason)
               && envelope.message() instanceof Fact fact) {
             halt("%s of slot %d: %s".formatted(fact, envelope.sender(), reason));
           } else {
-            applied(envelope.sequence(), given);
-            next.accept(given);
+            recordApplied(envelope.sequence(), reply);
+            next.accept(reply);
           }
         });
   }
@@ -168,7 +168,7 @@ final class BroadcastChannelState {
                 halt("the lock manager failed: " + error);
                 throw new IllegalStateException(error);
               }
-              if (end.isEmpty()) {
+              if (endReason.isEmpty()) {
                 next.accept(value);
               }
             }));

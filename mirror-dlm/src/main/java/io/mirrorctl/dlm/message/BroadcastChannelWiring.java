@@ -45,7 +45,7 @@ public final class BroadcastChannelWiring {
 
   private final Membership membership;
   private final Lockspace.Node node;
-  private final LockspaceListener above;
+  private final LockspaceListener delegate;
   private final MessageListener receiver;
   private final Set<Incarnation> ejecting = new HashSet<>();
   private volatile Optional<LockspaceChannel> joined = Optional.empty();
@@ -54,17 +54,17 @@ public final class BroadcastChannelWiring {
    * Creates the wiring for a lockspace that this node has not joined yet.
    *
    * @param node the local node, with the membership's state, session and event loop
-   * @param above the listener that is notified, after the channel, when members join or leave
+   * @param delegate the listener that is notified, after the channel, when members join or leave
    * @param receiver the listener that applies the messages
    */
   public BroadcastChannelWiring(
       Membership membership,
       Lockspace.Node node,
-      LockspaceListener above,
+      LockspaceListener delegate,
       MessageListener receiver) {
     this.membership = membership;
     this.node = node;
-    this.above = above;
+    this.delegate = delegate;
     this.receiver = receiver;
   }
 
@@ -73,21 +73,22 @@ public final class BroadcastChannelWiring {
    * broadcast channel. The caller must then call {@link BroadcastChannel#join} before the channel
    * takes part in messaging.
    *
-   * @param limit the answer timeout; see {@link BroadcastChannel#of}
+   * @param answerTimeout the answer timeout; see {@link BroadcastChannel#of}
    */
   public CompletableFuture<JoinOutcome> join(
-      String name, LockspaceSettings settings, Duration limit) {
-    return Lockspace.join(node, name, settings, new Forwarding())
+      String name, LockspaceSettings settings, Duration answerTimeout) {
+    return Lockspace.join(node, name, settings, new LockspaceCallbacks())
         .thenApply(outcome -> {
           if (outcome instanceof JoinOutcome.Joined(Lockspace lockspace)) {
-            open(lockspace, limit);
+            open(lockspace, answerTimeout);
           }
           return outcome;
         });
   }
 
-  private void open(Lockspace lockspace, Duration limit) {
-    var channel = BroadcastChannel.of(lockspace, node.loop(), limit, new Reporting());
+  private void open(Lockspace lockspace, Duration answerTimeout) {
+    var channel =
+        BroadcastChannel.of(lockspace, node.loop(), answerTimeout, new ChannelCallbacks());
     joined = Optional.of(new LockspaceChannel(lockspace, channel));
     membership.onViewChange(lockspace::nodesGone);
     lockspace.nodesGone();
@@ -99,8 +100,8 @@ public final class BroadcastChannelWiring {
     return joined.get();
   }
 
-  private void channel(Consumer<BroadcastChannel> told) {
-    joined.ifPresent(both -> told.accept(both.channel()));
+  private void channel(Consumer<BroadcastChannel> action) {
+    joined.ifPresent(both -> action.accept(both.channel()));
   }
 
   private void eject(int slot, String reason) {
@@ -143,7 +144,7 @@ public final class BroadcastChannelWiring {
   }
 
   /** The listener for the channel's callbacks. */
-  private final class Reporting implements ChannelListener {
+  private final class ChannelCallbacks implements ChannelListener {
     @Override
     public CompletableFuture<Answer> receive(Envelope envelope) {
       return receiver.receive(envelope);
@@ -161,46 +162,46 @@ public final class BroadcastChannelWiring {
   }
 
   /** The listener for the lockspace's callbacks. */
-  private final class Forwarding implements LockspaceListener {
+  private final class LockspaceCallbacks implements LockspaceListener {
     @Override
     public boolean takesOver() {
-      return above.takesOver();
+      return delegate.takesOver();
     }
 
     @Override
     public void prep(long generation) {
       channel(channel -> channel.prep(generation));
-      above.prep(generation);
+      delegate.prep(generation);
     }
 
     @Override
     public void slot(int slot, int number, long generation) {
       channel(channel -> channel.slot(slot, number, generation));
-      above.slot(slot, number, generation);
+      delegate.slot(slot, number, generation);
     }
 
     @Override
     public void done(long generation) {
       channel(channel -> channel.done(generation));
-      above.done(generation);
+      delegate.done(generation);
     }
 
     @Override
     public void joined(int slot, int number, long generation) {
       channel(channel -> channel.joined(slot, number, generation));
-      above.joined(slot, number, generation);
+      delegate.joined(slot, number, generation);
     }
 
     @Override
     public void left(int slot, int number, boolean needsTakeover, long generation) {
       channel(channel -> channel.left(slot, number, needsTakeover, generation));
-      above.left(slot, number, needsTakeover, generation);
+      delegate.left(slot, number, needsTakeover, generation);
     }
 
     @Override
     public void freed(int slot, long generation) {
       channel(channel -> channel.freed(slot, generation));
-      above.freed(slot, generation);
+      delegate.freed(slot, generation);
     }
 
     @Override
@@ -208,7 +209,7 @@ public final class BroadcastChannelWiring {
       channel(channel -> channel.halted(reason));
       // Halt before notifying the layer above, because no write is allowed from this point on.
       membership.halt("the node's lockspace has halted: " + reason);
-      above.halted(reason);
+      delegate.halted(reason);
     }
   }
 }

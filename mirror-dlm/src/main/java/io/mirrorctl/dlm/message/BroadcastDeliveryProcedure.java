@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Abort;
 import io.mirrorctl.dlm.message.ClusterMessage.Fact;
 import io.mirrorctl.dlm.message.ClusterMessage.Hold;
 import io.mirrorctl.dlm.message.ClusterMessage.Proposal;
-import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import io.mirrorctl.dlm.message.MessageCodec.DecodeResult;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.List;
 import java.util.Map;
@@ -24,15 +24,15 @@ import java.util.function.Consumer;
  */
 final class BroadcastDeliveryProcedure {
   private final BroadcastChannelState state;
-  private final BroadcastLockProtocol exchange;
+  private final BroadcastLockProtocol protocol;
   private final SlowReceiverWatchdog watchdog;
   private final Set<Integer> refusers = new TreeSet<>();
-  private Optional<Runnable> whenGone = Optional.empty();
+  private Optional<Runnable> onRefusersLeft = Optional.empty();
 
   BroadcastDeliveryProcedure(
-      BroadcastChannelState state, BroadcastLockProtocol exchange, SlowReceiverWatchdog watchdog) {
+      BroadcastChannelState state, BroadcastLockProtocol protocol, SlowReceiverWatchdog watchdog) {
     this.state = state;
-    this.exchange = exchange;
+    this.protocol = protocol;
     this.watchdog = watchdog;
   }
 
@@ -52,70 +52,76 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Broadcasts a message. The caller must call {@link #close} once the outcome has been reported.
+   * Broadcasts a message. The caller must call {@link #resetLocks} once the outcome has been
+   * reported.
    *
    * @param exclusive whether this node already holds {@code message} in EX mode
    */
-  void publish(ClusterMessage message, boolean exclusive, Consumer<Delivery> told) {
+  void publish(ClusterMessage message, boolean exclusive, Consumer<Delivery> onDelivery) {
     var envelope = envelope(message);
     publishAndCollect(
         envelope,
         MessageCodec.encode(envelope),
         exclusive,
-        answers -> answered(envelope, answers, told));
+        answers -> handleAnswers(envelope, answers, onDelivery));
   }
 
   /**
    * Waits for the answers to a message that the caller has already sent, together with other lock
    * requests.
    */
-  void published(Envelope envelope, RunOutcome ran, Consumer<Delivery> told) {
-    collect(ran, envelope.sequence(), answers -> answered(envelope, answers, told));
+  void awaitAnswers(Envelope envelope, RunOutcome outcome, Consumer<Delivery> onDelivery) {
+    collect(outcome, envelope.sequence(), answers -> handleAnswers(envelope, answers, onDelivery));
   }
 
   private void publishAndCollect(
-      Envelope envelope, Bytes value, boolean exclusive, Consumer<Map<Integer, Answer>> answered) {
+      Envelope envelope, Bytes value, boolean exclusive, Consumer<Map<Integer, Answer>> onAnswers) {
     startWatchdog();
     state.run(
-        exchange.publish(value, exclusive),
-        ran -> {
+        protocol.publishRequests(value, exclusive),
+        outcome -> {
           Invariant.check(
-              ran.complete(),
+              outcome.complete(),
               "the publication of a message that may already be visible was cancelled: %s",
-              ran);
-          collect(ran, envelope.sequence(), answered);
+              outcome);
+          collect(outcome, envelope.sequence(), onAnswers);
         });
   }
 
-  private void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> answered) {
+  private void collect(RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> onAnswers) {
     startWatchdog();
-    exchange.collect(
-        ran,
+    protocol.collectAnswers(
+        outcome,
         sequence,
         answers -> {
           stopWatchdog();
-          answered.accept(answers);
+          onAnswers.accept(answers);
         });
   }
 
-  private void answered(Envelope envelope, Map<Integer, Answer> answers, Consumer<Delivery> told) {
-    state.applied(envelope.sequence(), new Answer.Accepted());
+  private void handleAnswers(
+      Envelope envelope, Map<Integer, Answer> answers, Consumer<Delivery> onDelivery) {
+    state.recordApplied(envelope.sequence(), new Answer.Accepted());
     var refusals = refusals(answers);
     if (refusals.isEmpty()) {
-      told.accept(new Delivery.Delivered(losses(envelope, answers)));
+      onDelivery.accept(new Delivery.Delivered(mergeFailureReports(envelope, answers)));
       return;
     }
     switch (envelope.message()) {
       case Fact fact ->
           ejectAndAwait(
-              refusals, fact, () -> told.accept(new Delivery.Delivered(losses(envelope, answers))));
+              refusals,
+              fact,
+              () ->
+                  onDelivery.accept(
+                      new Delivery.Delivered(mergeFailureReports(envelope, answers))));
       case Proposal _ -> {
         int slot = refusals.keySet().iterator().next();
-        close(() ->
+        resetLocks(() ->
             publish(
                 new Abort(envelope.sequence()),
                 false,
-                _ -> told.accept(new Delivery.Refused(slot, refusals.get(slot)))));
+                _ -> onDelivery.accept(new Delivery.Refused(slot, refusals.get(slot)))));
       }
     }
   }
@@ -124,12 +130,12 @@ final class BroadcastDeliveryProcedure {
    * Converts the locks that were used to deliver a message back to their idle modes. This node
    * keeps the token lock.
    */
-  void close(Runnable next) {
-    List<ResourceRequest> asks = exchange.close();
-    if (asks.isEmpty()) {
+  void resetLocks(Runnable next) {
+    List<ResourceRequest> requests = protocol.releaseRequests();
+    if (requests.isEmpty()) {
       next.run();
     } else {
-      state.run(asks, _ -> next.run());
+      state.run(requests, _ -> next.run());
     }
   }
 
@@ -138,17 +144,17 @@ final class BroadcastDeliveryProcedure {
    * message repeat their answer. If the message is a {@code Proposal}, it is undone after delivery,
    * because the dead sender can no longer complete the proposed change.
    *
-   * @param joined whether this node joined after the message was written, and therefore has nothing
-   *     to apply
+   * @param joinedLater whether this node joined after the message was written, and therefore has
+   *     nothing to apply
    */
-  void complete(Bytes value, boolean exclusive, boolean joined, Runnable next) {
+  void redeliver(Bytes value, boolean exclusive, boolean joinedLater, Runnable next) {
     switch (MessageCodec.decode(value)) {
-      case MessageRead.None() -> state.halt("the value block of the message lock was emptied");
-      case MessageRead.Valid(var envelope) -> {
-        if (joined || envelope.sequence() == state.sequence()) {
-          complete(envelope, value, exclusive, joined, next);
+      case DecodeResult.None() -> state.halt("the value block of the message lock was emptied");
+      case DecodeResult.Valid(var envelope) -> {
+        if (joinedLater || envelope.sequence() == state.sequence()) {
+          redeliver(envelope, value, exclusive, joinedLater, next);
         } else if (envelope.sequence() == state.sequence() + 1) {
-          state.apply(envelope, _ -> complete(envelope, value, exclusive, false, next));
+          state.apply(envelope, _ -> redeliver(envelope, value, exclusive, false, next));
         } else {
           state.halt(
               "message %d is partly delivered, but the last message that this node applied is %d"
@@ -157,30 +163,31 @@ final class BroadcastDeliveryProcedure {
                       Integer.toUnsignedLong(state.sequence())));
         }
       }
-      case MessageRead.Unreadable(int sender, _, _, var reason) ->
+      case DecodeResult.Unreadable(int sender, _, _, var reason) ->
           state.halt(
               "slot %d left a partly delivered message that this node cannot read: %s"
                   .formatted(sender, reason));
     }
   }
 
-  private void complete(
-      Envelope envelope, Bytes value, boolean exclusive, boolean joined, Runnable next) {
+  private void redeliver(
+      Envelope envelope, Bytes value, boolean exclusive, boolean joinedLater, Runnable next) {
     publishAndCollect(
         envelope,
         value,
         exclusive,
         answers -> {
           switch (envelope.message()) {
-            case Fact fact -> ejectAndAwait(refusals(answers), fact, () -> close(next));
-            case Proposal _ -> close(() -> abort(envelope.sequence(), joined, () -> close(next)));
+            case Fact fact -> ejectAndAwait(refusals(answers), fact, () -> resetLocks(next));
+            case Proposal _ ->
+                resetLocks(() -> abort(envelope.sequence(), joinedLater, () -> resetLocks(next)));
           }
         });
   }
 
-  private void abort(int sequence, boolean joined, Runnable next) {
+  private void abort(int sequence, boolean joinedLater, Runnable next) {
     var abort = new Abort(sequence);
-    if (joined) {
+    if (joinedLater) {
       publish(abort, false, _ -> next.run());
     } else {
       var envelope = envelope(abort);
@@ -191,7 +198,7 @@ final class BroadcastDeliveryProcedure {
                   envelope,
                   MessageCodec.encode(envelope),
                   false,
-                  answers -> answered(envelope, answers, _ -> next.run())));
+                  answers -> handleAnswers(envelope, answers, _ -> next.run())));
     }
   }
 
@@ -205,7 +212,8 @@ final class BroadcastDeliveryProcedure {
     return refusals;
   }
 
-  private static MemberFailureReport losses(Envelope envelope, Map<Integer, Answer> answers) {
+  private static MemberFailureReport mergeFailureReports(
+      Envelope envelope, Map<Integer, Answer> answers) {
     MemberFailureReport all = MemberFailureReport.NONE;
     if (!(envelope.message() instanceof Hold)) {
       return all;
@@ -229,17 +237,17 @@ final class BroadcastDeliveryProcedure {
       next.run();
       return;
     }
-    whenGone = Optional.of(next);
+    onRefusersLeft = Optional.of(next);
     for (int slot : ImmutableSet.copyOf(refusers)) {
       state.listener().eject(slot, "cannot apply %s: %s".formatted(fact, refusals.get(slot)));
     }
   }
 
   /** Called when the member in the given slot has left the lockspace. */
-  void gone(int slot) {
+  void onMemberLeft(int slot) {
     if (refusers.remove(slot) && refusers.isEmpty()) {
-      Runnable next = whenGone.orElseThrow();
-      whenGone = Optional.empty();
+      Runnable next = onRefusersLeft.orElseThrow();
+      onRefusersLeft = Optional.empty();
       next.run();
     }
   }

@@ -18,42 +18,42 @@ interface BroadcastLockProtocol {
    * Returns the lock resource through which this node is notified of messages. An idle node holds
    * this lock in CR mode.
    */
-  String ownAck();
+  String ackResource();
 
   /**
    * Returns the lock requests that publish a message. The list begins with the requests that allow
    * receivers to read the message.
    */
-  List<ResourceRequest> publish(Bytes value, boolean exclusive);
+  List<ResourceRequest> publishRequests(Bytes value, boolean exclusive);
 
   /**
    * Waits until every receiver has answered.
    *
-   * @param ran the outcome of a batch that ends with the requests from {@link #publish}
+   * @param outcome the outcome of a batch that ends with the requests from {@link #publishRequests}
    * @param sequence the sequence number of the message
-   * @param told receives the answers by slot; {@link Answer.Lost#UNKNOWN} may be substituted for a
-   *     missing answer
+   * @param callback receives the answers by slot; {@link Answer.Lost#UNKNOWN} may be substituted
+   *     for a missing answer
    */
-  void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);
+  void collectAnswers(RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback);
 
   /**
    * Returns the lock requests with which the sender releases its own locks on the receivers'
    * resources.
    */
-  List<ResourceRequest> close();
+  List<ResourceRequest> releaseRequests();
 
   /** Reads the message after this node has been notified of it. */
-  void read(Consumer<ValueBlock> told);
+  void read(Consumer<ValueBlock> callback);
 
   /** Returns the lock requests that a receiver makes after it has processed the message. */
-  List<ResourceRequest> answer(Bytes note);
+  List<ResourceRequest> answerRequests(Bytes note);
 
   /** Returns the lock requests that a receiver issues when it finds no message to process. */
-  List<ResourceRequest> skip();
+  List<ResourceRequest> skipRequests();
 
   /**
    * Returns the name of the lock on which a receiver waits after it has answered a message. The
    * wait ends when the sender has finished with the message.
    */
-  String waitsOn();
+  String waitResource();
 }

@@ -60,7 +60,7 @@ interface BroadcastProtocolLocks {
   Set<Integer> members();
 
   /** Executes the requests; see {@link io.mirrorctl.dlm.lock.Lockspace#run}. */
-  CompletableFuture<RunOutcome> run(List<ResourceRequest> asks);
+  CompletableFuture<RunOutcome> run(List<ResourceRequest> requests);
 
   /** Reads the value block of a resource; see {@link io.mirrorctl.dlm.lock.Lock#read}. */
   CompletableFuture<ValueBlock> read(String resource);

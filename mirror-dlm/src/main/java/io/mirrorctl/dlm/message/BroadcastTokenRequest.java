@@ -3,29 +3,30 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A request by this node to use the {@code token} lock, which serializes senders. It lasts until the node releases that lock.
+ * A request by this node to use the {@code token} lock, which serializes senders. It lasts until
+ * the node releases that lock.
  */
 sealed interface BroadcastTokenRequest
-    permits BroadcastTokenRequest.Single,
-        BroadcastTokenRequest.Inspection,
+    permits BroadcastTokenRequest.SingleMessage,
+        BroadcastTokenRequest.RecoveryCheck,
         DefaultBroadcastTransaction {
 
   /** Reports that the request will not be executed. */
-  void notBegun(String reason);
+  void reject(String reason);
 
   /** Reports that the channel stopped while the request was being executed. */
-  void lost(String reason);
+  void onChannelStopped(String reason);
 
   /** A request to send one message. */
-  record Single(ClusterMessage message, CompletableFuture<Delivery> delivery)
+  record SingleMessage(ClusterMessage message, CompletableFuture<Delivery> delivery)
       implements BroadcastTokenRequest {
     @Override
-    public void notBegun(String reason) {
+    public void reject(String reason) {
       delivery.complete(new Delivery.NotSent(reason));
     }
 
     @Override
-    public void lost(String reason) {
+    public void onChannelStopped(String reason) {
       delivery.complete(new Delivery.Lost(reason));
     }
   }
@@ -34,11 +35,11 @@ sealed interface BroadcastTokenRequest
    * A request that only checks whether a dead sender has left a partly delivered message. The
    * request sends no message of its own.
    */
-  record Inspection() implements BroadcastTokenRequest {
+  record RecoveryCheck() implements BroadcastTokenRequest {
     @Override
-    public void notBegun(String reason) {}
+    public void reject(String reason) {}
 
     @Override
-    public void lost(String reason) {}
+    public void onChannelStopped(String reason) {}
   }
 }

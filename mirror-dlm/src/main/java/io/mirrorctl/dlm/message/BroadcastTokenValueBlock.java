@@ -17,12 +17,14 @@ import java.nio.ByteOrder;
  */
 record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;
-  private static final int AT_FLAGS = 1;
-  private static final int AT_SEQUENCE = 4;
+  private static final int FLAGS_OFFSET = 1;
+  private static final int SEQUENCE_OFFSET = 4;
 
   Bytes encode() {
     ByteBuffer b = ByteBuffer.allocate(ValueBlock.BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    b.put(0, VERSION).put(AT_FLAGS, (byte) (interrupted ? 1 : 0)).putInt(AT_SEQUENCE, sequence);
+    b.put(0, VERSION)
+        .put(FLAGS_OFFSET, (byte) (interrupted ? 1 : 0))
+        .putInt(SEQUENCE_OFFSET, sequence);
     return Bytes.of(b);
   }
 
@@ -37,7 +39,7 @@ record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
       return new BroadcastTokenValueBlock(0, !block.valid());
     }
     ByteBuffer b = block.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
-    var read = new BroadcastTokenValueBlock(b.getInt(AT_SEQUENCE), b.get(AT_FLAGS) == 1);
+    var read = new BroadcastTokenValueBlock(b.getInt(SEQUENCE_OFFSET), b.get(FLAGS_OFFSET) == 1);
     if (!read.encode().equals(block.content())) {
       throw new IllegalArgumentException(
           "the value block of the broadcast token lock does not have format version %d: %s"

@@ -1,10 +1,9 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The callbacks that a broadcast channel uses to deliver messages, to
- * request a member's ejection and to halt this node. All callbacks run on the event loop. {@link
- * BroadcastChannelWiring} provides an implementation that forwards ejection and halt requests to
- * the cluster membership.
+ * The callbacks that a broadcast channel uses to deliver messages, to request a member's ejection
+ * and to halt this node. All callbacks run on the event loop. {@link BroadcastChannelWiring}
+ * provides an implementation that forwards ejection and halt requests to the cluster membership.
  */
 public interface ChannelListener extends MessageListener {
   /**

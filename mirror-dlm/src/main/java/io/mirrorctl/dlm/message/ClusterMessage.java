@@ -96,7 +96,10 @@ public sealed interface ClusterMessage {
     }
   }
 
-  /** Proposes to remove a member from the array. The member must be a spare or faulty disk, which has no role in the mirror. */
+  /**
+   * Proposes to remove a member from the array. The member must be a spare or faulty disk, which
+   * has no role in the mirror.
+   */
   record Remove(int number) implements Proposal {
     public Remove {
       checkNumber(number);

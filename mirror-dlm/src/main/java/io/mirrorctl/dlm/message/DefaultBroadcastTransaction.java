@@ -10,7 +10,7 @@ import java.util.concurrent.CompletableFuture;
  * messages.
  */
 final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRequest {
-  private final MessageSender sending;
+  private final MessageSender sender;
   private final BroadcastChannelState state;
   private final boolean joining;
   private final CompletableFuture<Begun> begun = new CompletableFuture<>();
@@ -21,14 +21,14 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   private boolean ending;
   private volatile boolean interrupted;
 
-  DefaultBroadcastTransaction(MessageSender sending, BroadcastChannelState state, boolean joining) {
-    this.sending = sending;
+  DefaultBroadcastTransaction(MessageSender sender, BroadcastChannelState state, boolean joining) {
+    this.sender = sender;
     this.state = state;
     this.joining = joining;
   }
 
   /** Returns whether this transaction is the one in which the node joins the channel. */
-  boolean joining() {
+  boolean isJoining() {
     return joining;
   }
 
@@ -38,7 +38,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
 
   /** Opens the transaction once this node has acquired the token. */
   void open() {
-    interrupted = sending.interrupted();
+    interrupted = sender.interrupted();
     begun.complete(new Begun.Open(this));
   }
 
@@ -50,7 +50,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   @Override
   public void settled() {
     interrupted = false;
-    state.onLoop(() -> sending.settled(this));
+    state.onLoop(() -> sender.markResolved(this));
   }
 
   @Override
@@ -80,15 +80,15 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
       }
       ending = last;
       inFlight = Optional.of(delivery);
-      whenIdle(() -> sending.publish(message, last, delivered -> delivered(delivered)));
+      whenIdle(() -> sender.publish(message, last, delivered -> onDelivered(delivered)));
     });
     return delivery;
   }
 
-  private void delivered(Delivery delivery) {
-    CompletableFuture<Delivery> told = inFlight.orElseThrow();
+  private void onDelivered(Delivery delivery) {
+    CompletableFuture<Delivery> future = inFlight.orElseThrow();
     inFlight = Optional.empty();
-    told.complete(delivery);
+    future.complete(delivery);
   }
 
   @Override
@@ -98,7 +98,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
         ended.complete(null);
       } else if (!ending) {
         ending = true;
-        whenIdle(sending::release);
+        whenIdle(sender::release);
       }
     });
     return ended;
@@ -121,7 +121,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
    * Records that the locks for sending a message are idle again, although this node still holds the
    * token (the lock that serializes broadcasts). Also runs the next waiting task.
    */
-  void idle() {
+  void onLocksIdle() {
     busy = false;
     if (!waiting.isEmpty()) {
       whenIdle(waiting.poll());
@@ -129,17 +129,17 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /** Completes the transaction after this node has released the token. */
-  void ended() {
+  void onTokenReleased() {
     ended.complete(null);
   }
 
   @Override
-  public void notBegun(String reason) {
+  public void reject(String reason) {
     begun.complete(new Begun.Not(reason));
   }
 
   @Override
-  public void lost(String reason) {
+  public void onChannelStopped(String reason) {
     begun.complete(new Begun.Not(reason));
     inFlight.ifPresent(delivery -> delivery.complete(new Delivery.Lost(reason)));
     ended.complete(null);

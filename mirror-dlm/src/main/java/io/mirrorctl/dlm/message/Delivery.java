@@ -24,8 +24,7 @@ public sealed interface Delivery {
   record Refused(int slot, String reason) implements Delivery {}
 
   /**
-   * No node has seen or will see the message, because it was cancelled or the channel is
-   * closed.
+   * No node has seen or will see the message, because it was cancelled or the channel is closed.
    */
   record NotSent(String reason) implements Delivery {}
 

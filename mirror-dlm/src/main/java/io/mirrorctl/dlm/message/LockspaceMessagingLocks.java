@@ -27,10 +27,10 @@ final class LockspaceMessagingLocks implements BroadcastProtocolLocks {
   /**
    * Creates the lock on this node's ack resource. Must be called once, before any other method.
    *
-   * @param ackWanted called when another node requests {@code ownAck} in EX mode
+   * @param onAckRequested called when another node requests {@code ownAck} in EX mode
    */
-  void open(String ownAck, Runnable ackWanted) {
-    locks.put(ownAck, lockspace.lock(ownAck, _ -> ackWanted.run()));
+  void open(String ownAck, Runnable onAckRequested) {
+    locks.put(ownAck, lockspace.lock(ownAck, _ -> onAckRequested.run()));
   }
 
   private Lock lock(String resource) {
@@ -48,9 +48,9 @@ final class LockspaceMessagingLocks implements BroadcastProtocolLocks {
   }
 
   @Override
-  public CompletableFuture<RunOutcome> run(List<ResourceRequest> asks) {
+  public CompletableFuture<RunOutcome> run(List<ResourceRequest> requests) {
     return lockspace.run(
-        asks.stream().map(ask -> new Step(lock(ask.resource()), ask.request())).toList());
+        requests.stream().map(entry -> new Step(lock(entry.resource()), entry.request())).toList());
   }
 
   @Override

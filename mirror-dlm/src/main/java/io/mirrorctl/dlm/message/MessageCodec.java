@@ -43,16 +43,16 @@ public final class MessageCodec {
 
   static final int VERSION = 1;
 
-  static final int AT_VERSION = 0;
-  static final int AT_KIND = 1;
-  static final int AT_SENDER = 2;
-  static final int AT_SEQUENCE = 4;
+  static final int VERSION_OFFSET = 0;
+  static final int KIND_OFFSET = 1;
+  static final int SENDER_OFFSET = 2;
+  static final int SEQUENCE_OFFSET = 4;
 
   /**
    * The lowest type code of the messages that receivers cannot refuse ({@link
    * ClusterMessage.Fact}).
    */
-  static final int FACTS = 0x80;
+  static final int MIN_FACT_KIND = 0x80;
 
   // Numbers are never reused. 0x03 was ReAdd, which NewDisk replaces.
   static final int NEW_DISK = 0x01;
@@ -76,58 +76,58 @@ public final class MessageCodec {
   private static final List<Change> CHANGES =
       List.of(Change.FAILED, Change.OTHER, Change.REGROUPED);
 
-  private static final int AT_RANGES = 8;
+  private static final int RANGES_OFFSET = 8;
   private static final int RANGE_BYTES = 12;
-  private static final int AT_MASK = 32;
-  private static final int AT_TEXT = 16;
-  private static final int AT_CONTENT = 9;
+  private static final int MASK_OFFSET = 32;
+  private static final int TEXT_OFFSET = 16;
+  private static final int CONTENT_OFFSET = 9;
 
   private MessageCodec() {}
 
   /** Encodes a message into 64 bytes. */
   public static Bytes encode(Envelope envelope) {
     ByteBuffer b = ByteBuffer.allocate(BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    b.put(AT_VERSION, (byte) VERSION);
-    b.put(AT_KIND, (byte) kind(envelope.message()));
-    b.putShort(AT_SENDER, (short) envelope.sender());
-    b.putInt(AT_SEQUENCE, envelope.sequence());
-    put(b, envelope.message());
+    b.put(VERSION_OFFSET, (byte) VERSION);
+    b.put(KIND_OFFSET, (byte) kind(envelope.message()));
+    b.putShort(SENDER_OFFSET, (short) envelope.sender());
+    b.putInt(SEQUENCE_OFFSET, envelope.sequence());
+    encodeBody(b, envelope.message());
     return Bytes.of(b);
   }
 
   /**
    * Decodes a message. Input of any content and length yields one of the three kinds of {@link
-   * MessageRead}.
+   * DecodeResult}.
    */
-  public static MessageRead decode(Bytes bytes) {
+  public static DecodeResult decode(Bytes bytes) {
     if (bytes.size() != BYTES) {
-      return new MessageRead.Unreadable(
+      return new DecodeResult.Unreadable(
           0, 0, true, "message of %d bytes, not 64".formatted(bytes.size()));
     }
     ByteBuffer b = bytes.buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (bytes.equals(Bytes.of(new byte[BYTES]))) {
-      return new MessageRead.None();
+      return new DecodeResult.None();
     }
-    int version = Byte.toUnsignedInt(b.get(AT_VERSION));
-    int kind = Byte.toUnsignedInt(b.get(AT_KIND));
-    int sender = Short.toUnsignedInt(b.getShort(AT_SENDER));
-    int sequence = b.getInt(AT_SEQUENCE);
+    int version = Byte.toUnsignedInt(b.get(VERSION_OFFSET));
+    int kind = Byte.toUnsignedInt(b.get(KIND_OFFSET));
+    int sender = Short.toUnsignedInt(b.getShort(SENDER_OFFSET));
+    int sequence = b.getInt(SEQUENCE_OFFSET);
     String reason;
     if (version == VERSION) {
       try {
-        var envelope = new Envelope(sender, sequence, message(b, kind));
-        int wrong = encode(envelope).buffer().mismatch(bytes.buffer());
-        if (wrong < 0) {
-          return new MessageRead.Valid(envelope);
+        var envelope = new Envelope(sender, sequence, decodeBody(b, kind));
+        int mismatchOffset = encode(envelope).buffer().mismatch(bytes.buffer());
+        if (mismatchOffset < 0) {
+          return new DecodeResult.Valid(envelope);
         }
-        reason = "kind 0x%02x: byte %d should be 0".formatted(kind, wrong);
+        reason = "kind 0x%02x: byte %d should be 0".formatted(kind, mismatchOffset);
       } catch (IllegalArgumentException e) {
         reason = e.getMessage();
       }
     } else {
       reason = "message version %d, not %d".formatted(version, VERSION);
     }
-    return new MessageRead.Unreadable(sender, sequence, kind >= FACTS, reason);
+    return new DecodeResult.Unreadable(sender, sequence, kind >= MIN_FACT_KIND, reason);
   }
 
   private static int kind(ClusterMessage message) {
@@ -152,7 +152,7 @@ public final class MessageCodec {
     };
   }
 
-  private static void put(ByteBuffer b, ClusterMessage message) {
+  private static void encodeBody(ByteBuffer b, ClusterMessage message) {
     switch (message) {
       case NewDisk(var device, int number) ->
           b.putShort(8, (short) number).put(16, MdUuid.toBytes(device));
@@ -167,12 +167,12 @@ public final class MessageCodec {
               .put(32, MdUuid.toBytes(device))
               .putLong(48, session);
       case DiskName(int part, int parts, var text) ->
-          b.putShort(8, (short) part).putShort(10, (short) parts).put(AT_TEXT, text.toArray());
+          b.putShort(8, (short) part).putShort(10, (short) parts).put(TEXT_OFFSET, text.toArray());
       case Application(var content) ->
-          b.put(8, (byte) content.size()).put(AT_CONTENT, content.toArray());
+          b.put(8, (byte) content.size()).put(CONTENT_OFFSET, content.toArray());
       case Hold(var change, long events, var failing) -> {
         b.put(8, (byte) (CHANGES.indexOf(change) + 1)).putLong(16, events);
-        putBits(b, AT_MASK, failing);
+        putBits(b, MASK_OFFSET, failing);
       }
       case MetadataUpdated(long events, int source) ->
           b.putShort(8, (short) source).putLong(16, events);
@@ -190,7 +190,7 @@ public final class MessageCodec {
    * Decodes the body of a message. For invalid values, the exception from the message's constructor
    * is propagated.
    */
-  private static ClusterMessage message(ByteBuffer b, int kind) {
+  private static ClusterMessage decodeBody(ByteBuffer b, int kind) {
     return switch (kind) {
       case NEW_DISK -> new NewDisk(uuid(b, 16), number(b));
       case REMOVE -> new Remove(number(b));
@@ -202,12 +202,12 @@ public final class MessageCodec {
       case APPLICATION -> {
         int size = Byte.toUnsignedInt(b.get(8));
         checkArgument(size <= Application.MAX_BYTES, "an application's message of %s bytes", size);
-        yield new Application(Bytes.of(b.slice(AT_CONTENT, size)));
+        yield new Application(Bytes.of(b.slice(CONTENT_OFFSET, size)));
       }
       case HOLD -> {
         int change = Byte.toUnsignedInt(b.get(8));
         checkArgument(change >= 1 && change <= CHANGES.size(), "hold: unknown change %s", change);
-        yield new Hold(CHANGES.get(change - 1), b.getLong(16), bits(b, AT_MASK));
+        yield new Hold(CHANGES.get(change - 1), b.getLong(16), getBits(b, MASK_OFFSET));
       }
       case METADATA_UPDATED -> new MetadataUpdated(b.getLong(16), number(b));
       case RESUME -> new Resume(b.getLong(16));
@@ -223,11 +223,11 @@ public final class MessageCodec {
 
   /** Returns the text up to the first zero byte. */
   private static Bytes text(ByteBuffer b) {
-    int end = AT_TEXT;
+    int end = TEXT_OFFSET;
     while (end < BYTES && b.get(end) != 0) {
       end++;
     }
-    return Bytes.of(b.slice(AT_TEXT, end - AT_TEXT));
+    return Bytes.of(b.slice(TEXT_OFFSET, end - TEXT_OFFSET));
   }
 
   private static UUID uuid(ByteBuffer b, int at) {
@@ -241,18 +241,18 @@ public final class MessageCodec {
   }
 
   private static void putWindows(ByteBuffer b, ResyncWindows windows) {
-    int at = AT_RANGES;
+    int at = RANGES_OFFSET;
     for (SectorRange range : windows.ranges()) {
       b.putLong(at, range.start()).putInt(at + Long.BYTES, (int) range.length());
       at += RANGE_BYTES;
     }
-    putBits(b, AT_MASK, windows.mask());
+    putBits(b, MASK_OFFSET, windows.mask());
   }
 
   private static ResyncWindows windows(ByteBuffer b) {
     var ranges = new ArrayList<SectorRange>();
     for (int i = 0; i < ResyncWindows.MAX_RANGES; i++) {
-      int at = AT_RANGES + i * RANGE_BYTES;
+      int at = RANGES_OFFSET + i * RANGE_BYTES;
       long start = b.getLong(at);
       long length = Integer.toUnsignedLong(b.getInt(at + Long.BYTES));
       checkArgument(
@@ -261,7 +261,7 @@ public final class MessageCodec {
         ranges.add(SectorRange.ofLength(start, length));
       }
     }
-    return new ResyncWindows(ranges, bits(b, AT_MASK));
+    return new ResyncWindows(ranges, getBits(b, MASK_OFFSET));
   }
 
   static void putBits(ByteBuffer b, int at, Bits256 bits) {
@@ -270,18 +270,18 @@ public final class MessageCodec {
     }
   }
 
-  static Bits256 bits(ByteBuffer b, int at) {
+  static Bits256 getBits(ByteBuffer b, int at) {
     return new Bits256(b.getLong(at), b.getLong(at + 8), b.getLong(at + 16), b.getLong(at + 24));
   }
 
   /** The result of decoding the value block of the {@code message} resource. */
-  public sealed interface MessageRead {
+  public sealed interface DecodeResult {
 
     /** A valid message. */
-    record Valid(Envelope envelope) implements MessageRead {}
+    record Valid(Envelope envelope) implements DecodeResult {}
 
     /** No message has ever been sent. */
-    record None() implements MessageRead {}
+    record None() implements DecodeResult {}
 
     /**
      * A message that this version of the program cannot decode.
@@ -292,6 +292,6 @@ public final class MessageCodec {
      * @param reason why the message cannot be decoded
      */
     record Unreadable(int sender, int sequence, boolean fact, String reason)
-        implements MessageRead {}
+        implements DecodeResult {}
   }
 }

@@ -3,9 +3,7 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/**
- * A listener that applies the messages of other nodes. It is called on the event loop.
- */
+/** A listener that applies the messages of other nodes. It is called on the event loop. */
 @FunctionalInterface
 public interface MessageListener {
   /**

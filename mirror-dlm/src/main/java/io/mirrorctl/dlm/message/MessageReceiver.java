@@ -2,51 +2,52 @@ package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
-import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import io.mirrorctl.dlm.message.MessageCodec.DecodeResult;
 import java.util.List;
 
 /**
  * The receiving side of a broadcast channel. A sender announces a message by requesting the {@code
  * ack} lock in exclusive (EX) mode, which notifies this node. For each announcement, the receiver
- * reads the message, applies it completely, and answers. Each answer carries the message's sequence number, so the sender cannot mistake an old answer for a new one.
+ * reads the message, applies it completely, and answers. Each answer carries the message's sequence
+ * number, so the sender cannot mistake an old answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {
     /** The receiver is idle and will be notified of the next message. */
-    ARMED,
+    IDLE,
     APPLYING,
     /** The receiver has answered and is waiting for the sender to finish. */
     ANSWERED
   }
 
   private final BroadcastChannelState state;
-  private final BroadcastLockProtocol exchange;
-  private final Runnable onArmed;
-  private Stage stage = Stage.ARMED;
-  private boolean wanted;
+  private final BroadcastLockProtocol protocol;
+  private final Runnable onIdle;
+  private Stage stage = Stage.IDLE;
+  private boolean ackRequested;
 
-  MessageReceiver(BroadcastChannelState state, BroadcastLockProtocol exchange, Runnable onArmed) {
+  MessageReceiver(BroadcastChannelState state, BroadcastLockProtocol protocol, Runnable onIdle) {
     this.state = state;
-    this.exchange = exchange;
-    this.onArmed = onArmed;
+    this.protocol = protocol;
+    this.onIdle = onIdle;
   }
 
-  boolean isArmed() {
-    return stage == Stage.ARMED;
+  boolean isIdle() {
+    return stage == Stage.IDLE;
   }
 
   /** Records that another node has requested the {@code ack} lock in exclusive (EX) mode. */
-  void wanted() {
-    wanted = true;
+  void onAckRequested() {
+    ackRequested = true;
   }
 
   boolean isAckRequested() {
-    return wanted;
+    return ackRequested;
   }
 
   /** Forgets that another node has requested the {@code ack} lock. */
   void clearRequest() {
-    wanted = false;
+    ackRequested = false;
   }
 
   /**
@@ -56,31 +57,31 @@ final class MessageReceiver {
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {
-      state.locks().cancel(exchange.waitsOn());
+      state.locks().cancel(protocol.waitResource());
     }
   }
 
   void start() {
     stage = Stage.APPLYING;
-    wanted = false;
-    exchange.read(this::process);
+    ackRequested = false;
+    protocol.read(this::process);
   }
 
   private void process(ValueBlock block) {
-    switch (block.valid() ? MessageCodec.decode(block.content()) : new MessageRead.None()) {
-      case MessageRead.None() -> rearm(exchange.skip());
-      case MessageRead.Valid(var envelope) -> {
-        if (isNew(envelope.sequence())) {
+    switch (block.valid() ? MessageCodec.decode(block.content()) : new DecodeResult.None()) {
+      case DecodeResult.None() -> rearm(protocol.skipRequests());
+      case DecodeResult.Valid(var envelope) -> {
+        if (checkSequence(envelope.sequence())) {
           state.apply(envelope, this::answer);
         }
       }
-      case MessageRead.Unreadable(int sender, int sequence, boolean fact, var reason) -> {
-        if (isNew(sequence)) {
+      case DecodeResult.Unreadable(int sender, int sequence, boolean fact, var reason) -> {
+        if (checkSequence(sequence)) {
           if (fact) {
             state.halt(
                 "slot %d sent a message that this node cannot read: %s".formatted(sender, reason));
           } else {
-            state.applied(sequence, Answer.refused(reason));
+            state.recordApplied(sequence, Answer.refused(reason));
             answer(state.answer());
           }
         }
@@ -92,7 +93,7 @@ final class MessageReceiver {
    * Returns whether the message is the next in sequence. If the message is a duplicate, this method
    * repeats the previous answer. If a message was missed, this method halts the node.
    */
-  private boolean isNew(int sequence) {
+  private boolean checkSequence(int sequence) {
     if (sequence == state.sequence() + 1) {
       return true;
     }
@@ -109,22 +110,22 @@ final class MessageReceiver {
     return false;
   }
 
-  private void answer(Answer given) {
+  private void answer(Answer reply) {
     stage = Stage.ANSWERED;
-    wanted = false;
-    rearm(exchange.answer(new SequencedAcknowledgement(state.sequence(), given).encode()));
+    ackRequested = false;
+    rearm(protocol.answerRequests(new SequencedAcknowledgement(state.sequence(), reply).encode()));
   }
 
-  private void rearm(List<ResourceRequest> last) {
-    if (last.isEmpty()) {
-      armed();
+  private void rearm(List<ResourceRequest> requests) {
+    if (requests.isEmpty()) {
+      becomeIdle();
     } else {
-      state.run(last, _ -> armed());
+      state.run(requests, _ -> becomeIdle());
     }
   }
 
-  private void armed() {
-    stage = Stage.ARMED;
-    onArmed.run();
+  private void becomeIdle() {
+    stage = Stage.IDLE;
+    onIdle.run();
   }
 }

@@ -5,7 +5,7 @@ import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
-import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import io.mirrorctl.dlm.message.MessageCodec.DecodeResult;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -21,13 +21,15 @@ import java.util.function.Consumer;
  *
  * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another
  * sender may have died in the middle of a delivery, leaving a message that some members have not
- * answered. After a node has died, this node therefore checks the {@code message} lock for a partly delivered message, and finishes delivering it before sending anything else. See docs/protocols/messages.md.
+ * answered. After a node has died, this node therefore checks the {@code message} lock for a partly
+ * delivered message, and finishes delivering it before sending anything else. See
+ * docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
-  private final BroadcastLockProtocol exchange;
-  private final MessageReceiver receiving;
-  private final BroadcastDeliveryProcedure rounds;
+  private final BroadcastLockProtocol protocol;
+  private final MessageReceiver receiver;
+  private final BroadcastDeliveryProcedure deliveries;
   private final Runnable onChange;
   private final Deque<BroadcastTokenRequest> queue = new ArrayDeque<>();
   private Optional<BroadcastTokenRequest> current = Optional.empty();
@@ -38,9 +40,9 @@ final class MessageSender {
    */
   private boolean combinedRequestPending;
 
-  private boolean asks;
+  private boolean awaitingToken;
   private boolean cancelled;
-  private boolean holds;
+  private boolean holdsToken;
 
   /**
    * Whether this node has requested the release of the {@code token} lock but has no confirmation
@@ -52,29 +54,29 @@ final class MessageSender {
   private BroadcastTokenValueBlock token = new BroadcastTokenValueBlock(0, false);
   private boolean joined;
   private boolean closing;
-  private Optional<Runnable> whenArmed = Optional.empty();
+  private Optional<Runnable> whenReceiverIdle = Optional.empty();
 
   MessageSender(
       BroadcastChannelState state,
-      BroadcastLockProtocol exchange,
-      MessageReceiver receiving,
+      BroadcastLockProtocol protocol,
+      MessageReceiver receiver,
       SlowReceiverWatchdog watchdog,
       Runnable onChange) {
     this.state = state;
-    this.exchange = exchange;
-    this.receiving = receiving;
+    this.protocol = protocol;
+    this.receiver = receiver;
     this.onChange = onChange;
-    rounds = new BroadcastDeliveryProcedure(state, exchange, watchdog);
-    state.onEnd(this::lost);
+    deliveries = new BroadcastDeliveryProcedure(state, protocol, watchdog);
+    state.onEnd(this::onChannelStopped);
   }
 
   boolean holdsToken() {
-    return holds;
+    return holdsToken;
   }
 
   /** Returns whether this node's {@code MessageReceiver} may request its locks now. */
   boolean allowsReceiving() {
-    return !holds && !combinedRequestPending;
+    return !holdsToken && !combinedRequestPending;
   }
 
   boolean isIdle() {
@@ -85,29 +87,29 @@ final class MessageSender {
     return token.interrupted();
   }
 
-  void settled(BroadcastTokenRequest by) {
+  void markResolved(BroadcastTokenRequest request) {
     Invariant.check(
-        current.equals(Optional.of(by)) && holds,
+        current.equals(Optional.of(request)) && holdsToken,
         "a transaction was marked as settled without holding the token");
     token = new BroadcastTokenValueBlock(token.sequence(), false);
   }
 
-  void add(BroadcastTokenRequest turn) {
+  void add(BroadcastTokenRequest request) {
     if (state.end().isPresent()) {
-      turn.notBegun(state.end().get());
+      request.reject(state.end().get());
     } else if (closing) {
-      turn.notBegun("the channel is being closed");
+      request.reject("the channel is being closed");
     } else {
-      queue.add(turn);
-      next();
+      queue.add(request);
+      startNextRequest();
     }
   }
 
   /** Cancels a send request, unless another node may already have seen its message. */
-  void cancel(BroadcastTokenRequest turn) {
-    if (queue.remove(turn)) {
-      turn.notBegun("cancelled");
-    } else if (asks && current.equals(Optional.of(turn))) {
+  void cancel(BroadcastTokenRequest request) {
+    if (queue.remove(request)) {
+      request.reject("cancelled");
+    } else if (awaitingToken && current.equals(Optional.of(request))) {
       cancelled = true;
       state.locks().cancel(BroadcastProtocolLocks.TOKEN);
     }
@@ -118,16 +120,17 @@ final class MessageSender {
     closing = true;
     var dropped = List.copyOf(queue);
     queue.clear();
-    dropped.forEach(turn -> turn.notBegun("the channel is being closed"));
+    dropped.forEach(request -> request.reject("the channel is being closed"));
     current.ifPresent(this::cancel);
   }
 
   /**
    * Handles the death of a lockspace member. The dead node may have been sending a message that has
-   * reached only some of the receivers. This node can rule that out only if it holds the {@code token} lock itself, because every sender needs that lock.
+   * reached only some of the receivers. This node can rule that out only if it holds the {@code
+   * token} lock itself, because every sender needs that lock.
    */
   void onMemberDeath() {
-    if (joined && (!holds || releasingToken)) {
+    if (joined && (!holdsToken || releasingToken)) {
       state.verified(false);
       if (combinedRequestPending) {
         state.locks().cancel(BroadcastProtocolLocks.TOKEN);
@@ -136,35 +139,35 @@ final class MessageSender {
   }
 
   /** Handles the departure of a member from the lockspace. */
-  void gone(int slot) {
-    rounds.gone(slot);
+  void onMemberLeft(int slot) {
+    deliveries.onMemberLeft(slot);
   }
 
   /** Resumes sending once this node has finished receiving messages. */
-  void armed() {
-    whenArmed.ifPresent(task -> {
-      whenArmed = Optional.empty();
+  void onReceiverIdle() {
+    whenReceiverIdle.ifPresent(task -> {
+      whenReceiverIdle = Optional.empty();
       task.run();
     });
-    next();
+    startNextRequest();
   }
 
-  void next() {
+  void startNextRequest() {
     if (current.isPresent() || state.end().isPresent() || closing) {
       return;
     }
     if (queue.isEmpty() && joined && !state.verified()) {
-      queue.add(new BroadcastTokenRequest.Inspection());
+      queue.add(new BroadcastTokenRequest.RecoveryCheck());
     }
     current = Optional.ofNullable(queue.poll());
-    current.ifPresent(turn -> {
+    current.ifPresent(request -> {
       cancelled = false;
-      if (turn instanceof DefaultBroadcastTransaction transaction && transaction.joining()) {
+      if (request instanceof DefaultBroadcastTransaction transaction && transaction.isJoining()) {
         join();
-      } else if (turn instanceof BroadcastTokenRequest.Single(var message, _)
+      } else if (request instanceof BroadcastTokenRequest.SingleMessage(var message, _)
           && state.verified()
-          && receiving.isArmed()
-          && !receiving.isAckRequested()) {
+          && receiver.isIdle()
+          && !receiver.isAckRequested()) {
         requestTokenAndPublish(message);
       } else {
         requestToken();
@@ -173,7 +176,7 @@ final class MessageSender {
   }
 
   private void join() {
-    asks = true;
+    awaitingToken = true;
     state.run(
         List.of(
             // Lock conversions take precedence over new requests. Acquire NL first and then
@@ -181,22 +184,22 @@ final class MessageSender {
             ResourceRequest.token(LockMode.NL),
             ResourceRequest.token(LockMode.EX),
             ResourceRequest.message(LockMode.NL),
-            ResourceRequest.of(exchange.ownAck(), LockMode.CR)),
-        ran -> {
-          asks = false;
-          if (ran.grants().size() < 2) {
-            drop("cancelled");
+            ResourceRequest.of(protocol.ackResource(), LockMode.CR)),
+        outcome -> {
+          awaitingToken = false;
+          if (outcome.grants().size() < 2) {
+            finishRequest("cancelled");
             return;
           }
-          takeToken(ran.grants().get(1));
-          if (!ran.complete()) {
+          onTokenGranted(outcome.grants().get(1));
+          if (!outcome.complete()) {
             release();
             return;
           }
           joined = true;
-          Bytes value = ran.grants().get(2).value().content();
-          state.applied(sequenceOf(value), new Answer.Accepted());
-          inspect(value, false, true);
+          Bytes value = outcome.grants().get(2).value().content();
+          state.recordApplied(sequenceOf(value), new Answer.Accepted());
+          recoverPartialDelivery(value, false, true);
         });
   }
 
@@ -205,28 +208,28 @@ final class MessageSender {
    * common case, and needs only one commit if the lock is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
-    asks = true;
+    awaitingToken = true;
     combinedRequestPending = true;
-    var envelope = rounds.envelope(message);
+    var envelope = deliveries.envelope(message);
     var requests = new ArrayList<ResourceRequest>();
     requests.add(ResourceRequest.token(LockMode.EX).orBusy());
-    requests.addAll(exchange.publish(MessageCodec.encode(envelope), false));
-    rounds.startWatchdog();
+    requests.addAll(protocol.publishRequests(MessageCodec.encode(envelope), false));
+    deliveries.startWatchdog();
     state.run(
         requests,
-        ran -> {
-          asks = false;
+        outcome -> {
+          awaitingToken = false;
           combinedRequestPending = false;
-          rounds.stopWatchdog();
-          List<Grant> grants = ran.grants();
+          deliveries.stopWatchdog();
+          List<Grant> grants = outcome.grants();
           if (grants.isEmpty()) {
-            refusedOrCancelled();
+            onTokenNotGranted();
             return;
           }
-          takeToken(grants.get(0));
+          onTokenGranted(grants.get(0));
           switch (grants.size()) {
-            case 1 -> verify();
-            case 2 -> inspect(grants.get(1).value().content(), true, false);
+            case 1 -> checkForPartialDelivery();
+            case 2 -> recoverPartialDelivery(grants.get(1).value().content(), true, false);
             default -> {
               Invariant.check(
                   sequenceOf(grants.get(1).value().content()) == envelope.sequence() - 1,
@@ -235,15 +238,15 @@ final class MessageSender {
               // Any death reported in the meantime occurred after the publication, because an
               // earlier death would have cancelled the request.
               state.verified(true);
-              rounds.published(envelope, ran, this::answered);
+              deliveries.awaitAnswers(envelope, outcome, this::onAnswered);
             }
           }
         });
   }
 
-  private void refusedOrCancelled() {
+  private void onTokenNotGranted() {
     if (cancelled) {
-      drop("cancelled");
+      finishRequest("cancelled");
     } else {
       requestToken();
     }
@@ -255,22 +258,22 @@ final class MessageSender {
    * messages during the wait.
    */
   private void requestToken() {
-    asks = true;
+    awaitingToken = true;
     state.run(
         List.of(ResourceRequest.token(LockMode.EX)),
-        ran -> {
-          asks = false;
-          if (ran.complete()) {
-            takeToken(ran.grants().getFirst());
-            verify();
+        outcome -> {
+          awaitingToken = false;
+          if (outcome.complete()) {
+            onTokenGranted(outcome.grants().getFirst());
+            checkForPartialDelivery();
           } else {
-            drop("cancelled");
+            finishRequest("cancelled");
           }
         });
   }
 
-  private void takeToken(Grant grant) {
-    holds = true;
+  private void onTokenGranted(Grant grant) {
+    holdsToken = true;
     try {
       token = BroadcastTokenValueBlock.decode(grant.value());
     } catch (IllegalArgumentException e) {
@@ -282,26 +285,26 @@ final class MessageSender {
    * Completes any partly delivered message that a dead sender has left. This node must hold the
    * {@code token} lock.
    */
-  private void verify() {
+  private void checkForPartialDelivery() {
     if (state.end().isPresent()) {
       return;
     }
-    if (!receiving.isArmed()) {
-      whenArmed = Optional.of(this::verify);
+    if (!receiver.isIdle()) {
+      whenReceiverIdle = Optional.of(this::checkForPartialDelivery);
       return;
     }
-    receiving.clearRequest();
+    receiver.clearRequest();
     if (cancelled) {
       release();
     } else if (state.verified()) {
-      begin(false);
+      executeRequest(false);
     } else {
-      rounds.startWatchdog();
+      deliveries.startWatchdog();
       state.run(
           List.of(ResourceRequest.message(LockMode.EX)),
-          ran -> {
-            rounds.stopWatchdog();
-            inspect(ran.grants().getFirst().value().content(), true, false);
+          outcome -> {
+            deliveries.stopWatchdog();
+            recoverPartialDelivery(outcome.grants().getFirst().value().content(), true, false);
           });
     }
   }
@@ -313,14 +316,14 @@ final class MessageSender {
    * @param exclusive whether this node holds the lock in EX mode rather than NL
    * @param joining whether this node was not a member when the value was written
    */
-  private void inspect(Bytes value, boolean exclusive, boolean joining) {
+  private void recoverPartialDelivery(Bytes value, boolean exclusive, boolean joining) {
     if (state.end().isPresent()) {
       return;
     }
     if (sequenceOf(value) == token.sequence()) {
       if (sequenceOf(value) == state.sequence()) {
         state.verified(true);
-        begin(exclusive);
+        executeRequest(exclusive);
       } else {
         state.halt(
             "message %d was sent, but the last message that this node applied is %d"
@@ -329,30 +332,30 @@ final class MessageSender {
                     Integer.toUnsignedLong(state.sequence())));
       }
     } else {
-      rounds.complete(
+      deliveries.redeliver(
           value,
           exclusive,
           joining,
           () -> {
             state.verified(true);
-            begin(false);
+            executeRequest(false);
           });
     }
   }
 
   private static int sequenceOf(Bytes value) {
     return switch (MessageCodec.decode(value)) {
-      case MessageRead.None() -> 0;
-      case MessageRead.Valid(var envelope) -> envelope.sequence();
-      case MessageRead.Unreadable unreadable -> unreadable.sequence();
+      case DecodeResult.None() -> 0;
+      case DecodeResult.Valid(var envelope) -> envelope.sequence();
+      case DecodeResult.Unreadable unreadable -> unreadable.sequence();
     };
   }
 
-  private void begin(boolean exclusive) {
+  private void executeRequest(boolean exclusive) {
     switch (current.orElseThrow()) {
-      case BroadcastTokenRequest.Single(var message, _) when !cancelled ->
-          rounds.publish(message, exclusive, this::answered);
-      case BroadcastTokenRequest.Single _, BroadcastTokenRequest.Inspection _ ->
+      case BroadcastTokenRequest.SingleMessage(var message, _) when !cancelled ->
+          deliveries.publish(message, exclusive, this::onAnswered);
+      case BroadcastTokenRequest.SingleMessage _, BroadcastTokenRequest.RecoveryCheck _ ->
           downgradeMessageLock(exclusive, this::release);
       case DefaultBroadcastTransaction transaction -> {
         if (cancelled) {
@@ -373,9 +376,10 @@ final class MessageSender {
   }
 
   /** Handles the answers to a message that was sent outside a transaction. */
-  private void answered(Delivery delivery) {
-    if (current.orElseThrow() instanceof BroadcastTokenRequest.Single(var message, var told)) {
-      endTurn(message, () -> told.complete(delivery));
+  private void onAnswered(Delivery delivery) {
+    if (current.orElseThrow()
+        instanceof BroadcastTokenRequest.SingleMessage(var message, var completion)) {
+      releaseAndReport(message, () -> completion.complete(delivery));
     }
   }
 
@@ -384,29 +388,30 @@ final class MessageSender {
    * receivers may refuse) becomes final only when the lock is released. The outcome of a proposal
    * is therefore reported after the release.
    */
-  private void endTurn(ClusterMessage last, Runnable told) {
+  private void releaseAndReport(ClusterMessage last, Runnable completion) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;
     if (isProposal) {
-      whenReleased = Optional.of(told);
+      whenReleased = Optional.of(completion);
     }
-    releaseToken(exchange.close());
+    releaseToken(protocol.releaseRequests());
     if (!isProposal) {
-      told.run();
+      completion.run();
     }
   }
 
   /** Publishes a message for the transaction that holds the {@code token} lock. */
-  void publish(ClusterMessage message, boolean last, Consumer<Delivery> told) {
-    rounds.publish(
+  void publish(ClusterMessage message, boolean last, Consumer<Delivery> completion) {
+    deliveries.publish(
         message,
         false,
         delivery -> {
           if (last) {
-            endTurn(message, () -> told.accept(delivery));
+            releaseAndReport(message, () -> completion.accept(delivery));
           } else {
-            rounds.close(
-                () -> current.ifPresent(turn -> ((DefaultBroadcastTransaction) turn).idle()));
-            told.accept(delivery);
+            deliveries.resetLocks(() ->
+                current.ifPresent(
+                    request -> ((DefaultBroadcastTransaction) request).onLocksIdle()));
+            completion.accept(delivery);
           }
         });
   }
@@ -416,41 +421,41 @@ final class MessageSender {
   }
 
   private void releaseToken(List<ResourceRequest> before) {
-    receiving.clearRequest();
+    receiver.clearRequest();
     if (state.verified()) {
       token = new BroadcastTokenValueBlock(state.sequence(), token.interrupted());
     }
-    var asks = new ArrayList<>(before);
-    asks.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));
+    var requests = new ArrayList<>(before);
+    requests.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));
     releasingToken = true;
-    state.run(asks, this::released);
+    state.run(requests, this::onTokenReleased);
   }
 
-  private void released(RunOutcome ran) {
-    Invariant.check(ran.complete(), "the token was not released: %s", ran);
-    holds = false;
+  private void onTokenReleased(RunOutcome outcome) {
+    Invariant.check(outcome.complete(), "the token was not released: %s", outcome);
+    holdsToken = false;
     releasingToken = false;
     whenReleased.ifPresent(Runnable::run);
     whenReleased = Optional.empty();
     if (current.orElseThrow() instanceof DefaultBroadcastTransaction transaction) {
-      transaction.ended();
+      transaction.onTokenReleased();
     }
-    drop("cancelled");
+    finishRequest("cancelled");
   }
 
   /** Finishes the current request. An outcome that has already been reported is not changed. */
-  private void drop(String reason) {
-    BroadcastTokenRequest over = current.orElseThrow();
+  private void finishRequest(String reason) {
+    BroadcastTokenRequest finished = current.orElseThrow();
     current = Optional.empty();
-    over.notBegun(reason);
+    finished.reject(reason);
     onChange.run();
   }
 
-  private void lost(String reason) {
-    rounds.stopWatchdog();
-    current.ifPresent(turn -> turn.lost(reason));
+  private void onChannelStopped(String reason) {
+    deliveries.stopWatchdog();
+    current.ifPresent(request -> request.onChannelStopped(reason));
     current = Optional.empty();
-    queue.forEach(turn -> turn.notBegun(reason));
+    queue.forEach(request -> request.reject(reason));
     queue.clear();
   }
 }

@@ -23,7 +23,7 @@ import java.util.function.Consumer;
  */
 final class PerReceiverAckExchange implements BroadcastLockProtocol {
   private final BroadcastChannelState state;
-  private List<Integer> asked = List.of();
+  private List<Integer> receiverSlots = List.of();
 
   PerReceiverAckExchange(BroadcastChannelState state) {
     this.state = state;
@@ -34,18 +34,18 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   @Override
-  public String ownAck() {
+  public String ackResource() {
     return ack(state.locks().slot());
   }
 
   @Override
-  public List<ResourceRequest> publish(Bytes value, boolean exclusive) {
-    var asks = new ArrayList<ResourceRequest>();
+  public List<ResourceRequest> publishRequests(Bytes value, boolean exclusive) {
+    var requests = new ArrayList<ResourceRequest>();
     if (!exclusive) {
-      asks.add(ResourceRequest.message(LockMode.EX));
+      requests.add(ResourceRequest.message(LockMode.EX));
     }
-    asks.add(ResourceRequest.message(LockMode.NL).writing(value));
-    return asks;
+    requests.add(ResourceRequest.message(LockMode.NL).writing(value));
+    return requests;
   }
 
   /**
@@ -53,24 +53,25 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
    * sender releases the {@code token} lock.
    */
   @Override
-  public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
+  public void collectAnswers(
+      RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback) {
     int own = state.locks().slot();
-    asked = state.locks().members().stream().filter(slot -> slot != own).sorted().toList();
+    receiverSlots = state.locks().members().stream().filter(slot -> slot != own).sorted().toList();
     var answers = new HashMap<Integer, Answer>();
-    if (asked.isEmpty()) {
-      told.accept(answers);
+    if (receiverSlots.isEmpty()) {
+      callback.accept(answers);
       return;
     }
-    int[] left = {asked.size()};
-    Runnable answered =
+    int[] remaining = {receiverSlots.size()};
+    Runnable onAnswer =
         () -> {
-          if (--left[0] == 0) {
-            told.accept(answers);
+          if (--remaining[0] == 0) {
+            callback.accept(answers);
           }
         };
-    for (int slot : asked) {
+    for (int slot : receiverSlots) {
       requestAnswer(
-          slot, List.of(ResourceRequest.of(ack(slot), LockMode.EX)), sequence, answers, answered);
+          slot, List.of(ResourceRequest.of(ack(slot), LockMode.EX)), sequence, answers, onAnswer);
     }
   }
 
@@ -80,48 +81,48 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
    */
   private void requestAnswer(
       int slot,
-      List<ResourceRequest> asks,
+      List<ResourceRequest> requests,
       int sequence,
       Map<Integer, Answer> answers,
-      Runnable answered) {
+      Runnable onAnswer) {
     state.run(
-        asks,
-        had -> {
-          Bytes note = had.grants().getLast().notes().getOrDefault(slot, Bytes.EMPTY);
+        requests,
+        outcome -> {
+          Bytes note = outcome.grants().getLast().notes().getOrDefault(slot, Bytes.EMPTY);
           if (note.size() > 0 && !SequencedAcknowledgement.isReplyTo(sequence, note)) {
             var again =
                 List.of(
                     ResourceRequest.of(ack(slot), LockMode.NL),
                     ResourceRequest.of(ack(slot), LockMode.EX));
-            requestAnswer(slot, again, sequence, answers, answered);
+            requestAnswer(slot, again, sequence, answers, onAnswer);
             return;
           }
           // A receiver that left no answer has closed its channel, and its slot may not have been
           // taken over yet.
           answers.put(
               slot, note.size() > 0 ? SequencedAcknowledgement.answer(note) : Answer.Lost.UNKNOWN);
-          answered.run();
+          onAnswer.run();
         });
   }
 
   @Override
-  public List<ResourceRequest> close() {
-    List<ResourceRequest> asks =
-        asked.stream().map(slot -> ResourceRequest.of(ack(slot), LockMode.NL)).toList();
-    asked = List.of();
-    return asks;
+  public List<ResourceRequest> releaseRequests() {
+    List<ResourceRequest> requests =
+        receiverSlots.stream().map(slot -> ResourceRequest.of(ack(slot), LockMode.NL)).toList();
+    receiverSlots = List.of();
+    return requests;
   }
 
   @Override
-  public void read(Consumer<ValueBlock> told) {
-    state.read(BroadcastProtocolLocks.MESSAGE, told);
+  public void read(Consumer<ValueBlock> callback) {
+    state.read(BroadcastProtocolLocks.MESSAGE, callback);
   }
 
   @Override
-  public List<ResourceRequest> answer(Bytes note) {
+  public List<ResourceRequest> answerRequests(Bytes note) {
     return List.of(
-        ResourceRequest.of(ownAck(), LockMode.NL).noting(note),
-        ResourceRequest.of(ownAck(), LockMode.CR).noting(note));
+        ResourceRequest.of(ackResource(), LockMode.NL).noting(note),
+        ResourceRequest.of(ackResource(), LockMode.CR).noting(note));
   }
 
   /**
@@ -131,12 +132,12 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
    * of the next request.
    */
   @Override
-  public List<ResourceRequest> skip() {
-    return answer(new SequencedAcknowledgement(state.sequence(), state.answer()).encode());
+  public List<ResourceRequest> skipRequests() {
+    return answerRequests(new SequencedAcknowledgement(state.sequence(), state.answer()).encode());
   }
 
   @Override
-  public String waitsOn() {
-    return ownAck();
+  public String waitResource() {
+    return ackResource();
   }
 }

@@ -10,17 +10,18 @@ import java.nio.ByteOrder;
  * stores the answer in the note field of its {@code ack} lock entry; see docs/reference/formats.md.
  */
 record SequencedAcknowledgement(int sequence, Answer answer) {
-  private static final int AT_ANSWER = 4;
+  private static final int ANSWER_OFFSET = 4;
 
   Bytes encode() {
-    Bytes said = Answer.encode(answer);
-    ByteBuffer b = ByteBuffer.allocate(AT_ANSWER + said.size()).order(ByteOrder.LITTLE_ENDIAN);
-    return Bytes.of(b.putInt(sequence).put(said.buffer()).flip());
+    Bytes encoded = Answer.encode(answer);
+    ByteBuffer b =
+        ByteBuffer.allocate(ANSWER_OFFSET + encoded.size()).order(ByteOrder.LITTLE_ENDIAN);
+    return Bytes.of(b.putInt(sequence).put(encoded.buffer()).flip());
   }
 
   /** Returns whether the note is a reply to the message with the given sequence number. */
   static boolean isReplyTo(int sequence, Bytes note) {
-    return note.size() >= AT_ANSWER
+    return note.size() >= ANSWER_OFFSET
         && note.buffer().order(ByteOrder.LITTLE_ENDIAN).getInt(0) == sequence;
   }
 
@@ -29,13 +30,13 @@ record SequencedAcknowledgement(int sequence, Answer answer) {
    * a message.
    */
   static Answer answer(Bytes note) {
-    return Answer.decode(Bytes.of(note.buffer().position(AT_ANSWER)));
+    return Answer.decode(Bytes.of(note.buffer().position(ANSWER_OFFSET)));
   }
 
   /**
    * Returns the maximum size of an answer, which must fit into the note field of a lock request.
    */
   static int maxAnswerBytes() {
-    return LockRequest.NOTE_BYTES - AT_ANSWER;
+    return LockRequest.NOTE_BYTES - ANSWER_OFFSET;
   }
 }

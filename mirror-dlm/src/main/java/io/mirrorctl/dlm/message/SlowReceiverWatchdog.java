@@ -14,38 +14,39 @@ final class SlowReceiverWatchdog {
   private final Loop loop;
   private final Duration timeout;
   private Loop.Timer timer = () -> {};
-  private int wait;
+  private int currentWaitId;
 
-  SlowReceiverWatchdog(BroadcastChannelState state, Loop loop, Duration patience) {
+  SlowReceiverWatchdog(BroadcastChannelState state, Loop loop, Duration timeout) {
     this.state = state;
     this.loop = loop;
-    this.timeout = patience;
+    this.timeout = timeout;
   }
 
   /** Starts timing a new wait. */
   void start() {
     stop();
-    scheduleCheck(wait);
+    scheduleCheck(currentWaitId);
   }
 
   void stop() {
     timer.cancel();
-    wait++;
+    currentWaitId++;
   }
 
-  private void scheduleCheck(int of) {
+  private void scheduleCheck(int waitId) {
     timer =
         loop.after(
             timeout,
             () -> {
-              scheduleCheck(of);
+              scheduleCheck(waitId);
               BackgroundTasks.onSuccess(
-                  state.locks().blockingSlots(), slots -> state.onLoop(() -> report(of, slots)));
+                  state.locks().blockingSlots(),
+                  slots -> state.onLoop(() -> ejectSlowReceivers(waitId, slots)));
             });
   }
 
-  private void report(int of, Set<Integer> slots) {
-    if (of == wait && state.end().isEmpty()) {
+  private void ejectSlowReceivers(int waitId, Set<Integer> slots) {
+    if (waitId == currentWaitId && state.end().isEmpty()) {
       slots.forEach(slot ->
           state
               .listener()

@@ -54,12 +54,12 @@ public final class ClusterTextRecordStore {
    */
   public ClusterTextRecordStore(Lockspace.Node node, String kind) {
     this.node = node;
-    this.parentPath = StorePath.entry("/" + kind);
+    this.parentPath = StorePath.checkEntry("/" + kind);
   }
 
   private String path(String name) {
     checkArgument(name.indexOf('/') < 0, "'%s' is not a valid record name", name);
-    return StorePath.entry(parentPath + "/" + name);
+    return StorePath.checkEntry(parentPath + "/" + name);
   }
 
   /** Returns the names of all records, in no particular order. */
@@ -109,14 +109,14 @@ public final class ClusterTextRecordStore {
         bytes,
         MAX_BYTES);
     String path = path(name);
-    String mark = MAGIC + node.env().randomUuid() + "\n";
-    Bytes data = Bytes.utf8(mark + text);
+    String uniquePrefix = MAGIC + node.env().randomUuid() + "\n";
+    Bytes data = Bytes.utf8(uniquePrefix + text);
     StoreOp change =
         expected.isPresent()
             ? new StoreOp.Put(path, data, expected.getAsInt())
             : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
-    int next = EntryVersionArithmetic.next(expected.orElse(EntryVersionArithmetic.NONE));
-    return new Commit(change, next, mark).run();
+    int nextVersion = EntryVersionArithmetic.next(expected.orElse(EntryVersionArithmetic.NONE));
+    return new Commit(change, nextVersion, uniquePrefix).run();
   }
 
   /** Removes a record if it has the expected version. */
@@ -141,23 +141,23 @@ public final class ClusterTextRecordStore {
   /** One change to a record, which is retried until its outcome is known. */
   private final class Commit {
     private final StoreOp change;
-    private final int next;
-    private final String mark;
+    private final int nextVersion;
+    private final String uniquePrefix;
     private final CompletableFuture<RecordUpdateResult> outcome = new CompletableFuture<>();
 
     /** Whether a response was lost, in which case the change may already have been committed. */
-    private boolean mayBeDone;
+    private boolean mayBeCommitted;
 
     /**
      * Creates a change that has not been submitted yet.
      *
-     * @param next the version that the change produces
-     * @param mark a prefix that uniquely identifies the data that this change writes
+     * @param nextVersion the version that the change produces
+     * @param uniquePrefix a prefix that uniquely identifies the data that this change writes
      */
-    Commit(StoreOp change, int next, String mark) {
+    Commit(StoreOp change, int nextVersion, String uniquePrefix) {
       this.change = change;
-      this.next = next;
-      this.mark = mark;
+      this.nextVersion = nextVersion;
+      this.uniquePrefix = uniquePrefix;
     }
 
     CompletableFuture<RecordUpdateResult> run() {
@@ -166,7 +166,7 @@ public final class ClusterTextRecordStore {
     }
 
     private void submit() {
-      commit(List.of(node.standing().check(), change), this::answered);
+      commit(List.of(node.standing().check(), change), this::onCommitResult);
     }
 
     private void commit(List<StoreOp> ops, Consumer<CommitResult> then) {
@@ -178,7 +178,7 @@ public final class ClusterTextRecordStore {
             } else if (OutcomeUnknownException.isCauseOf(failure)) {
               // Retry the commit. Once the retry has received its response, the first attempt can
               // no longer take effect.
-              mayBeDone = true;
+              mayBeCommitted = true;
               var _ = node.loop().after(RETRY_DELAY, this::submit);
             } else {
               outcome.completeExceptionally(failure);
@@ -186,28 +186,28 @@ public final class ClusterTextRecordStore {
           });
     }
 
-    private void answered(CommitResult result) {
+    private void onCommitResult(CommitResult result) {
       switch (result) {
-        case CommitResult.Committed _ -> outcome.complete(new RecordUpdateResult.Done(next));
+        case CommitResult.Committed _ -> outcome.complete(new RecordUpdateResult.Done(nextVersion));
         case CommitResult.Refused(int index, Reason reason) -> {
-          if (mayBeDone) {
+          if (mayBeCommitted) {
             checkAlreadyCommitted(index, reason);
           } else {
-            refused(index, reason);
+            onRefused(index, reason);
           }
         }
       }
     }
 
-    private void refused(int index, Reason reason) {
+    private void onRefused(int index, Reason reason) {
       if (index == 0) {
         node.standing()
             .membershipRevoked("a change of record %s was refused".formatted(change.path()));
-        outcome.complete(new RecordUpdateResult.Over());
+        outcome.complete(new RecordUpdateResult.NotMember());
       } else if (reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
         createParent();
       } else {
-        outcome.complete(new RecordUpdateResult.Outdated());
+        outcome.complete(new RecordUpdateResult.VersionConflict());
       }
     }
 
@@ -233,18 +233,18 @@ public final class ClusterTextRecordStore {
           (entry, failure) -> {
             if (failure != null) {
               outcome.completeExceptionally(failure);
-            } else if (isShownBy(entry)) {
-              outcome.complete(new RecordUpdateResult.Done(next));
+            } else if (isReflectedIn(entry)) {
+              outcome.complete(new RecordUpdateResult.Done(nextVersion));
             } else {
-              refused(index, reason);
+              onRefused(index, reason);
             }
           });
     }
 
-    private boolean isShownBy(Optional<StoreEntry> entry) {
+    private boolean isReflectedIn(Optional<StoreEntry> entry) {
       return change instanceof StoreOp.Delete
           ? entry.isEmpty()
-          : entry.filter(now -> now.data().text().startsWith(mark)).isPresent();
+          : entry.filter(now -> now.data().text().startsWith(uniquePrefix)).isPresent();
     }
   }
 }

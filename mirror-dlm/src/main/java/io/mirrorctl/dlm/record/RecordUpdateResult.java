@@ -15,11 +15,11 @@ public sealed interface RecordUpdateResult {
    * the connection broke during the update, the change may nevertheless have been committed before
    * another writer overwrote it.
    */
-  record Outdated() implements RecordUpdateResult {}
+  record VersionConflict() implements RecordUpdateResult {}
 
   /**
    * Nothing was changed, because this incarnation of the node has ended and the cluster continues
    * without it.
    */
-  record Over() implements RecordUpdateResult {}
+  record NotMember() implements RecordUpdateResult {}
 }

@@ -36,7 +36,7 @@ public final class EntryVersionArithmetic {
    * Returns how many times an entry has changed since it was created or its version last wrapped
    * around to 0.
    */
-  public static long changes(int version) {
+  public static long changeCount(int version) {
     return Integer.toUnsignedLong(version);
   }
 }

@@ -18,7 +18,7 @@ public sealed interface StoreOp {
     }
     long size = 0;
     for (StoreOp op : ops) {
-      StorePath.entry(op.path());
+      StorePath.checkEntry(op.path());
       Bytes data =
           switch (op) {
             case Check(var path, var version) -> requireValidVersion(path, version);

@@ -18,11 +18,11 @@ public final class StorePath {
    *
    * @throws IllegalArgumentException if the path is the root or is malformed
    */
-  public static String entry(String path) {
+  public static String checkEntry(String path) {
     if (path.equals(ROOT)) {
       throw new IllegalArgumentException("the root of a store cannot be used as an entry");
     }
-    return any(path);
+    return checkPath(path);
   }
 
   /**
@@ -30,7 +30,7 @@ public final class StorePath {
    *
    * @throws IllegalArgumentException if the path is malformed
    */
-  public static String any(String path) {
+  public static String checkPath(String path) {
     if (!path.equals(ROOT)) {
       if (!path.startsWith("/")) {
         throw new IllegalArgumentException("path \"%s\" does not begin with /".formatted(path));

@@ -29,7 +29,7 @@ public final class CuratorStoreConnector {
    */
   public CuratorStoreConnector(CuratorFramework curator, String root) {
     this.curator = curator;
-    this.root = StorePath.entry(root);
+    this.root = StorePath.checkEntry(root);
   }
 
   /** Opens a store on the client's current session. Blocks for as long as the client retries. */

@@ -71,9 +71,9 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   }
 
   private static final System.Logger LOG = DlmLogger.of(EmbeddedZooKeeper.class);
-  private static final long START_SECONDS = 60;
+  private static final long START_TIMEOUT_SECONDS = 60;
   private static final int KEPT_SNAPSHOTS = 3;
-  private static final int PURGE_HOURS = 24;
+  private static final int PURGE_INTERVAL_HOURS = 24;
 
   private final Options options;
   private final ZooKeeperDataDirectory directory;
@@ -86,7 +86,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     this.options = options;
     this.directory = directory;
     var data = directory.path().toFile();
-    purge = new DatadirCleanupManager(data, data, KEPT_SNAPSHOTS, PURGE_HOURS);
+    purge = new DatadirCleanupManager(data, data, KEPT_SNAPSHOTS, PURGE_INTERVAL_HOURS);
   }
 
   /**
@@ -107,13 +107,13 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
             "ZooKeeper requested that this process exit with status {0,number,#}",
             code));
     ZooKeeperDataDirectory directory = ZooKeeperDataDirectory.claim(options.directory());
-    boolean serves = false;
+    boolean serving = false;
     try {
       EmbeddedZooKeeper embedded = start(options, directory);
-      serves = true;
+      serving = true;
       return embedded;
     } finally {
-      if (!serves) {
+      if (!serving) {
         directory.release();
       }
     }
@@ -121,10 +121,10 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
 
   private static EmbeddedZooKeeper start(Options options, ZooKeeperDataDirectory directory)
       throws StoreException {
-    int last = options.port() == 0 ? directory.lastPort() : 0;
-    if (last != 0) {
+    int lastPort = options.port() == 0 ? directory.lastPort() : 0;
+    if (lastPort != 0) {
       try {
-        return startAt(options.withPort(last), directory);
+        return startAt(options.withPort(lastPort), directory);
       } catch (StoreException e) {
         if (!(e.getCause() instanceof BindException)) {
           throw e;
@@ -134,7 +134,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
             "ZooKeeper in {0} cannot listen on its previous port {1}, which is in use;"
                 + " clients configured with that port will not be able to connect",
             directory,
-            last);
+            lastPort);
       }
     }
     return startAt(options, directory);
@@ -156,12 +156,14 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private void run() throws StoreException {
     Thread.ofPlatform().name("zookeeper-server").daemon(true).start(this::serve);
     try {
-      started.get(START_SECONDS, TimeUnit.SECONDS);
+      started.get(START_TIMEOUT_SECONDS, TimeUnit.SECONDS);
     } catch (ExecutionException e) {
-      throw failed(e.getCause());
+      throw startFailure(e.getCause());
     } catch (TimeoutException e) {
       throw new StoreException(
-          "ZooKeeper in %s is still not serving after %d s".formatted(directory, START_SECONDS), e);
+          "ZooKeeper in %s is still not serving after %d s"
+              .formatted(directory, START_TIMEOUT_SECONDS),
+          e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new StoreException("ZooKeeper in %s: start interrupted".formatted(directory), e);
@@ -169,7 +171,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     purge.start();
   }
 
-  private StoreException failed(Throwable cause) {
+  private StoreException startFailure(Throwable cause) {
     String text =
         cause instanceof BindException
             ? "ZooKeeper cannot listen on %s port %d: %s"
@@ -210,8 +212,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
 
   /** Returns the connect string with which clients on this host reach the server. */
   public String connectString() {
-    boolean everywhere = new InetSocketAddress(options.host(), 1).getAddress().isAnyLocalAddress();
-    return "%s:%d".formatted(everywhere ? "127.0.0.1" : options.host(), port());
+    boolean wildcard = new InetSocketAddress(options.host(), 1).getAddress().isAnyLocalAddress();
+    return "%s:%d".formatted(wildcard ? "127.0.0.1" : options.host(), port());
   }
 
   /** Returns the port on which the server listens. */
@@ -237,6 +239,6 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private void stop() {
     purge.shutdown();
     server.close();
-    ended.orTimeout(START_SECONDS, TimeUnit.SECONDS).handle((_, _) -> null).join();
+    ended.orTimeout(START_TIMEOUT_SECONDS, TimeUnit.SECONDS).handle((_, _) -> null).join();
   }
 }

@@ -26,25 +26,25 @@ record EnsembleConfiguration(long version, Set<String> members) {
   private static final Pattern VERSION =
       Pattern.compile("^version=(\\p{XDigit}{1,15})\\s*$", Pattern.MULTILINE);
   private static final Pattern WILDCARD_ADDRESS = Pattern.compile("0\\.0\\.0\\.0|\\[[0:]+]");
-  private static final Pattern THIS_HOST = Pattern.compile("localhost|127\\..*|\\[[0:]+:0*1]");
+  private static final Pattern LOOPBACK_HOST = Pattern.compile("localhost|127\\..*|\\[[0:]+:0*1]");
 
   /**
    * Parses a configuration, omitting the servers whose address is unusable for clients.
    *
    * @param port the port that this client uses for all servers, or empty to use the ports that the
    *     servers announce
-   * @param local whether loopback addresses are usable
+   * @param allowLoopback whether loopback addresses are usable
    */
-  static EnsembleConfiguration parse(String text, Optional<String> port, boolean local) {
+  static EnsembleConfiguration parse(String text, Optional<String> port, boolean allowLoopback) {
     Set<String> members = new LinkedHashSet<>();
     Matcher server = SERVER.matcher(text);
     while (server.find()) {
-      Optional<String> told =
+      Optional<String> clientHost =
           Optional.ofNullable(server.group(2)).filter(host -> !isWildcard(host));
-      String host = told.orElse(server.group(1));
-      Optional<String> at = port.or(() -> Optional.ofNullable(server.group(3)));
-      if (at.isPresent() && !isWildcard(host) && (local || !isThisHost(host))) {
-        members.add(host + ":" + at.get());
+      String host = clientHost.orElse(server.group(1));
+      Optional<String> clientPort = port.or(() -> Optional.ofNullable(server.group(3)));
+      if (clientPort.isPresent() && !isWildcard(host) && (allowLoopback || !isLoopback(host))) {
+        members.add(host + ":" + clientPort.get());
       }
     }
     Matcher version = VERSION.matcher(text);
@@ -56,7 +56,7 @@ record EnsembleConfiguration(long version, Set<String> members) {
     return WILDCARD_ADDRESS.matcher(host).matches();
   }
 
-  static boolean isThisHost(String host) {
-    return THIS_HOST.matcher(host).matches();
+  static boolean isLoopback(String host) {
+    return LOOPBACK_HOST.matcher(host).matches();
   }
 }

@@ -34,7 +34,7 @@ import org.apache.zookeeper.common.X509Exception;
  */
 final class EnsembleDiagnosis {
   private static final int TIMEOUT_MILLIS = 2000;
-  private static final int REFUSAL_MILLIS = 500;
+  private static final int ALERT_WAIT_MILLIS = 500;
   private static final int MAX_RESPONSE_BYTES = 4096;
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
@@ -64,14 +64,14 @@ final class EnsembleDiagnosis {
     String[] servers = options.connectString().split(",", -1);
     List<String> findings = new ArrayList<>();
     int up = 0;
-    int distrust = 0;
+    int tlsRejected = 0;
     for (String server : servers) {
       Finding finding = probe(server);
       findings.add(server + ": " + finding.text);
-      switch (finding.server) {
+      switch (finding.state) {
         case UP -> up++;
-        case DISTRUST -> distrust++;
-        case AWAY -> {}
+        case TLS_REJECTED -> tlsRejected++;
+        case UNREACHABLE -> {}
       }
     }
     String summary =
@@ -82,7 +82,7 @@ final class EnsembleDiagnosis {
     Kind kind =
         up > 0
             ? Kind.NO_QUORUM
-            : 2 * distrust > servers.length ? Kind.TLS_REFUSED : Kind.UNREACHABLE;
+            : 2 * tlsRejected > servers.length ? Kind.TLS_REFUSED : Kind.UNREACHABLE;
     return new StoreException(
         kind,
         "ZooKeeper %s %s after %d ms: %s"
@@ -109,25 +109,25 @@ final class EnsembleDiagnosis {
    * it.
    */
   boolean isUp(String server) {
-    return probe(server).server == Server.UP;
+    return probe(server).state == ServerState.UP;
   }
 
   /** Returns whether the server responds and does not report a lack of quorum. */
   boolean isServing(String server) {
     Finding finding = probe(server);
-    return finding.server == Server.UP && !finding.text.equals(NO_QUORUM);
+    return finding.state == ServerState.UP && !finding.text.equals(NO_QUORUM);
   }
 
-  private enum Server {
+  private enum ServerState {
     /** The server responds. */
     UP,
     /** The server or this node rejects the TLS connection, and a retry will not help. */
-    DISTRUST,
-    AWAY
+    TLS_REJECTED,
+    UNREACHABLE
   }
 
   /** The result of probing one server. */
-  private record Finding(Server server, String text) {}
+  private record Finding(ServerState state, String text) {}
 
   private Finding probe(String server) {
     int colon = server.lastIndexOf(':');
@@ -142,11 +142,12 @@ final class EnsembleDiagnosis {
       socket.connect(address, TIMEOUT_MILLIS);
       return options.tls().isPresent() ? probeOverTls(socket, address) : queryStatus(socket);
     } catch (SocketTimeoutException _) {
-      return new Finding(Server.AWAY, "no answer" + hint());
+      return new Finding(ServerState.UNREACHABLE, "no answer" + tlsHint());
     } catch (IOException e) {
-      return new Finding(Server.AWAY, rootCauseMessage(e));
+      return new Finding(ServerState.UNREACHABLE, rootCauseMessage(e));
     } catch (X509Exception e) {
-      return new Finding(Server.AWAY, "TLS files cannot be used: " + rootCauseMessage(e));
+      return new Finding(
+          ServerState.UNREACHABLE, "TLS files cannot be used: " + rootCauseMessage(e));
     }
   }
 
@@ -154,37 +155,38 @@ final class EnsembleDiagnosis {
    * Classifies a failed TLS handshake. A closed connection is ambiguous: the server may not use
    * TLS, or it may be shutting down.
    */
-  private Finding ofFailedHandshake(InetSocketAddress address, IOException failure) {
-    if (server(failure) == Server.DISTRUST) {
-      return new Finding(Server.DISTRUST, "TLS failed: " + reason(failure));
+  private Finding diagnoseFailedHandshake(InetSocketAddress address, IOException failure) {
+    if (classifyTlsFailure(failure) == ServerState.TLS_REJECTED) {
+      return new Finding(ServerState.TLS_REJECTED, "TLS failed: " + reason(failure));
     }
     try (var socket = new Socket()) {
       socket.setSoTimeout(TIMEOUT_MILLIS);
       socket.connect(address, TIMEOUT_MILLIS);
-      if (queryStatus(socket).server == Server.UP) {
-        return new Finding(Server.DISTRUST, "TLS failed: the server answers without TLS");
+      if (queryStatus(socket).state == ServerState.UP) {
+        return new Finding(ServerState.TLS_REJECTED, "TLS failed: the server answers without TLS");
       }
     } catch (IOException _) {
       // The server has become unreachable in the meantime.
     }
     return new Finding(
-        Server.AWAY, "TLS failed: the server closed the connection; its log may say why");
+        ServerState.UNREACHABLE,
+        "TLS failed: the server closed the connection; its log may say why");
   }
 
   private String reason(IOException failure) {
-    Throwable first = Throwables.getRootCause(failure);
-    String words = rootCauseMessage(failure);
-    if (first instanceof CertPathBuilderException) {
+    Throwable rootCause = Throwables.getRootCause(failure);
+    String message = rootCauseMessage(failure);
+    if (rootCause instanceof CertPathBuilderException) {
       return "no authority in %s has signed its certificate"
           .formatted(options.tls().orElseThrow().trustStore());
     }
-    if (words.contains("alert: protocol_version")) {
+    if (message.contains("alert: protocol_version")) {
       return "the server accepts neither TLS 1.3 nor TLS 1.2";
     }
-    Matcher alert = CERTIFICATE_ALERT.matcher(words);
+    Matcher alert = CERTIFICATE_ALERT.matcher(message);
     return alert.find()
         ? "the server %s (%s)".formatted(certificateProblem(), alert.group(1))
-        : words;
+        : message;
   }
 
   private String certificateProblem() {
@@ -212,7 +214,7 @@ final class EnsembleDiagnosis {
         } catch (SocketTimeoutException e) {
           throw e;
         } catch (IOException e) {
-          return ofFailedHandshake(address, e);
+          return diagnoseFailedHandshake(address, e);
         }
         return queryAfterHandshake(secure);
       }
@@ -225,16 +227,16 @@ final class EnsembleDiagnosis {
    */
   private Finding queryAfterHandshake(SSLSocket socket) {
     try {
-      awaitRefusal(socket);
+      awaitTlsAlert(socket);
       return queryStatus(socket);
     } catch (SocketTimeoutException _) {
-      return new Finding(Server.AWAY, "no answer");
+      return new Finding(ServerState.UNREACHABLE, "no answer");
     } catch (IOException e) {
       String reason =
-          server(e) == Server.DISTRUST
+          classifyTlsFailure(e) == ServerState.TLS_REJECTED
               ? reason(e)
               : "perhaps the server %s (%s)".formatted(certificateProblem(), rootCauseMessage(e));
-      return new Finding(server(e), "TLS failed: " + reason);
+      return new Finding(classifyTlsFailure(e), "TLS failed: " + reason);
     }
   }
 
@@ -242,8 +244,8 @@ final class EnsembleDiagnosis {
    * Waits briefly for a TLS alert from the server before sending anything. Sending data first could
    * break the connection and lose the server's alert.
    */
-  private static void awaitRefusal(SSLSocket socket) throws IOException {
-    socket.setSoTimeout(REFUSAL_MILLIS);
+  private static void awaitTlsAlert(SSLSocket socket) throws IOException {
+    socket.setSoTimeout(ALERT_WAIT_MILLIS);
     try {
       if (socket.getInputStream().read() < 0) {
         throw new EOFException("connection closed after the handshake");
@@ -258,43 +260,44 @@ final class EnsembleDiagnosis {
    * Classifies a TLS failure. A handshake that was merely interrupted may succeed on the next
    * attempt.
    */
-  private static Server server(IOException e) {
-    Throwable first = Throwables.getRootCause(e);
-    return first instanceof SSLException || first instanceof GeneralSecurityException
-        ? Server.DISTRUST
-        : Server.AWAY;
+  private static ServerState classifyTlsFailure(IOException e) {
+    Throwable rootCause = Throwables.getRootCause(e);
+    return rootCause instanceof SSLException || rootCause instanceof GeneralSecurityException
+        ? ServerState.TLS_REJECTED
+        : ServerState.UNREACHABLE;
   }
 
   private Finding queryStatus(Socket socket) throws IOException {
     socket.getOutputStream().write(STATUS_COMMAND);
     socket.getOutputStream().flush();
-    String answer =
+    String response =
         new String(socket.getInputStream().readNBytes(MAX_RESPONSE_BYTES), StandardCharsets.UTF_8);
-    if (answer.isEmpty()) {
-      throw new EOFException("connection closed without an answer" + hint());
+    if (response.isEmpty()) {
+      throw new EOFException("connection closed without an answer" + tlsHint());
     }
-    if (answer.contains("not currently serving")) {
-      return new Finding(Server.UP, NO_QUORUM);
+    if (response.contains("not currently serving")) {
+      return new Finding(ServerState.UP, NO_QUORUM);
     }
-    if (answer.startsWith("Zookeeper version")) {
-      return new Finding(Server.UP, "up and serving now" + version(answer));
+    if (response.startsWith("Zookeeper version")) {
+      return new Finding(ServerState.UP, "up and serving now" + version(response));
     }
-    if (answer.contains("not in the whitelist")) {
-      return new Finding(Server.UP, "up, but does not report its state");
+    if (response.contains("not in the whitelist")) {
+      return new Finding(ServerState.UP, "up, but does not report its state");
     }
-    return new Finding(Server.AWAY, "does not answer like a ZooKeeper server" + hint());
+    return new Finding(
+        ServerState.UNREACHABLE, "does not answer like a ZooKeeper server" + tlsHint());
   }
 
   /**
    * Extracts the version from a response such as {@code Zookeeper version: 3.8.4-9316c2a..., built
    * on ...}.
    */
-  private static String version(String answer) {
-    Matcher version = VERSION.matcher(answer);
+  private static String version(String response) {
+    Matcher version = VERSION.matcher(response);
     return version.find() ? " (version %s)".formatted(version.group(1)) : "";
   }
 
-  private String hint() {
+  private String tlsHint() {
     return options.tls().isPresent()
         ? ""
         : " (does this port require TLS? If so, use --zookeeper-tls-ca)";
@@ -308,7 +311,7 @@ final class EnsembleDiagnosis {
 
   /** Returns the message of the root cause. */
   static String rootCauseMessage(Throwable e) {
-    Throwable first = Throwables.getRootCause(e);
-    return first.getMessage() == null ? first.toString() : first.getMessage();
+    Throwable rootCause = Throwables.getRootCause(e);
+    return rootCause.getMessage() == null ? rootCause.toString() : rootCause.getMessage();
   }
 }

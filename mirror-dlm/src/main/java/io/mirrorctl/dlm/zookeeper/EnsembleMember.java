@@ -23,12 +23,12 @@ import org.apache.zookeeper.server.quorum.QuorumPeerMain;
  */
 public final class EnsembleMember implements Closeable {
   private final DataLossGuardedQuorumPeer peer;
-  private final DatadirCleanupManager purge;
+  private final DatadirCleanupManager cleanupManager;
   private final CompletableFuture<Void> stopped = new CompletableFuture<>();
 
   private EnsembleMember(QuorumPeerConfig config) throws IOException {
     peer = new DataLossGuardedQuorumPeer();
-    purge =
+    cleanupManager =
         new DatadirCleanupManager(
             config.getDataDir(),
             config.getDataLogDir(),
@@ -47,7 +47,7 @@ public final class EnsembleMember implements Closeable {
     try {
       var properties = new Properties();
       properties.load(
-          new StringReader(SizeLimitedFileIo.onlyLine(SizeLimitedFileIo.readText(file))));
+          new StringReader(SizeLimitedFileIo.stripLine(SizeLimitedFileIo.readText(file))));
       config.parseProperties(properties);
     } catch (NoSuchFileException e) {
       throw new IllegalArgumentException(file + " does not exist", e);
@@ -65,7 +65,7 @@ public final class EnsembleMember implements Closeable {
     System.setProperty("zookeeper.admin.enableServer", "false");
     Files.createDirectories(config.getDataDir().toPath().resolve("version-2"));
     var member = new EnsembleMember(config);
-    member.purge.start();
+    member.cleanupManager.start();
     Thread.ofPlatform().name("zookeeper-server").daemon(true).start(() -> member.run(config));
     return member;
   }
@@ -106,7 +106,7 @@ public final class EnsembleMember implements Closeable {
 
   @Override
   public void close() {
-    purge.shutdown();
+    cleanupManager.shutdown();
     if (peer.isAlive()) {
       peer.shutdown();
     }

@@ -17,7 +17,8 @@ public final class EnsembleProbe {
     try {
       var diagnosis = new EnsembleDiagnosis(options, ZooKeeperConnector.config(options));
       Map<String, Boolean> serving = new LinkedHashMap<>();
-      for (String server : EnsembleServerTracker.of(options.connectString()).split(",", -1)) {
+      for (String server :
+          EnsembleServerTracker.currentServers(options.connectString()).split(",", -1)) {
         serving.put(server, diagnosis.isServing(server));
       }
       return serving;

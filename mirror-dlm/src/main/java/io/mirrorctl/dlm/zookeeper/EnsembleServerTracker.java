@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import static io.mirrorctl.dlm.zookeeper.EnsembleConfiguration.isThisHost;
+import static io.mirrorctl.dlm.zookeeper.EnsembleConfiguration.isLoopback;
 
 import io.mirrorctl.dlm.log.DlmLogger;
 import java.io.IOException;
@@ -35,7 +35,7 @@ final class EnsembleServerTracker {
    * The known ensembles, keyed by the configured connect string. The map is process-wide because
    * new sessions need the current servers too.
    */
-  private static final Map<String, Known> KNOWN = new ConcurrentHashMap<>();
+  private static final Map<String, EnsembleState> ENSEMBLES = new ConcurrentHashMap<>();
 
   /**
    * The known state of an ensemble.
@@ -43,9 +43,9 @@ final class EnsembleServerTracker {
    * @param servers the servers to connect to
    * @param members the servers as named in the ensemble's configuration
    */
-  private record Known(long version, List<String> servers, Set<String> members) {
-    static Known first(List<String> configured, EnsembleConfiguration configuration) {
-      return new Known(configuration.version(), configured, configuration.members());
+  private record EnsembleState(long version, List<String> servers, Set<String> members) {
+    static EnsembleState initial(List<String> configured, EnsembleConfiguration configuration) {
+      return new EnsembleState(configuration.version(), configured, configuration.members());
     }
   }
 
@@ -53,7 +53,7 @@ final class EnsembleServerTracker {
   private final ZooKeeper session;
   private final ZooKeeperOptions options;
   private final EnsembleDiagnosis diagnosis;
-  private String used; // Guarded by KNOWN.
+  private String sessionServers; // Guarded by KNOWN.
 
   EnsembleServerTracker(
       String configured, ZooKeeper session, ZooKeeperOptions options, EnsembleDiagnosis diagnosis) {
@@ -61,14 +61,14 @@ final class EnsembleServerTracker {
     this.session = session;
     this.options = options;
     this.diagnosis = diagnosis;
-    this.used = options.connectString();
+    this.sessionServers = options.connectString();
   }
 
   /**
    * Returns the current servers of the ensemble that was configured with the given connect string.
    */
-  static String of(String configured) {
-    Known known = KNOWN.get(configured);
+  static String currentServers(String configured) {
+    EnsembleState known = ENSEMBLES.get(configured);
     return known == null ? configured : String.join(",", known.servers);
   }
 
@@ -77,43 +77,47 @@ final class EnsembleServerTracker {
    * detected.
    */
   static boolean isKnown(String configured) {
-    return KNOWN.containsKey(configured);
+    return ENSEMBLES.containsKey(configured);
   }
 
   /** Starts watching the ensemble's configuration, so that the session follows changes. */
-  void follow() {
+  void watchConfiguration() {
     session.getConfig(
-        (Watcher) this::changed,
+        (Watcher) this::onWatchEvent,
         (code, _, _, data, _) -> {
           if (code == Code.OK.intValue() && data != null && data.length > 0) {
             String text = new String(data, StandardCharsets.UTF_8);
-            Thread.ofPlatform().name("zookeeper-servers").daemon(true).start(() -> learn(text));
+            Thread.ofPlatform()
+                .name("zookeeper-servers")
+                .daemon(true)
+                .start(() -> onConfiguration(text));
           } else if (code == Code.CONNECTIONLOSS.intValue() && session.getState().isAlive()) {
             // The retry waits for the next connection. Without a retry, no further configuration
             // change would be reported.
-            follow();
+            watchConfiguration();
           }
         },
         null);
   }
 
-  private void changed(WatchedEvent event) {
+  private void onWatchEvent(WatchedEvent event) {
     if (event.getType() == Watcher.Event.EventType.NodeDataChanged) {
-      follow();
+      watchConfiguration();
     }
   }
 
-  private void learn(String text) {
-    boolean local = servers(configured).anyMatch(server -> isThisHost(host(server)));
+  private void onConfiguration(String text) {
+    boolean local = servers(configured).anyMatch(server -> isLoopback(host(server)));
     var configuration = EnsembleConfiguration.parse(text, securePort(), local);
-    synchronized (KNOWN) {
-      Known before = KNOWN.get(configured);
+    synchronized (ENSEMBLES) {
+      EnsembleState before = ENSEMBLES.get(configured);
       if (before == null) {
-        KNOWN.put(configured, Known.first(servers(configured).toList(), configuration));
+        ENSEMBLES.put(
+            configured, EnsembleState.initial(servers(configured).toList(), configuration));
       } else if (configuration.version() > before.version) {
-        KNOWN.put(configured, after(before, configuration));
+        ENSEMBLES.put(configured, applyConfiguration(before, configuration));
       }
-      use(of(configured));
+      updateSessionServers(currentServers(configured));
     }
   }
 
@@ -125,7 +129,8 @@ final class EnsembleServerTracker {
     return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));
   }
 
-  private Known after(Known before, EnsembleConfiguration configuration) {
+  private EnsembleState applyConfiguration(
+      EnsembleState before, EnsembleConfiguration configuration) {
     Set<String> members = new LinkedHashSet<>();
     List<String> servers = new ArrayList<>(before.servers);
     for (String member : configuration.members()) {
@@ -147,14 +152,14 @@ final class EnsembleServerTracker {
         servers.removeIf(server -> isSame(server, member));
       }
     }
-    return new Known(
+    return new EnsembleState(
         configuration.version(),
         servers.isEmpty() ? before.servers : List.copyOf(servers),
         members);
   }
 
-  private void use(String servers) {
-    if (!servers.equals(used)) {
+  private void updateSessionServers(String servers) {
+    if (!servers.equals(sessionServers)) {
       LOG.log(
           Level.WARNING,
           "the ZooKeeper servers have changed to {0}; before you restart this process,"
@@ -163,7 +168,7 @@ final class EnsembleServerTracker {
           configured);
       try {
         session.updateServerList(servers);
-        used = servers;
+        sessionServers = servers;
       } catch (IOException e) {
         LOG.log(
             Level.WARNING, "cannot switch to the new ZooKeeper servers %s".formatted(servers), e);

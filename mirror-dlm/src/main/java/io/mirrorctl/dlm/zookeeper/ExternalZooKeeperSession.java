@@ -27,10 +27,11 @@ import org.apache.zookeeper.proto.CreateRequest;
  * The current session of an application's ZooKeeper client. The session outlives the store, so the
  * store must explicitly remove its ephemeral znodes and watches when it is closed.
  *
- * <p>Two stores must not use the same ephemeral path, because closing a store deletes every ephemeral znode that it tried to create.
+ * <p>Two stores must not use the same ephemeral path, because closing a store deletes every
+ * ephemeral znode that it tried to create.
  */
 final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
-  private static final Executor RETRY =
+  private static final Executor RETRY_EXECUTOR =
       CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
   private static final VoidCallback IGNORED = (_, _, _) -> {};
 
@@ -96,31 +97,31 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   @Override
-  public synchronized void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
+  public synchronized void commit(List<Op> ops, SingleSessionZooKeeper.CommitCallback callback) {
     if (closing) {
-      answer.of(Code.SESSIONEXPIRED.intValue(), 0, null);
+      callback.onResult(Code.SESSIONEXPIRED.intValue(), 0, null);
       return;
     }
-    for (Op part : parts) {
+    for (Op part : ops) {
       if (part.toRequestRecord() instanceof CreateRequest create
           && create.getFlags() == CreateMode.EPHEMERAL.toFlag()) {
         ephemerals.add(part.getPath());
       }
     }
-    session.multi(parts, (code, _, _, results) -> answer.of(code, 0, results), null);
+    session.multi(ops, (code, _, _, results) -> callback.onResult(code, 0, results), null);
   }
 
   @Override
   public synchronized void addWatch(
-      String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered) {
+      String znode, Watcher watcher, AddWatchMode mode, VoidCallback callback) {
     if (closing) {
-      answered.processResult(Code.SESSIONEXPIRED.intValue(), znode, null);
+      callback.processResult(Code.SESSIONEXPIRED.intValue(), znode, null);
       return;
     }
     watchers.put(znode, watcher);
     synchronized (WATCH_USERS) {
       WATCH_USERS.put(new ServerWatch(sessionId, znode), this);
-      session.addWatch(znode, watcher, mode, answered, null);
+      session.addWatch(znode, watcher, mode, callback, null);
     }
   }
 
@@ -148,7 +149,8 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. The order matters because an older znode may reserve the names of newer ones, and so must outlive them.
+   * Deletes znodes from newest to oldest. The order matters because an older znode may reserve the
+   * names of newer ones, and so must outlive them.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {
@@ -160,7 +162,8 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
         -1,
         (code, _, _) -> {
           switch (Code.get(code)) {
-            case CONNECTIONLOSS, THROTTLEDOP, SESSIONMOVED -> RETRY.execute(() -> delete(znodes));
+            case CONNECTIONLOSS, THROTTLEDOP, SESSIONMOVED ->
+                RETRY_EXECUTOR.execute(() -> delete(znodes));
             case null, default -> delete(znodes.subList(0, znodes.size() - 1));
           }
         },

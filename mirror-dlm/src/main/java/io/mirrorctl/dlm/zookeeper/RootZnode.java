@@ -18,8 +18,8 @@ import org.apache.zookeeper.data.Stat;
  */
 record RootZnode(String path) {
   private static final String MAGIC = "mirrorctl store";
-  private static final String MARK = MAGIC + " 1\n";
-  private static final int SHOWN = 40;
+  private static final String MARKER = MAGIC + " 1\n";
+  private static final int MAX_QUOTED_CHARS = 40;
 
   String znode(String entry) {
     return entry.equals(StorePath.ROOT) ? path : path + entry;
@@ -38,21 +38,21 @@ record RootZnode(String path) {
    *
    * @throws StoreException if the znode belongs to another application
    */
-  void claim(CuratorFramework curator, Function<String, List<ACL>> owner) throws Exception {
-    byte[] mark = MARK.getBytes(StandardCharsets.UTF_8);
+  void claim(CuratorFramework curator, Function<String, List<ACL>> aclProvider) throws Exception {
+    byte[] marker = MARKER.getBytes(StandardCharsets.UTF_8);
     while (true) {
       curator.sync().forPath(path);
       var stat = new Stat();
       try {
         byte[] data = curator.getData().storingStatIn(stat).forPath(path);
         if (isUnused(data, stat)) {
-          curator.setData().withVersion(stat.getVersion()).forPath(path, mark);
+          curator.setData().withVersion(stat.getVersion()).forPath(path, marker);
         } else {
-          verifyMark(data == null ? "" : new String(data, StandardCharsets.UTF_8));
+          verifyMarker(data == null ? "" : new String(data, StandardCharsets.UTF_8));
         }
         return;
       } catch (KeeperException.NoNodeException _) {
-        createWithParents(curator, path, owner, mark);
+        createWithParents(curator, path, aclProvider, marker);
       } catch (KeeperException.BadVersionException | KeeperException.NodeExistsException _) {
         // Another node changed the znode first, so retry.
       }
@@ -68,13 +68,13 @@ record RootZnode(String path) {
    * because the ZooKeeper user may lack permission to do so.
    */
   private static void createWithParents(
-      CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)
+      CuratorFramework curator, String znode, Function<String, List<ACL>> aclProvider, byte[] data)
       throws Exception {
     try {
-      create(curator, znode, owner, data);
+      create(curator, znode, aclProvider, data);
     } catch (KeeperException.NoNodeException _) {
-      createWithParents(curator, StorePath.parent(znode), owner, new byte[0]);
-      createWithParents(curator, znode, owner, data);
+      createWithParents(curator, StorePath.parent(znode), aclProvider, new byte[0]);
+      createWithParents(curator, znode, aclProvider, data);
     } catch (KeeperException.NodeExistsException _) {
       // The znode was created by another node, or by an earlier attempt whose response was lost.
     } catch (KeeperException.NoAuthException e) {
@@ -87,28 +87,28 @@ record RootZnode(String path) {
   }
 
   private static void create(
-      CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)
+      CuratorFramework curator, String znode, Function<String, List<ACL>> aclProvider, byte[] data)
       throws Exception {
     curator
         .create()
         .withMode(CreateMode.PERSISTENT)
-        .withACL(owner.apply(znode))
+        .withACL(aclProvider.apply(znode))
         .forPath(znode, data);
   }
 
-  private void verifyMark(String data) throws StoreException {
+  private void verifyMarker(String data) throws StoreException {
     if (!data.startsWith(MAGIC + " ")) {
-      String start = data.substring(0, Math.min(SHOWN, data.length()));
+      String start = data.substring(0, Math.min(MAX_QUOTED_CHARS, data.length()));
       throw new StoreException(
           Kind.FOREIGN_ROOT,
           "znode %s exists and is not a mirrorctl store: it holds \"%s\" instead of \"%s\"; choose another root"
-              .formatted(path, start.strip(), MARK.strip()));
+              .formatted(path, start.strip(), MARKER.strip()));
     }
-    if (!data.equals(MARK)) {
+    if (!data.equals(MARKER)) {
       throw new StoreException(
           Kind.OTHER_FORMAT,
           "znode %s has the format \"%s\", but this program supports only \"%s\""
-              .formatted(path, data.strip(), MARK.strip()));
+              .formatted(path, data.strip(), MARKER.strip()));
     }
   }
 }

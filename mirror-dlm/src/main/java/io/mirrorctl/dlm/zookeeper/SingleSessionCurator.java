@@ -31,20 +31,20 @@ import org.apache.zookeeper.client.ZKClientConfig;
  * the session is reported only to this class, not to Curator.
  */
 final class SingleSessionCurator implements ZooKeeperSessionHandle {
-  private static final int RETRY_PAUSE_MILLIS = 200;
+  private static final int RETRY_DELAY_MILLIS = 200;
   private static final int CLOSE_WAIT_MILLIS = 1000;
 
   private final String servers;
   private final CuratorFramework curator;
-  private final CompletableFuture<KeeperState> first = new CompletableFuture<>();
+  private final CompletableFuture<KeeperState> firstState = new CompletableFuture<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   // Guarded by this.
   private SingleSessionZooKeeper session;
   private Consumer<WatchedEvent> listener = _ -> {};
-  private boolean over;
+  private boolean sessionEnded;
   private boolean closing;
 
-  SingleSessionCurator(ZooKeeperOptions options, ZKClientConfig config, byte[] user) {
+  SingleSessionCurator(ZooKeeperOptions options, ZKClientConfig config, byte[] credentials) {
     this.servers = options.connectString();
     CuratorFrameworkFactory.Builder builder =
         CuratorFrameworkFactory.builder()
@@ -60,8 +60,8 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
             .waitForShutdownTimeoutMs(CLOSE_WAIT_MILLIS)
             .zkClientConfig(config)
             .zookeeperFactory(new Factory());
-    if (user.length > 0) {
-      builder.authorization("digest", user);
+    if (credentials.length > 0) {
+      builder.authorization("digest", credentials);
     }
     curator = builder.build();
   }
@@ -69,7 +69,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   /** A retry policy that also retries requests that overloaded servers have throttled. */
   private static final class ThrottleAwareRetryPolicy extends RetryUntilElapsed {
     ThrottleAwareRetryPolicy(int millis) {
-      super(millis, RETRY_PAUSE_MILLIS);
+      super(millis, RETRY_DELAY_MILLIS);
     }
 
     @Override
@@ -90,7 +90,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
     public ZooKeeper newZooKeeper(
         String connectString,
         int sessionTimeout,
-        Watcher curators,
+        Watcher curatorWatcher,
         boolean canBeReadOnly,
         ZKClientConfig config)
         throws IOException {
@@ -103,7 +103,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
             new SingleSessionZooKeeper(
                 connectString,
                 sessionTimeout,
-                event -> onEvent(event, curators),
+                event -> onEvent(event, curatorWatcher),
                 canBeReadOnly,
                 config);
         return session;
@@ -111,25 +111,25 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
     }
   }
 
-  private void onEvent(WatchedEvent event, Watcher curators) {
-    Consumer<WatchedEvent> told;
+  private void onEvent(WatchedEvent event, Watcher curatorWatcher) {
+    Consumer<WatchedEvent> currentListener;
     boolean ended;
     synchronized (this) {
-      told = listener;
+      currentListener = listener;
       ended =
           switch (event.getState()) {
             case Expired, AuthFailed, Closed -> true;
             default -> false;
           };
-      over |= ended;
+      sessionEnded |= ended;
     }
     if (!ended) {
       // Curator would react to the end of the session by opening a new one.
-      curators.process(event);
+      curatorWatcher.process(event);
     }
-    told.accept(event);
+    currentListener.accept(event);
     if (event.getState() != KeeperState.Disconnected) {
-      first.complete(event.getState());
+      firstState.complete(event.getState());
     }
   }
 
@@ -151,7 +151,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   KeeperState start(Duration timeout) throws InterruptedException, StoreException {
     curator.start();
     try {
-      return first.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+      return firstState.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
     } catch (TimeoutException _) {
       return KeeperState.Disconnected;
     } catch (ExecutionException e) {
@@ -170,12 +170,12 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
    */
   @Override
   public void setEventListener(Consumer<WatchedEvent> events) {
-    boolean late;
+    boolean alreadyEnded;
     synchronized (this) {
       listener = events;
-      late = over;
+      alreadyEnded = sessionEnded;
     }
-    if (late) {
+    if (alreadyEnded) {
       events.accept(new WatchedEvent(Watcher.Event.EventType.None, KeeperState.Expired, null));
     }
   }
@@ -210,13 +210,13 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   }
 
   @Override
-  public void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
-    session().commit(parts, answer);
+  public void commit(List<Op> ops, SingleSessionZooKeeper.CommitCallback callback) {
+    session().commit(ops, callback);
   }
 
   @Override
-  public void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered) {
-    session().addWatch(znode, watcher, mode, answered, null);
+  public void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback callback) {
+    session().addWatch(znode, watcher, mode, callback, null);
   }
 
   @Override

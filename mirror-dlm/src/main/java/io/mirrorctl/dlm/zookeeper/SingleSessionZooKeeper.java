@@ -30,7 +30,7 @@ final class SingleSessionZooKeeper extends ZooKeeper {
      * @param zxid the ID of the transaction, if it was committed
      * @param results the results of the operations, or null if there was no response
      */
-    void of(int code, long zxid, List<OpResult> results);
+    void onResult(int code, long zxid, List<OpResult> results);
   }
 
   SingleSessionZooKeeper(
@@ -48,17 +48,18 @@ final class SingleSessionZooKeeper extends ZooKeeper {
    * standard {@code multi} call returns no zxid if the transaction contains only checks and
    * deletions.
    */
-  void commit(List<Op> parts, CommitCallback answer) {
+  void commit(List<Op> ops, CommitCallback callback) {
     var header = new RequestHeader();
     header.setType(ZooDefs.OpCode.multi);
     var reply = new ReplyHeader();
-    MultiCallback answered = (code, _, _, results) -> answer.of(code, reply.getZxid(), results);
+    MultiCallback multiCallback =
+        (code, _, _, results) -> callback.onResult(code, reply.getZxid(), results);
     cnxn.queuePacket(
         header,
         reply,
-        new MultiOperationRecord(parts),
+        new MultiOperationRecord(ops),
         new MultiResponse(),
-        answered,
+        multiCallback,
         null,
         null,
         null,

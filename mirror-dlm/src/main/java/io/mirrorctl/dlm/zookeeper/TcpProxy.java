@@ -21,14 +21,14 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>Threading: safe to call from any thread.
  */
 public final class TcpProxy implements AutoCloseable {
-  private static final int PING = -2;
-  private static final int XID = 4;
-  private static final int FRAME = 1 << 16;
+  private static final int PING_XID = -2;
+  private static final int XID_OFFSET = 4;
+  private static final int BUFFER_BYTES = 1 << 16;
 
   private enum Fault {
     NONE,
-    LOSE_NEXT_REQUEST,
-    LOSE_NEXT_ANSWER
+    DROP_NEXT_REQUEST,
+    DROP_NEXT_RESPONSE
   }
 
   private final InetSocketAddress target;
@@ -93,7 +93,7 @@ public final class TcpProxy implements AutoCloseable {
     notifyAll();
   }
 
-  private synchronized void awaitPassage() throws IOException {
+  private synchronized void waitWhileHeld() throws IOException {
     try {
       while (held) {
         wait();
@@ -105,17 +105,19 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * Closes the connection when the client sends its next request, so that the server never receives it. Pings do not count as requests.
+   * Closes the connection when the client sends its next request, so that the server never receives
+   * it. Pings do not count as requests.
    */
-  public void loseNextRequest() {
-    fault = Fault.LOSE_NEXT_REQUEST;
+  public void dropNextRequest() {
+    fault = Fault.DROP_NEXT_REQUEST;
   }
 
   /**
-   * Closes the connection when the server sends its next response, so that the client never receives it. Ping responses do not count.
+   * Closes the connection when the server sends its next response, so that the client never
+   * receives it. Ping responses do not count.
    */
-  public void loseNextAnswer() {
-    fault = Fault.LOSE_NEXT_ANSWER;
+  public void dropNextResponse() {
+    fault = Fault.DROP_NEXT_RESPONSE;
   }
 
   /** Returns the total number of connections that have been accepted. */
@@ -124,7 +126,7 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /** Returns whether a client is connected through this proxy. */
-  public boolean isUsed() {
+  public boolean hasConnections() {
     return !sockets.isEmpty();
   }
 
@@ -154,21 +156,21 @@ public final class TcpProxy implements AutoCloseable {
       close(client, server);
       throw e;
     }
-    Thread.startVirtualThread(() -> forward(client, server, Fault.LOSE_NEXT_REQUEST));
-    Thread.startVirtualThread(() -> forward(server, client, Fault.LOSE_NEXT_ANSWER));
+    Thread.startVirtualThread(() -> forward(client, server, Fault.DROP_NEXT_REQUEST));
+    Thread.startVirtualThread(() -> forward(server, client, Fault.DROP_NEXT_RESPONSE));
   }
 
-  private void forward(Socket from, Socket to, Fault lost) {
+  private void forward(Socket from, Socket to, Fault dropFault) {
     try (InputStream in = from.getInputStream();
         OutputStream out = to.getOutputStream()) {
-      byte[] frame = new byte[FRAME];
+      byte[] frame = new byte[BUFFER_BYTES];
       while (true) {
         int length = in.read(frame);
-        awaitPassage();
+        waitWhileHeld();
         if (length < 0 || cut) {
           break;
         }
-        if (fault == lost && !isPing(frame, length)) {
+        if (fault == dropFault && !isPing(frame, length)) {
           fault = Fault.NONE;
           break;
         }
@@ -183,7 +185,7 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   private static boolean isPing(byte[] frame, int length) {
-    return length >= 2 * XID && ByteBuffer.wrap(frame).getInt(XID) == PING;
+    return length >= 2 * XID_OFFSET && ByteBuffer.wrap(frame).getInt(XID_OFFSET) == PING_XID;
   }
 
   private void close(Socket... pair) {

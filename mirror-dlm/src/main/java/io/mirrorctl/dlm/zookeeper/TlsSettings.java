@@ -31,7 +31,7 @@ final class TlsSettings {
 
   private static final String CERTIFICATE = "CERTIFICATE-----";
   private static final String KEY = "PRIVATE KEY-----";
-  private static final String PORTABLE_KEY = "-----BEGIN PRIVATE KEY-----";
+  private static final String PKCS8_HEADER = "-----BEGIN PRIVATE KEY-----";
 
   private final ZKClientConfig config;
 
@@ -40,13 +40,13 @@ final class TlsSettings {
   }
 
   /** A file that contains keys or certificates. */
-  private record Material(Path path, String type, String password, String text) {
+  private record TlsFile(Path path, String type, String password, String text) {
     boolean isPem() {
       return type.equals(KeyStoreFileType.PEM.getPropertyValue());
     }
 
-    StoreException unusable(String why) {
-      return new StoreException(Kind.FILE_UNUSABLE, "TLS file %s %s".formatted(path, why));
+    StoreException unusable(String reason) {
+      return new StoreException(Kind.FILE_UNUSABLE, "TLS file %s %s".formatted(path, reason));
     }
 
     StoreException unusable(Exception e) {
@@ -63,45 +63,46 @@ final class TlsSettings {
   }
 
   /** Validates the TLS files and configures the client to use them. */
-  static void set(ZKClientConfig config, ZooKeeperOptions.Tls tls) throws StoreException {
+  static void configure(ZKClientConfig config, ZooKeeperOptions.Tls tls) throws StoreException {
     config.setProperty(
         ZKClientConfig.ZOOKEEPER_CLIENT_CNXN_SOCKET, "org.apache.zookeeper.ClientCnxnSocketNetty");
-    try (var names = new ClientX509Util()) {
+    try (var x509Util = new ClientX509Util()) {
       var settings = new TlsSettings(config);
-      settings.trust(names, material(tls.trustStore(), tls.trustStorePassword()));
+      settings.configureTrustStore(x509Util, loadFile(tls.trustStore(), tls.trustStorePassword()));
       if (tls.keyStore().isPresent()) {
-        settings.identity(names, material(tls.keyStore().get(), tls.keyStorePassword()));
+        settings.configureKeyStore(
+            x509Util, loadFile(tls.keyStore().get(), tls.keyStorePassword()));
       }
-      config.setProperty(names.getSslHostnameVerificationEnabledProperty(), "true");
-      if (config.getProperty(names.getSslEnabledProtocolsProperty()) == null) {
-        config.setProperty(names.getSslEnabledProtocolsProperty(), PROTOCOLS);
+      config.setProperty(x509Util.getSslHostnameVerificationEnabledProperty(), "true");
+      if (config.getProperty(x509Util.getSslEnabledProtocolsProperty()) == null) {
+        config.setProperty(x509Util.getSslEnabledProtocolsProperty(), PROTOCOLS);
       }
     }
   }
 
-  private void trust(X509Util names, Material file) throws StoreException {
-    boolean trustsAnybody;
+  private void configureTrustStore(X509Util x509Util, TlsFile file) throws StoreException {
+    boolean hasTrustedCertificate;
     try {
       KeyStore store = X509Util.loadTrustStore(file.path.toString(), file.password, file.type);
-      trustsAnybody = false;
+      hasTrustedCertificate = false;
       for (String alias : Collections.list(store.aliases())) {
-        trustsAnybody |= store.isCertificateEntry(alias);
+        hasTrustedCertificate |= store.isCertificateEntry(alias);
       }
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw file.unusable(e);
     }
     // A trust store has no trusted certificate if, for example, it is a CA certificate that
     // "openssl pkcs12" has exported.
-    if (!trustsAnybody) {
+    if (!hasTrustedCertificate) {
       throw file.unusable(
           "has no certificate that Java would trust; use the authority's certificate as a .pem file");
     }
-    config.setProperty(names.getSslTruststoreLocationProperty(), file.path.toString());
-    config.setProperty(names.getSslTruststoreTypeProperty(), file.type);
-    config.setProperty(names.getSslTruststorePasswdProperty(), file.password);
+    config.setProperty(x509Util.getSslTruststoreLocationProperty(), file.path.toString());
+    config.setProperty(x509Util.getSslTruststoreTypeProperty(), file.type);
+    config.setProperty(x509Util.getSslTruststorePasswdProperty(), file.password);
   }
 
-  private void identity(X509Util names, Material file) throws StoreException {
+  private void configureKeyStore(X509Util x509Util, TlsFile file) throws StoreException {
     if (file.isPem()) {
       checkKey(file);
     }
@@ -110,32 +111,32 @@ final class TlsSettings {
     } catch (Exception e) {
       throw file.unusable(e);
     }
-    config.setProperty(names.getSslKeystoreLocationProperty(), file.path.toString());
-    config.setProperty(names.getSslKeystoreTypeProperty(), file.type);
-    config.setProperty(names.getSslKeystorePasswdProperty(), file.password);
+    config.setProperty(x509Util.getSslKeystoreLocationProperty(), file.path.toString());
+    config.setProperty(x509Util.getSslKeystoreTypeProperty(), file.type);
+    config.setProperty(x509Util.getSslKeystorePasswdProperty(), file.password);
   }
 
-  private static void checkKey(Material file) throws StoreException {
+  private static void checkKey(TlsFile file) throws StoreException {
     boolean key = file.text.contains(KEY);
     if (!key || !file.text.contains(CERTIFICATE)) {
       throw file.unusable(
           "has no %s; put key and certificate into one file: cat KEY CERTIFICATE > NEW.pem"
               .formatted(key ? "certificate" : "private key"));
     }
-    if (file.password.isEmpty() && !file.text.contains(PORTABLE_KEY)) {
+    if (file.password.isEmpty() && !file.text.contains(PKCS8_HEADER)) {
       throw file.unusable(
           "has a key that is not in PKCS#8 format, or an encrypted key for which no password was given;"
               + " convert the key: openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW");
     }
   }
 
-  private static Material material(Path file, Optional<Path> password) throws StoreException {
+  private static TlsFile loadFile(Path file, Optional<Path> password) throws StoreException {
     String text = new String(read(file), StandardCharsets.ISO_8859_1);
     String secret =
         password.isPresent()
-            ? SizeLimitedFileIo.onlyLine(new String(read(password.get()), StandardCharsets.UTF_8))
+            ? SizeLimitedFileIo.stripLine(new String(read(password.get()), StandardCharsets.UTF_8))
             : "";
-    return new Material(file, type(file, text), secret, text);
+    return new TlsFile(file, type(file, text), secret, text);
   }
 
   /**
@@ -162,7 +163,7 @@ final class TlsSettings {
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,
-          "TLS file %s cannot be read: %s".formatted(file, ZooKeeperConnector.problem(e)),
+          "TLS file %s cannot be read: %s".formatted(file, ZooKeeperConnector.describeReadError(e)),
           e);
     }
   }

@@ -31,7 +31,7 @@ import org.apache.zookeeper.server.auth.DigestLoginModule;
  * thread.
  */
 final class ZooKeeperConnector {
-  private static final byte[] NO_USER = {};
+  private static final byte[] NO_CREDENTIALS = {};
   private static final String JAAS_SECTION = "Client";
 
   /**
@@ -47,21 +47,21 @@ final class ZooKeeperConnector {
 
   private ZooKeeperConnector(ZooKeeperOptions options, Loop loop) {
     this.configured = options.connectString();
-    this.options = options.withServers(EnsembleServerTracker.of(configured));
+    this.options = options.withServers(EnsembleServerTracker.currentServers(configured));
     this.loop = loop;
   }
 
   static CompletableFuture<ZooKeeperStore> start(ZooKeeperOptions options, Loop loop) {
-    var connecting = new ZooKeeperConnector(options, loop);
-    Thread.ofPlatform().name("zookeeper-connect").daemon(true).start(connecting::run);
-    return connecting.result;
+    var connector = new ZooKeeperConnector(options, loop);
+    Thread.ofPlatform().name("zookeeper-connect").daemon(true).start(connector::run);
+    return connector.result;
   }
 
   private void run() {
     try {
-      byte[] user = user();
+      byte[] credentials = readCredentials();
       ZKClientConfig config = config(options);
-      open(new SingleSessionCurator(options, config, user), config, user);
+      open(new SingleSessionCurator(options, config, credentials), config, credentials);
     } catch (StoreException e) {
       fail(e);
     } catch (InterruptedException e) {
@@ -75,26 +75,27 @@ final class ZooKeeperConnector {
     loop.execute(() -> result.completeExceptionally(e));
   }
 
-  private void open(SingleSessionCurator connection, ZKClientConfig config, byte[] user)
+  private void open(SingleSessionCurator connection, ZKClientConfig config, byte[] credentials)
       throws StoreException, InterruptedException {
     boolean opened = false;
     try {
       var diagnosis = new EnsembleDiagnosis(options, config);
       switch (connection.start(options.connectTimeout())) {
         case SyncConnected -> {}
-        case AuthFailed, Closed -> throw refused();
+        case AuthFailed, Closed -> throw authenticationFailure();
         default -> throw diagnosis.timeoutException();
       }
       var root = new RootZnode(options.root());
-      List<ACL> owner =
-          user.length > 0 || options.sasl()
+      List<ACL> acl =
+          credentials.length > 0 || options.sasl()
               ? ZooDefs.Ids.CREATOR_ALL_ACL
               : ZooDefs.Ids.OPEN_ACL_UNSAFE;
-      claim(connection, root, owner, diagnosis);
-      var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
+      claimRoot(connection, root, acl, diagnosis);
+      var store = new ZooKeeperStore(connection, root, _ -> acl, loop);
       BackgroundTasks.onCompletion(store.open(), this::complete);
       opened = true;
-      new EnsembleServerTracker(configured, connection.session(), options, diagnosis).follow();
+      new EnsembleServerTracker(configured, connection.session(), options, diagnosis)
+          .watchConfiguration();
     } finally {
       if (!opened) {
         connection.close();
@@ -111,12 +112,12 @@ final class ZooKeeperConnector {
     }
   }
 
-  private void claim(
-      SingleSessionCurator connection, RootZnode root, List<ACL> owner, EnsembleDiagnosis diagnosis)
+  private void claimRoot(
+      SingleSessionCurator connection, RootZnode root, List<ACL> acl, EnsembleDiagnosis diagnosis)
       throws StoreException, InterruptedException {
     try {
       checkPersistentWatchSupport(connection, root);
-      root.claim(connection.curator(), _ -> owner);
+      root.claim(connection.curator(), _ -> acl);
     } catch (StoreException | InterruptedException | RuntimeException e) {
       throw e;
     } catch (KeeperException.NoAuthException e) {
@@ -129,7 +130,7 @@ final class ZooKeeperConnector {
       throw diagnosis.timeoutException();
     } catch (KeeperException.AuthFailedException
         | KeeperException.SessionClosedRequireAuthException e) {
-      throw refused();
+      throw authenticationFailure();
     } catch (KeeperException.UnimplementedException _) {
       throw diagnosis.tooOldException();
     } catch (Exception e) {
@@ -151,20 +152,20 @@ final class ZooKeeperConnector {
    */
   private static void checkPersistentWatchSupport(SingleSessionCurator connection, RootZnode root)
       throws Exception {
-    Watcher nobody = _ -> {};
+    Watcher noOpWatcher = _ -> {};
     connection
         .curator()
         .watchers()
         .add()
         .withMode(AddWatchMode.PERSISTENT)
-        .usingWatcher(nobody)
+        .usingWatcher(noOpWatcher)
         .forPath(root.path());
     connection
         .session()
         .removeAllWatches(root.path(), WatcherType.Any, true, (_, _, _) -> {}, null);
   }
 
-  private StoreException refused() {
+  private StoreException authenticationFailure() {
     return new StoreException(
         Kind.USER_REFUSED,
         "ZooKeeper %s refused to open a session for %s".formatted(servers(), describeUser()));
@@ -185,9 +186,9 @@ final class ZooKeeperConnector {
     return options.connectString();
   }
 
-  private byte[] user() throws StoreException {
+  private byte[] readCredentials() throws StoreException {
     if (options.user().isEmpty()) {
-      return NO_USER;
+      return NO_CREDENTIALS;
     }
     Path file = options.user().get();
     String line;
@@ -195,7 +196,9 @@ final class ZooKeeperConnector {
       line = SizeLimitedFileIo.readText(file).strip();
     } catch (IOException e) {
       throw new StoreException(
-          Kind.FILE_UNUSABLE, "user file %s cannot be read: %s".formatted(file, problem(e)), e);
+          Kind.FILE_UNUSABLE,
+          "user file %s cannot be read: %s".formatted(file, describeReadError(e)),
+          e);
     }
     int colon = line.indexOf(':');
     if (colon < 1 || colon == line.length() - 1 || line.lines().count() != 1) {
@@ -213,11 +216,11 @@ final class ZooKeeperConnector {
     config.setProperty(ZKClientConfig.JUTE_MAXBUFFER, Integer.toString(MAX_RESPONSE_BYTES));
     config.setProperty(ZKClientConfig.SECURE_CLIENT, Boolean.toString(options.tls().isPresent()));
     if (options.tls().isPresent()) {
-      TlsSettings.set(config, options.tls().get());
+      TlsSettings.configure(config, options.tls().get());
     }
     if (options.sasl()) {
       config.setProperty(ZKClientConfig.LOGIN_CONTEXT_NAME_KEY, JAAS_SECTION);
-      if (hasDigest() && System.getProperty(X509Util.FIPS_MODE_PROPERTY) == null) {
+      if (usesDigestLogin() && System.getProperty(X509Util.FIPS_MODE_PROPERTY) == null) {
         // In FIPS mode, ZooKeeper's client disables DIGEST-MD5 and has no other mechanism with
         // which to log in.
         config.setProperty(X509Util.FIPS_MODE_PROPERTY, "false");
@@ -227,7 +230,7 @@ final class ZooKeeperConnector {
   }
 
   /** Returns whether the JAAS login uses a user name and password. */
-  private static boolean hasDigest() throws StoreException {
+  private static boolean usesDigestLogin() throws StoreException {
     String file = System.getProperty("java.security.auth.login.config", "(none)");
     try {
       AppConfigurationEntry[] logins =
@@ -250,7 +253,7 @@ final class ZooKeeperConnector {
   }
 
   /** Returns a description of why a file cannot be read. */
-  static String problem(IOException e) {
+  static String describeReadError(IOException e) {
     return switch (e) {
       case NoSuchFileException _ -> "no such file";
       case AccessDeniedException _ -> "permission denied";

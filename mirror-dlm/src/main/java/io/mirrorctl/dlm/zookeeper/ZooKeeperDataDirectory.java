@@ -17,9 +17,9 @@ import java.util.stream.Stream;
  * directory as long as the lock file is open.
  */
 final class ZooKeeperDataDirectory {
-  private static final String LOCK = "mirrorctl-zookeeper.lock";
-  private static final String PORT = "mirrorctl-zookeeper.port";
-  private static final String DATA = "version-2";
+  private static final String LOCK_FILE = "mirrorctl-zookeeper.lock";
+  private static final String PORT_FILE = "mirrorctl-zookeeper.port";
+  private static final String DATA_DIRECTORY = "version-2";
 
   private static final int MAX_PORT = 0xffff;
 
@@ -41,7 +41,7 @@ final class ZooKeeperDataDirectory {
   static ZooKeeperDataDirectory claim(Path path) throws StoreException {
     try {
       Files.createDirectories(path);
-      refuseForeign(path);
+      checkEmptyOrZooKeeper(path);
       Path real = path.toRealPath();
       if (!CLAIMED.add(real)) {
         throw new StoreException(
@@ -62,8 +62,8 @@ final class ZooKeeperDataDirectory {
     }
   }
 
-  private static void refuseForeign(Path path) throws IOException, StoreException {
-    if (Files.exists(path.resolve(LOCK)) || Files.exists(path.resolve(DATA))) {
+  private static void checkEmptyOrZooKeeper(Path path) throws IOException, StoreException {
+    if (Files.exists(path.resolve(LOCK_FILE)) || Files.exists(path.resolve(DATA_DIRECTORY))) {
       return;
     }
     try (Stream<Path> files = Files.list(path)) {
@@ -77,7 +77,7 @@ final class ZooKeeperDataDirectory {
   }
 
   private static FileChannel lock(Path directory) throws IOException, StoreException {
-    Path file = directory.resolve(LOCK);
+    Path file = directory.resolve(LOCK_FILE);
     FileChannel channel =
         FileChannel.open(
             file, StandardOpenOption.CREATE, StandardOpenOption.READ, StandardOpenOption.WRITE);
@@ -110,7 +110,7 @@ final class ZooKeeperDataDirectory {
   /** Returns the port on which the server last listened, or 0 if it is unknown. */
   int lastPort() {
     try {
-      int port = Integer.parseInt(Files.readString(path.resolve(PORT)).strip());
+      int port = Integer.parseInt(Files.readString(path.resolve(PORT_FILE)).strip());
       return port > 0 && port <= MAX_PORT ? port : 0;
     } catch (IOException | NumberFormatException e) {
       return 0;
@@ -120,7 +120,7 @@ final class ZooKeeperDataDirectory {
   /** Records the port on which the server listens. */
   void savePort(int port) throws StoreException {
     try {
-      Files.writeString(path.resolve(PORT), port + "\n");
+      Files.writeString(path.resolve(PORT_FILE), port + "\n");
     } catch (IOException e) {
       throw new StoreException(
           "ZooKeeper directory %s cannot be written: %s".formatted(path, e), e);

@@ -32,16 +32,17 @@ final class ZooKeeperOpTranslator {
    * looks as if another client had stored the same data again.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
-      List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {
-    List<org.apache.zookeeper.Op> parts = new ArrayList<>();
-    ops.forEach(op -> parts.add(toZooKeeper(op, root.znode(op.path()), owner)));
+      List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> aclProvider) {
+    List<org.apache.zookeeper.Op> translated = new ArrayList<>();
+    ops.forEach(op -> translated.add(toZooKeeper(op, root.znode(op.path()), aclProvider)));
     for (StoreOp op : ops) {
       if (op instanceof StoreOp.Put(var path, var data, var version)
           && version == EntryVersionArithmetic.LAST) {
-        parts.add(org.apache.zookeeper.Op.setData(root.znode(path), data.toArray(), ANY_VERSION));
+        translated.add(
+            org.apache.zookeeper.Op.setData(root.znode(path), data.toArray(), ANY_VERSION));
       }
     }
-    return parts;
+    return translated;
   }
 
   /**
@@ -55,14 +56,14 @@ final class ZooKeeperOpTranslator {
   }
 
   private static org.apache.zookeeper.Op toZooKeeper(
-      StoreOp op, String znode, Function<String, List<ACL>> owner) {
+      StoreOp op, String znode, Function<String, List<ACL>> aclProvider) {
     return switch (op) {
       case StoreOp.Check check -> org.apache.zookeeper.Op.check(znode, check.version());
       case StoreOp.Create create ->
           org.apache.zookeeper.Op.create(
               znode,
               create.data().toArray(),
-              owner.apply(znode),
+              aclProvider.apply(znode),
               switch (create.life()) {
                 case PERSISTENT -> CreateMode.PERSISTENT;
                 case EPHEMERAL -> CreateMode.EPHEMERAL;

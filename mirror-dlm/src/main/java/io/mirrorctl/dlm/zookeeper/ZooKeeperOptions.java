@@ -54,8 +54,8 @@ public record ZooKeeperOptions(
 
   private static final Pattern SERVERS = Pattern.compile("[^\\s,/]+:\\d+(,[^\\s,/]+:\\d+)*");
   private static final long MIN_TIMEOUT_MILLIS = 100;
-  private static final Duration SESSION = Duration.ofSeconds(9);
-  private static final Duration CONNECT = Duration.ofSeconds(15);
+  private static final Duration DEFAULT_SESSION_TIMEOUT = Duration.ofSeconds(9);
+  private static final Duration DEFAULT_CONNECT_TIMEOUT = Duration.ofSeconds(15);
 
   /** Validates the options. */
   public ZooKeeperOptions {
@@ -64,12 +64,12 @@ public record ZooKeeperOptions(
           "servers \"%s\": expected a comma-separated list of host:port, without a path"
               .formatted(connectString));
     }
-    StorePath.entry(root);
+    StorePath.checkEntry(root);
     if (root.equals("/zookeeper") || root.startsWith("/zookeeper/")) {
       throw new IllegalArgumentException("root %s belongs to ZooKeeper itself".formatted(root));
     }
-    millis("session timeout", sessionTimeout);
-    millis("connect timeout", connectTimeout);
+    checkTimeout("session timeout", sessionTimeout);
+    checkTimeout("connect timeout", connectTimeout);
   }
 
   /** Creates options without SASL. */
@@ -83,7 +83,7 @@ public record ZooKeeperOptions(
     this(connectString, root, sessionTimeout, connectTimeout, user, tls, false);
   }
 
-  private static void millis(String name, Duration time) {
+  private static void checkTimeout(String name, Duration time) {
     if (time.toMillis() < MIN_TIMEOUT_MILLIS || time.toMillis() > Integer.MAX_VALUE) {
       throw new IllegalArgumentException(
           "the %s of %d ms is out of range; it must be %d to %d"
@@ -96,7 +96,12 @@ public record ZooKeeperOptions(
    */
   public static ZooKeeperOptions of(String connectString, String root) {
     return new ZooKeeperOptions(
-        connectString, root, SESSION, CONNECT, Optional.empty(), Optional.empty());
+        connectString,
+        root,
+        DEFAULT_SESSION_TIMEOUT,
+        DEFAULT_CONNECT_TIMEOUT,
+        Optional.empty(),
+        Optional.empty());
   }
 
   /** Returns a copy with the given session timeout. */

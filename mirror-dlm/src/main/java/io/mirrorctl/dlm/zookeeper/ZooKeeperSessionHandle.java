@@ -22,9 +22,9 @@ interface ZooKeeperSessionHandle {
   String servers();
 
   /** Sends a transaction once, without retrying it. */
-  void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer);
+  void commit(List<Op> ops, SingleSessionZooKeeper.CommitCallback callback);
 
-  void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered);
+  void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback callback);
 
   /** Removes all of this store's watches on a znode. */
   void removeWatches(String znode);

@@ -52,10 +52,11 @@ import org.apache.zookeeper.data.Stat;
  * <p>The guarantees of {@link Store} rest on the following properties of ZooKeeper.
  *
  * <ul>
- *   <li>Every commit passes through the leader's log, even a commit that fails. A commit is therefore answered only after all earlier changes have been applied.
+ *   <li>Every commit passes through the leader's log, even a commit that fails. A commit is
+ *       therefore answered only after all earlier changes have been applied.
  *   <li>On one connection, a server sends watch events before later responses.
- *   <li>A server refuses a session that has already seen newer data than the server has.
- *       A session therefore never sees the znode tree return to an older state.
+ *   <li>A server refuses a session that has already seen newer data than the server has. A session
+ *       therefore never sees the znode tree return to an older state.
  *   <li>The leader refuses requests from sessions that have ended. After a session has moved to
  *       another server, the leader also refuses its requests from the old server.
  *   <li>After reconnecting, the client registers its watches again before it sends anything else.
@@ -70,18 +71,19 @@ public final class ZooKeeperStore implements Store {
     /** There is no connection, or the new connection has not delivered a response yet. */
     SUSPENDED,
     CONNECTED,
-    OVER
+    ENDED
   }
 
   /**
-   * The session timeout is divided by this value to obtain the delay before a throttled request is retried.
+   * The session timeout is divided by this value to obtain the delay before a throttled request is
+   * retried.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
   private final ZooKeeperSessionHandle connection;
   private final ZooKeeper session;
   private final RootZnode root;
-  private final Function<String, List<ACL>> owner;
+  private final Function<String, List<ACL>> aclProvider;
   private final Loop loop;
   private final ZooKeeperWatchRegistry watches;
   private final CompletableFuture<ZooKeeperStore> opened = new CompletableFuture<>();
@@ -114,12 +116,12 @@ public final class ZooKeeperStore implements Store {
   ZooKeeperStore(
       ZooKeeperSessionHandle connection,
       RootZnode root,
-      Function<String, List<ACL>> owner,
+      Function<String, List<ACL>> aclProvider,
       Loop loop) {
     this.connection = connection;
     this.session = connection.session();
     this.root = root;
-    this.owner = owner;
+    this.aclProvider = aclProvider;
     this.loop = loop;
     this.watches = new ZooKeeperWatchRegistry(connection, root, loop);
   }
@@ -166,20 +168,20 @@ public final class ZooKeeperStore implements Store {
 
   @Override
   public CompletableFuture<Optional<StoreEntry>> read(String path) {
-    String znode = root.znode(StorePath.entry(path));
-    var asked = new PendingRequest<Optional<StoreEntry>>("read of " + path);
-    return submitWithRetry(asked, 1, () -> read(znode, asked));
+    String znode = root.znode(StorePath.checkEntry(path));
+    var pending = new PendingRequest<Optional<StoreEntry>>("read of " + path);
+    return submitWithRetry(pending, 1, () -> read(znode, pending));
   }
 
-  private void read(String znode, PendingRequest<Optional<StoreEntry>> asked) {
+  private void read(String znode, PendingRequest<Optional<StoreEntry>> pending) {
     session.getData(
         znode,
         false,
         (code, _, _, data, stat) -> {
           if (code == Code.OK.intValue() && stat.getVersion() == EntryVersionArithmetic.NONE) {
-            advanceAndRead(znode, data, asked);
+            advanceAndRead(znode, data, pending);
           } else {
-            asked.read(code, Optional.empty(), () -> Optional.of(entry(data, stat)));
+            pending.onReadResponse(code, Optional.empty(), () -> Optional.of(entry(data, stat)));
           }
         },
         null);
@@ -191,13 +193,13 @@ public final class ZooKeeperStore implements Store {
    * "any version".
    */
   private void advanceAndRead(
-      String znode, byte[] data, PendingRequest<Optional<StoreEntry>> asked) {
+      String znode, byte[] data, PendingRequest<Optional<StoreEntry>> pending) {
     connection.commit(
         ZooKeeperOpTranslator.advanceToZero(znode, data),
         (code, _, _) -> {
           switch (Code.get(code)) {
-            case OK, BADVERSION, NONODE -> read(znode, asked);
-            case null, default -> asked.failed(code);
+            case OK, BADVERSION, NONODE -> read(znode, pending);
+            case null, default -> pending.onError(code);
           }
         });
   }
@@ -209,38 +211,40 @@ public final class ZooKeeperStore implements Store {
 
   @Override
   public CompletableFuture<List<String>> children(String path) {
-    String znode = root.znode(StorePath.any(path));
-    var asked = new PendingRequest<List<String>>("children of " + path);
+    String znode = root.znode(StorePath.checkPath(path));
+    var pending = new PendingRequest<List<String>>("children of " + path);
     return submitWithRetry(
-        asked,
+        pending,
         1,
         () ->
             session.getChildren(
                 znode,
                 false,
                 (int code, String _, Object _, List<String> names) ->
-                    asked.read(code, List.of(), () -> List.copyOf(names)),
+                    pending.onReadResponse(code, List.of(), () -> List.copyOf(names)),
                 null));
   }
 
   @Override
   public CompletableFuture<StoreWatch> watch(
       String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
-    StorePath.any(path);
+    StorePath.checkPath(path);
     var watch = new RegisteredWatch(path, depth, onChange);
-    var asked = new PendingRequest<StoreWatch>("watch on " + path);
-    loop.hop(() -> watches.add(path, depth, watch.told));
+    var pending = new PendingRequest<StoreWatch>("watch on " + path);
+    loop.hop(() -> watches.add(path, depth, watch.listener));
     return submitWithRetry(
-        asked,
+        pending,
         0,
-        () -> watches.register(path, depth, (code, _, _) -> asked.read(code, watch, () -> watch)));
+        () ->
+            watches.register(
+                path, depth, (code, _, _) -> pending.onReadResponse(code, watch, () -> watch)));
   }
 
   private final class RegisteredWatch implements StoreWatch {
     private final String path;
     private final WatchDepth depth;
     private final Consumer<StoreChangeEvent> onChange;
-    private final Consumer<StoreChangeEvent> told = this::told;
+    private final Consumer<StoreChangeEvent> listener = this::deliver;
     private volatile boolean removed;
 
     RegisteredWatch(String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
@@ -249,7 +253,7 @@ public final class ZooKeeperStore implements Store {
       this.onChange = onChange;
     }
 
-    private void told(StoreChangeEvent change) {
+    private void deliver(StoreChangeEvent change) {
       if (!removed && !closed) {
         count(0, 0, 1);
         onChange.accept(change);
@@ -259,108 +263,109 @@ public final class ZooKeeperStore implements Store {
     @Override
     public void close() {
       removed = true;
-      loop.hop(() -> watches.remove(path, depth, told));
+      loop.hop(() -> watches.remove(path, depth, listener));
     }
   }
 
   private <T> CompletableFuture<T> submitWithRetry(
-      PendingRequest<T> asked, int reading, Runnable request) {
+      PendingRequest<T> pending, int readCount, Runnable request) {
     loop.hop(() -> {
-      count(0, reading, 0);
-      if (state == State.OVER) {
-        asked.fail(lost(asked.what));
+      count(0, readCount, 0);
+      if (state == State.ENDED) {
+        pending.fail(sessionLostException(pending.description));
       } else {
-        reads.put(asked, request);
+        reads.put(pending, request);
         if (state == State.CONNECTED) {
           request.run();
         }
       }
     });
-    return asked.future;
+    return pending.future;
   }
 
   @Override
   public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
-    List<StoreOp> parts = StoreOp.checked(ops);
-    var asked = new PendingRequest<CommitResult>("commit on " + parts.getFirst().path());
+    List<StoreOp> checkedOps = StoreOp.checked(ops);
+    var pending = new PendingRequest<CommitResult>("commit on " + checkedOps.getFirst().path());
     loop.hop(() -> {
       count(1, 0, 0);
       switch (state) {
-        case OVER -> asked.fail(lost(asked.what));
-        case SUSPENDED -> asked.fail(unknown(asked.what));
+        case ENDED -> pending.fail(sessionLostException(pending.description));
+        case SUSPENDED -> pending.fail(outcomeUnknownException(pending.description));
         case CONNECTED -> {
-          commits.add(asked);
+          commits.add(pending);
           connection.commit(
-              ZooKeeperOpTranslator.toZooKeeper(parts, root, owner),
-              (code, zxid, results) -> committed(asked, code, zxid, results));
+              ZooKeeperOpTranslator.toZooKeeper(checkedOps, root, aclProvider),
+              (code, zxid, results) -> onCommitResponse(pending, code, zxid, results));
         }
       }
     });
-    return asked.future;
+    return pending.future;
   }
 
-  private void committed(
-      PendingRequest<CommitResult> asked, int code, long zxid, List<OpResult> results) {
+  private void onCommitResponse(
+      PendingRequest<CommitResult> pending, int code, long zxid, List<OpResult> results) {
     if (code == Code.OK.intValue()) {
-      asked.answer(new CommitResult.Committed(zxid));
+      pending.complete(new CommitResult.Committed(zxid));
     } else {
       Optional.ofNullable(results)
           .flatMap(ZooKeeperOpTranslator::refusal)
-          .ifPresentOrElse(asked::answer, () -> asked.failed(code));
+          .ifPresentOrElse(pending::complete, () -> pending.onError(code));
     }
   }
 
   /** A request that is waiting for its response. The response may arrive on any thread. */
   private final class PendingRequest<T> {
-    private final String what;
+    private final String description;
     private final CompletableFuture<T> future = new CompletableFuture<>();
 
-    PendingRequest(String what) {
-      this.what = what;
+    PendingRequest(String description) {
+      this.description = description;
     }
 
-    void read(int code, T absent, Supplier<T> present) {
+    void onReadResponse(int code, T absent, Supplier<T> present) {
       switch (Code.get(code)) {
-        case OK -> answer(present.get());
-        case NONODE -> answer(absent);
-        case null, default -> failed(code);
+        case OK -> complete(present.get());
+        case NONODE -> complete(absent);
+        case null, default -> onError(code);
       }
     }
 
-    void answer(T answer) {
+    void complete(T result) {
       loop.execute(() -> {
         if (removeIfPending()) {
-          future.complete(answer);
+          future.complete(result);
         }
       });
     }
 
     /** Handles a missing response or an error response. */
-    void failed(int code) {
+    void onError(int code) {
       loop.execute(() -> {
         switch (Code.get(code)) {
           case CONNECTIONLOSS -> suspend();
-          case THROTTLEDOP -> throttled();
+          case THROTTLEDOP -> onThrottled();
           case SESSIONEXPIRED, SESSIONMOVED, AUTHFAILED, SESSIONCLOSEDREQUIRESASLAUTH ->
               onSessionLost();
-          case NOAUTH -> end(Kind.USER_REFUSED, "refused: the znode has another owner", null);
-          case null -> end(Kind.OTHER, "failed with code " + code, null);
+          case NOAUTH ->
+              failIfPending(Kind.USER_REFUSED, "refused: the znode has another owner", null);
+          case null -> failIfPending(Kind.OTHER, "failed with code " + code, null);
           default -> {
             KeeperException cause = KeeperException.create(Code.get(code));
-            end(Kind.OTHER, "failed: " + EnsembleDiagnosis.describe(cause), cause);
+            failIfPending(Kind.OTHER, "failed: " + EnsembleDiagnosis.describe(cause), cause);
           }
         }
       });
     }
 
     /** Handles a request that the servers rejected because they are overloaded. */
-    private void throttled() {
+    private void onThrottled() {
       Runnable read = reads.get(this);
       if (read == null) {
         suspend(); // Later commits may have been applied, so this commit cannot simply be resent.
         sendBarrierLater();
       } else {
-        later(() -> {
+        scheduleRetry(() -> {
           if (state == State.CONNECTED && reads.containsKey(this)) {
             read.run();
           }
@@ -368,10 +373,11 @@ public final class ZooKeeperStore implements Store {
       }
     }
 
-    private void end(Kind kind, String how, Throwable cause) {
+    private void failIfPending(Kind kind, String detail, Throwable cause) {
       if (removeIfPending()) {
         future.completeExceptionally(
-            new StoreException(kind, "%s below %s %s".formatted(what, root.path(), how), cause));
+            new StoreException(
+                kind, "%s below %s %s".formatted(description, root.path(), detail), cause));
       }
     }
 
@@ -391,13 +397,13 @@ public final class ZooKeeperStore implements Store {
     return "session 0x%x with %s".formatted(session.getSessionId(), connection.servers());
   }
 
-  private SessionLostException lost(String what) {
-    return new SessionLostException("%s: %s has ended".formatted(what, name()));
+  private SessionLostException sessionLostException(String description) {
+    return new SessionLostException("%s: %s has ended".formatted(description, name()));
   }
 
-  private OutcomeUnknownException unknown(String what) {
+  private OutcomeUnknownException outcomeUnknownException(String description) {
     return new OutcomeUnknownException(
-        "%s: %s has lost its connection".formatted(what, name()), null);
+        "%s: %s has lost its connection".formatted(description, name()), null);
   }
 
   // Session state
@@ -419,7 +425,7 @@ public final class ZooKeeperStore implements Store {
       List<PendingRequest<?>> unanswered = List.copyOf(commits);
       commits.clear();
       notifyListeners(SessionEvent.SUSPENDED);
-      unanswered.forEach(asked -> asked.fail(unknown(asked.what)));
+      unanswered.forEach(pending -> pending.fail(outcomeUnknownException(pending.description)));
     }
   }
 
@@ -443,10 +449,10 @@ public final class ZooKeeperStore implements Store {
   }
 
   private void sendBarrierLater() {
-    later(this::sendBarrier);
+    scheduleRetry(this::sendBarrier);
   }
 
-  private void later(Runnable task) {
+  private void scheduleRetry(Runnable task) {
     Loop.Timer _ = loop.after(sessionTimeout().dividedBy(RETRIES_PER_SESSION_TIMEOUT), task);
   }
 
@@ -467,8 +473,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   private void onSessionLost() {
-    if (state != State.OVER) {
-      state = State.OVER;
+    if (state != State.ENDED) {
+      state = State.ENDED;
       connection.close();
       notifyListeners(SessionEvent.LOST);
       failAll();
@@ -484,16 +490,16 @@ public final class ZooKeeperStore implements Store {
     failing.addAll(reads.keySet());
     commits.clear();
     reads.clear();
-    failing.forEach(asked -> asked.fail(lost(asked.what)));
-    opened.completeExceptionally(lost("connecting"));
+    failing.forEach(pending -> pending.fail(sessionLostException(pending.description)));
+    opened.completeExceptionally(sessionLostException("connecting"));
   }
 
   @Override
   public void close() {
     loop.hop(() -> {
       closed = true;
-      if (state != State.OVER) {
-        state = State.OVER;
+      if (state != State.ENDED) {
+        state = State.ENDED;
         failAll();
       }
     });

@@ -26,24 +26,24 @@ final class ZooKeeperWatchRegistry {
   private record Key(String path, WatchDepth depth) {}
 
   /** The watcher that is shared by all listeners for one path and depth. */
-  private final class Shared implements Watcher {
+  private final class SharedWatcher implements Watcher {
     private final List<Consumer<StoreChangeEvent>> listeners = new ArrayList<>();
 
     /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
     @Override
     public void process(WatchedEvent event) {
-      change(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
+      toChangeEvent(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
     }
 
     private void notifyListeners(StoreChangeEvent change) {
-      List.copyOf(listeners).forEach(told -> told.accept(change));
+      List.copyOf(listeners).forEach(listener -> listener.accept(change));
     }
   }
 
   private final ZooKeeperSessionHandle session;
   private final RootZnode root;
   private final Loop loop;
-  private final Map<Key, Shared> shared = new HashMap<>();
+  private final Map<Key, SharedWatcher> watchers = new HashMap<>();
 
   ZooKeeperWatchRegistry(ZooKeeperSessionHandle session, RootZnode root, Loop loop) {
     this.session = session;
@@ -56,17 +56,20 @@ final class ZooKeeperWatchRegistry {
    * #register registered}.
    */
   void add(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
-    shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
+    watchers
+        .computeIfAbsent(new Key(path, depth), _ -> new SharedWatcher())
+        .listeners
+        .add(listener);
   }
 
   /** Registers the watch with the servers. */
-  void register(String path, WatchDepth depth, VoidCallback answered) {
+  void register(String path, WatchDepth depth, VoidCallback callback) {
     AddWatchMode mode =
         switch (depth) {
           case ENTRY -> AddWatchMode.PERSISTENT;
           case SUBTREE -> AddWatchMode.PERSISTENT_RECURSIVE;
         };
-    session.addWatch(root.znode(path), shared.get(new Key(path, depth)), mode, answered);
+    session.addWatch(root.znode(path), watchers.get(new Key(path, depth)), mode, callback);
   }
 
   /**
@@ -75,25 +78,25 @@ final class ZooKeeperWatchRegistry {
    */
   void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);
-    Shared watch = shared.get(key);
+    SharedWatcher watch = watchers.get(key);
     if (watch != null && watch.listeners.remove(listener) && watch.listeners.isEmpty()) {
-      shared.remove(key);
-      if (shared.keySet().stream().noneMatch(other -> other.path.equals(path))) {
+      watchers.remove(key);
+      if (watchers.keySet().stream().noneMatch(other -> other.path.equals(path))) {
         session.removeWatches(root.znode(path));
       }
     }
   }
 
-  private Optional<StoreChangeEvent> change(WatchedEvent event) {
+  private Optional<StoreChangeEvent> toChangeEvent(WatchedEvent event) {
     return switch (event.getType()) {
-      case NodeCreated -> change(event, StoreChangeEvent.Kind.CREATED);
-      case NodeDataChanged -> change(event, StoreChangeEvent.Kind.CHANGED);
-      case NodeDeleted -> change(event, StoreChangeEvent.Kind.DELETED);
+      case NodeCreated -> toChangeEvent(event, StoreChangeEvent.Kind.CREATED);
+      case NodeDataChanged -> toChangeEvent(event, StoreChangeEvent.Kind.CHANGED);
+      case NodeDeleted -> toChangeEvent(event, StoreChangeEvent.Kind.DELETED);
       default -> Optional.empty();
     };
   }
 
-  private Optional<StoreChangeEvent> change(WatchedEvent event, StoreChangeEvent.Kind kind) {
+  private Optional<StoreChangeEvent> toChangeEvent(WatchedEvent event, StoreChangeEvent.Kind kind) {
     String entry = root.entry(event.getPath());
     return entry.equals("/") ? Optional.empty() : Optional.of(new StoreChangeEvent(entry, kind));
   }

@@ -33,27 +33,28 @@ final class IdleCostBench {
 
   void print() throws Exception {
     // One-time class loading and initialization must not count as the cost of a node or lock.
-    var nowhere = new PrintStream(OutputStream.nullOutputStream(), false, StandardCharsets.UTF_8);
-    var warmUp = new IdleCostBench(ensemble, nowhere);
-    warmUp.idle(1);
-    warmUp.resting(999);
+    var nullOutput =
+        new PrintStream(OutputStream.nullOutputStream(), false, StandardCharsets.UTF_8);
+    var warmUp = new IdleCostBench(ensemble, nullOutput);
+    warmUp.measureIdleNodes(1);
+    warmUp.measureIdleLocks(999);
     out.printf(
         "%nIdle nodes with a channel, after a broadcast of each, for %d ms:%n%n", IDLE_MILLIS);
     out.println("| nodes | commits | reads | events | watches per node | KiB per node |");
     out.println("|--:|--:|--:|--:|--:|--:|");
     for (int nodes : NODES) {
-      idle(nodes);
+      measureIdleNodes(nodes);
     }
     out.printf("%nLocks of one node that rest in NL after EX, for %d ms:%n%n", IDLE_MILLIS);
     out.println("| resources | commits | reads | events | watches | bytes per lock |");
     out.println("|--:|--:|--:|--:|--:|--:|");
     for (int resources : RESOURCES) {
-      resting(resources);
+      measureIdleLocks(resources);
     }
     out.println();
   }
 
-  private void idle(int count) throws Exception {
+  private void measureIdleNodes(int count) throws Exception {
     long watchesBefore = watches();
     long memoryBefore = memory();
     var nodes = new ArrayList<BenchNode>();
@@ -78,7 +79,7 @@ final class IdleCostBench {
     nodes.forEach(BenchNode::close);
   }
 
-  private void resting(int count) throws Exception {
+  private void measureIdleLocks(int count) throws Exception {
     var node = new BenchNode(LockBench.options(ensemble, 0)).join("resting" + count);
     long watchesBefore = watches();
     long memoryBefore = memory();

@@ -43,8 +43,8 @@ final class KeptLocksBench {
       var mutex = new InterProcessMutex(client, "/mutex-again");
       Lock ours = a.lockspace("kept").lock("r");
       Lock theirs = b.lockspace("kept").lock("r");
-      again(ours, mutex);
-      handOver(ours, theirs);
+      measureReacquisition(ours, mutex);
+      measureHandOver(ours, theirs);
     }
   }
 
@@ -52,7 +52,7 @@ final class KeptLocksBench {
     return ZooKeeperOptions.of(ensemble.connectString(server), "/kept-locks");
   }
 
-  private void again(Lock lock, InterProcessMutex mutex) throws Exception {
+  private void measureReacquisition(Lock lock, InterProcessMutex mutex) throws Exception {
     out.printf("%nOne client takes a lock and gives it up, for %d ms each:%n%n", ROUND.toMillis());
     out.println("| round | Curator's mutex, a second | lock, a second | times |");
     out.println("|--:|--:|--:|--:|");
@@ -64,7 +64,7 @@ final class KeptLocksBench {
             mutex.release();
             return null;
           });
-      double kept = rate(() -> takeAndGiveUp(lock));
+      double kept = rate(() -> acquireAndRelease(lock));
       if (round > 0) {
         ratios.add(kept / plain);
         out.printf("| %d | %.0f | %.0f | %.0f |%n", round, plain, kept, kept / plain);
@@ -83,7 +83,7 @@ final class KeptLocksBench {
     return count * 1e9 / (System.nanoTime() - begin);
   }
 
-  private static Object takeAndGiveUp(Lock lock) {
+  private static Object acquireAndRelease(Lock lock) {
     convert(lock, LockMode.EX);
     return convert(lock, LockMode.NL);
   }
@@ -97,14 +97,14 @@ final class KeptLocksBench {
   }
 
   /** Measures the time from the request to the grant when another node has just used the lock. */
-  private void handOver(Lock ours, Lock theirs) {
+  private void measureHandOver(Lock ours, Lock theirs) {
     List<Double> once = new ArrayList<>();
     List<Double> kept = new ArrayList<>();
     for (int i = 0; i < HAND_OVERS; i++) {
-      takeAndGiveUp(ours);
+      acquireAndRelease(ours);
       once.add(micros(theirs));
       for (int use = 0; use < 20; use++) {
-        takeAndGiveUp(ours);
+        acquireAndRelease(ours);
       }
       kept.add(micros(theirs));
     }

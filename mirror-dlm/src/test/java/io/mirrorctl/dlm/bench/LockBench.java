@@ -100,7 +100,7 @@ public final class LockBench {
     return node;
   }
 
-  private CuratorFramework plain(int server) throws Exception {
+  private CuratorFramework curatorClient(int server) throws Exception {
     var client =
         CuratorFrameworkFactory.newClient(ensemble.connectString(server), new RetryOneTime(100));
     client.start();
@@ -110,8 +110,8 @@ public final class LockBench {
   }
 
   /** Adds a setData operation that the clients perform in turn, each on a different server. */
-  private void addSetData(Turns samples, String path) throws Exception {
-    var clients = List.of(plain(0), plain(1), plain(2));
+  private void addSetData(InterleavedMeasurements samples, String path) throws Exception {
+    var clients = List.of(curatorClient(0), curatorClient(1), curatorClient(2));
     clients.getFirst().create().creatingParentsIfNeeded().forPath(path, DATA);
     var turn = new AtomicLong();
     samples.add(
@@ -123,7 +123,7 @@ public final class LockBench {
   }
 
   private void locks() throws Exception {
-    var samples = new Turns();
+    var samples = new InterleavedMeasurements();
     addSetData(samples, "/plain-locks");
     var a = node(1).join("locks");
     var b = node(2).join("locks");
@@ -131,8 +131,8 @@ public final class LockBench {
     convert(alone, LockMode.NL);
     samples.add("convert NL to EX", () -> convert(alone, LockMode.EX));
     samples.add("convert EX to NL", () -> convert(alone, LockMode.NL));
-    var clientA = plain(1);
-    var clientB = plain(2);
+    var clientA = curatorClient(1);
+    var clientB = curatorClient(2);
     var mutex = new InterProcessMutex(clientA, "/mutex-alone");
     samples.add(
         "Curator mutex acquire",
@@ -149,16 +149,16 @@ public final class LockBench {
     var wanted = new Semaphore(0);
     Lock heldByA = a.lockspace.lock("handed", _ -> wanted.release());
     Lock heldByB = b.lockspace.lock("handed", _ -> wanted.release());
-    Lock deafA = a.lockspace.lock("deaf");
-    Lock deafB = b.lockspace.lock("deaf");
+    Lock noCallbackA = a.lockspace.lock("deaf");
+    Lock noCallbackB = b.lockspace.lock("deaf");
     convert(heldByA, LockMode.EX);
     convert(heldByB, LockMode.NL);
     var handOver = new HandOver(heldByA, heldByB, Optional.of(wanted));
     samples.add("hand-over", handOver::once);
-    convert(deafA, LockMode.EX);
-    convert(deafB, LockMode.NL);
-    var deaf = new HandOver(deafA, deafB, Optional.empty());
-    samples.add("hand-over, holder without blocking callback", deaf::once);
+    convert(noCallbackA, LockMode.EX);
+    convert(noCallbackB, LockMode.NL);
+    var noCallbackHandOver = new HandOver(noCallbackA, noCallbackB, Optional.empty());
+    samples.add("hand-over, holder without blocking callback", noCallbackHandOver::once);
     var mutexA = new InterProcessMutex(clientA, "/mutex-handed");
     var mutexB = new InterProcessMutex(clientB, "/mutex-handed");
     var curatorHandOver = new CuratorHandOver(mutexA, mutexB);
@@ -236,7 +236,7 @@ public final class LockBench {
    * Measures a broadcast. Each number of receivers gets its own nodes, which are closed afterwards.
    */
   private void broadcast(int receivers, boolean sharedAck) throws Exception {
-    var samples = new Turns();
+    var samples = new InterleavedMeasurements();
     String name = (sharedAck ? "shared" : "own") + receivers;
     addSetData(samples, "/plain-" + name);
     var nodes = new ArrayList<BenchNode>();
@@ -271,7 +271,7 @@ public final class LockBench {
    * Returns the time until all receivers have acknowledged. The work after that is awaited but not
    * counted.
    */
-  private static Long send(BenchNode sender, long number, long restMillis)
+  private static Long send(BenchNode sender, long number, long pauseMillis)
       throws InterruptedException {
     long begin = System.nanoTime();
     var message = new ClusterMessage.ChangeCapacity(number);
@@ -280,7 +280,7 @@ public final class LockBench {
     if (!(delivery instanceof Delivery.Delivered)) {
       throw new IllegalStateException("" + delivery);
     }
-    Thread.sleep(restMillis);
+    Thread.sleep(pauseMillis);
     return took;
   }
 

@@ -61,11 +61,11 @@ public final class RecipesBench {
     try (var resources = new ZooKeeperTestSessions()) {
       for (int server = 0; server < 3; server++) {
         var curator =
-            resources.also(
+            resources.closeLater(
                 CuratorFrameworkFactory.newClient(
                     ensemble.connectString(server), new RetryOneTime(100)));
         curator.start();
-        clients.add(new Client(curator, resources.also(Locks.using(curator, "/recipes"))));
+        clients.add(new Client(curator, resources.closeLater(Locks.using(curator, "/recipes"))));
       }
       out.printf(
           "%n| load | Curator, per second | Locks, per second | ratio |%n|---|--:|--:|--:|%n");

@@ -15,8 +15,8 @@ import java.util.OptionalInt;
 import org.junit.jupiter.api.Test;
 
 class ArrayMessageHandlerTest {
-  private final List<String> asked = new ArrayList<>();
-  private final ArrayMessageHandlers inbox = new ArrayMessageHandlers(array(), Runnable::run);
+  private final List<String> calls = new ArrayList<>();
+  private final ArrayMessageHandlers handler = new ArrayMessageHandlers(array(), Runnable::run);
 
   /** Returns an array stub that accepts every request. */
   private ArrayControl array() {
@@ -25,42 +25,44 @@ class ArrayMessageHandlerTest {
             ArrayControl.class.getClassLoader(),
             new Class<?>[] {ArrayControl.class},
             (_, method, _) -> {
-              asked.add(method.getName());
+              calls.add(method.getName());
               return method.getReturnType() == OptionalInt.class ? OptionalInt.empty() : null;
             });
   }
 
-  private void tell(int sender, int sequence, ClusterMessage message) {
-    assertThat(inbox.receive(new Envelope(sender, sequence, message))).isCompleted();
+  private void deliver(int sender, int sequence, ClusterMessage message) {
+    assertThat(handler.receive(new Envelope(sender, sequence, message))).isCompleted();
   }
 
   @Test
-  void aNodeThatGoesTakesWithItWhatItHasProposedAndNothingElse() {
-    tell(1, 1, new ClusterMessage.BitmapResize(2048, 128));
-    tell(2, 2, new ClusterMessage.Remove(3));
-    inbox.forget(1);
-    assertThat(asked).doesNotContain("withdraw");
-    inbox.forget(2);
-    assertThat(asked).endsWith("withdraw");
+  void onlyTheProposalOfADepartedNodeIsWithdrawn() {
+    deliver(1, 1, new ClusterMessage.BitmapResize(2048, 128));
+    deliver(2, 2, new ClusterMessage.Remove(3));
+    handler.forget(1);
+    assertThat(calls).doesNotContain("withdraw");
+    handler.forget(2);
+    assertThat(calls).endsWith("withdraw");
   }
 
   /** Otherwise no member could become in sync until this node has left, however long that takes. */
   @Test
-  void whatWritesMayHaveMissedIsToldOnceWhenTheArrayIsClosed() {
+  void aClosedArrayReportsPossiblyMissedWritesUntilTheNextMetadataUpdate() {
     var hold = new ClusterMessage.Hold(ClusterMessage.Change.OTHER, 8, Bits256.NONE);
-    inbox.close();
+    handler.close();
     for (int again = 0; again < 2; again++) {
-      assertThat(inbox.receive(new Envelope(1, 1, hold))).isCompletedWithValue(Answer.Lost.UNKNOWN);
+      assertThat(handler.receive(new Envelope(1, 1, hold)))
+          .isCompletedWithValue(Answer.Lost.UNKNOWN);
     }
-    tell(1, 2, new ClusterMessage.MetadataUpdated(8, 0));
-    assertThat(inbox.receive(new Envelope(1, 3, hold))).isCompletedWithValue(new Answer.Accepted());
+    deliver(1, 2, new ClusterMessage.MetadataUpdated(8, 0));
+    assertThat(handler.receive(new Envelope(1, 3, hold)))
+        .isCompletedWithValue(new Answer.Accepted());
   }
 
   @Test
-  void whatAProgramSaysIsNothingForAnArray() {
-    var said = new ClusterMessage.Application(Bytes.utf8("order 7"));
-    assertThat(inbox.receive(new Envelope(1, 1, said)))
+  void anArrayRejectsApplicationMessages() {
+    var message = new ClusterMessage.Application(Bytes.utf8("order 7"));
+    assertThat(handler.receive(new Envelope(1, 1, message)))
         .isCompletedWithValue(Answer.refused("this lockspace is an array's"));
-    assertThat(asked).isEmpty();
+    assertThat(calls).isEmpty();
   }
 }

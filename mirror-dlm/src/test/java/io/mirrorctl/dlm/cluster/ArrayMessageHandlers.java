@@ -15,7 +15,7 @@ import java.util.concurrent.Executor;
  * A node's {@link ArrayMessageHandler}, for tests in other packages that send only resync windows.
  */
 public final class ArrayMessageHandlers implements MessageListener {
-  private final ArrayMessageHandler inbox;
+  private final ArrayMessageHandler handler;
 
   /**
    * Creates the message handler of an open array.
@@ -24,22 +24,22 @@ public final class ArrayMessageHandlers implements MessageListener {
    */
   public ArrayMessageHandlers(ArrayControl array, Executor io) {
     var env = new Env(Ticker.systemTicker(), InstantSource.system(), new Random(1), io, null);
-    inbox = new ArrayMessageHandler(null, null, env, _ -> {});
-    inbox.open(array);
+    handler = new ArrayMessageHandler(null, null, env, _ -> {});
+    handler.open(array);
   }
 
   @Override
   public CompletableFuture<Answer> receive(Envelope envelope) {
-    return inbox.receive(envelope);
+    return handler.receive(envelope);
   }
 
   /** Reports that the array is closed. */
   void close() {
-    inbox.close();
+    handler.close();
   }
 
   /** Reports that the node of this slot has stopped copying. */
   public void forget(int slot) {
-    inbox.forget(slot);
+    handler.forget(slot);
   }
 }

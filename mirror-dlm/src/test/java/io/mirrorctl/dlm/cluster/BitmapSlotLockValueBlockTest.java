@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 
 class BitmapSlotLockValueBlockTest {
   @Test
-  void aBlockIsReadAsItWasWritten() {
+  void aBlockRoundTrips() {
     for (List<SectorRange> windows :
         List.of(
             List.<SectorRange>of(),
@@ -27,7 +27,7 @@ class BitmapSlotLockValueBlockTest {
   }
 
   @Test
-  void theBytesAreThoseOfTheDocument() {
+  void theBytesMatchTheDocumentedLayout() {
     var block =
         new BitmapSlotLockValueBlock(
             true, List.of(new SectorRange(0x100, 0x180), new SectorRange(2, 5)));
@@ -37,7 +37,7 @@ class BitmapSlotLockValueBlockTest {
   }
 
   @Test
-  void whatIsNoBlockIsRefusedWithAReason() {
+  void aMalformedBlockIsRejectedWithAReason() {
     byte[] other = new BitmapSlotLockValueBlock(true, List.of()).encode().toArray();
     other[0] = 2;
     assertThatThrownBy(() -> BitmapSlotLockValueBlock.decode(Bytes.of(other)))
@@ -51,8 +51,8 @@ class BitmapSlotLockValueBlockTest {
   }
 
   @Test
-  void theNamesOfTheLocksAreThoseOfLinux() {
-    assertThat(BitmapSlotLockValueBlock.resource(0)).isEqualTo("bitmap0000");
-    assertThat(BitmapSlotLockValueBlock.resource(12)).isEqualTo("bitmap0012");
+  void theLockNamesMatchLinux() {
+    assertThat(BitmapSlotLockValueBlock.lockName(0)).isEqualTo("bitmap0000");
+    assertThat(BitmapSlotLockValueBlock.lockName(12)).isEqualTo("bitmap0012");
   }
 }

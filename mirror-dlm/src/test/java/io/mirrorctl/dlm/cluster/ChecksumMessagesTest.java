@@ -61,13 +61,14 @@ class ChecksumMessagesTest {
     String reply = "w12c0102" + "0".repeat(28);
     assertThat(answer(ChecksumMessages.query(1, 1000, 500))).isEqualTo(new Answer.Accepted());
     assertThat(answer(ChecksumMessages.query(2, 1000, 500))).isEqualTo(new Answer.Refused(reply));
-    assertThat(ChecksumMessages.written(reply))
-        .contains(new ChecksumMessages.Written(300, BitSet.valueOf(new long[] {1 | 1 << 9})));
-    assertThat(ChecksumMessages.written(ChecksumMessages.UNKNOWN)).isEmpty();
+    assertThat(ChecksumMessages.decodeReply(reply))
+        .contains(
+            new ChecksumMessages.WrittenBlocksReply(300, BitSet.valueOf(new long[] {1 | 1 << 9})));
+    assertThat(ChecksumMessages.decodeReply(ChecksumMessages.UNRECOGNIZED_REASON)).isEmpty();
   }
 
   @Test
-  void aChangeNeedsRoom() {
+  void aChangeIsRejectedIfADiskIsTooSmall() {
     assertThat(answer(ChecksumMessages.change(1000))).isEqualTo(new Answer.Accepted());
     assertThat(answer(ChecksumMessages.change(1001))).isEqualTo(new Answer.Refused("too small: 3"));
   }
@@ -83,6 +84,6 @@ class ChecksumMessagesTest {
         .forEach(length -> malformed.add(new Application(Bytes.of(Arrays.copyOf(query, length)))));
     assertThat(malformed)
         .map(ChecksumMessagesTest::answer)
-        .containsOnly(new Answer.Refused(ChecksumMessages.UNKNOWN));
+        .containsOnly(new Answer.Refused(ChecksumMessages.UNRECOGNIZED_REASON));
   }
 }

@@ -48,15 +48,15 @@ class ChecksumsOverZooKeeperTest {
     return node.array().array().checksums();
   }
 
-  private void cover() throws IOException {
+  private void enableChecksums() throws IOException {
     checksums(one).turnOn(Checksums.Verify.CACHED);
-    await().atMost(ClusterRig.PATIENCE).until(() -> !checksums(one).hasMarks());
+    await().atMost(ClusterRig.AWAIT_TIMEOUT).until(() -> !checksums(one).hasMarks());
   }
 
   /** The written blocks are so far apart that the reply takes two messages. */
   @Test
   void aRepairSparesExactlyTheBlocksThatAnotherNodeHasWritten() throws Exception {
-    cover();
+    enableChecksums();
     two.array().sync().pause();
     byte[] expected = new byte[MIB];
     for (int block : new int[] {3, 130, 131, 255}) {
@@ -71,7 +71,7 @@ class ChecksumsOverZooKeeperTest {
 
   @Test
   void readsAreRepairedBesideCoherentRangesAndACheck() throws Exception {
-    cover();
+    enableChecksums();
     one.leave();
     two.leave();
     rig.coherence(WriteCoherenceMode.RANGE_LOCKS);

@@ -15,7 +15,7 @@ import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
@@ -28,7 +28,7 @@ import org.junit.jupiter.api.Test;
 
 /** Tests the errors that clients receive for requests that their node cannot execute. */
 class ClusterArrayDeviceTest {
-  private final CompletableFuture<Outlook> outlook = new CompletableFuture<>();
+  private final CompletableFuture<RetryDiagnosis> outlook = new CompletableFuture<>();
   private final List<Outcome> outcomes = new ArrayList<>();
 
   /** Starts a write as part of a batch, which the array fails immediately. */
@@ -68,7 +68,7 @@ class ClusterArrayDeviceTest {
   /** No data is lost on the disks. */
   @Test
   void aFlushThatFailsOnlyOnThisNodeIsToBeRetriedOnAnother() {
-    outlook.complete(Outlook.ELSEWHERE);
+    outlook.complete(RetryDiagnosis.RETRY_ELSEWHERE);
     assertThatThrownBy(() -> flush(IoFailure.VOLATILE_LOSS))
         .isInstanceOf(RetryOnAnyNodeException.class);
   }
@@ -76,7 +76,7 @@ class ClusterArrayDeviceTest {
   /** A repeated flush would succeed even though data was lost. */
   @Test
   void aFlushThatFailsBecauseNoDiskIsReachableIsNotToBeRetried() {
-    outlook.complete(Outlook.LATER);
+    outlook.complete(RetryDiagnosis.RETRY_LATER);
     assertThatThrownBy(() -> flush(IoFailure.MEDIUM))
         .isInstanceOfSatisfying(
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS));
@@ -100,52 +100,52 @@ class ClusterArrayDeviceTest {
     assertThatThrownBy(other::flush)
         .hasFieldOrPropertyWithValue("failure", IoFailure.VOLATILE_LOSS);
     assertThat(first).isNotDone();
-    outlook.complete(Outlook.NOBODY);
+    outlook.complete(RetryDiagnosis.NO_RETRY);
     first.get();
     one.flush();
     other.flush();
   }
 
-  private DeviceException told() {
+  private DeviceException reportedError() {
     assertThat(outcomes).hasSize(1);
     return ((Failed) outcomes.getFirst()).cause();
   }
 
   @Test
-  void aStartedWriteFailsWhenItIsKnownThatOthersCouldDoIt() {
+  void aStartedWriteFailsAsRetryableOnceAnotherNodeIsKnownToReachTheDisks() {
     startWrite(IoFailure.MEDIUM);
     assertThat(outcomes).isEmpty();
-    outlook.complete(Outlook.ELSEWHERE);
-    assertThat(told()).isInstanceOf(RetryOnAnyNodeException.class);
-    assertThat(told().failure()).isEqualTo(IoFailure.GONE);
+    outlook.complete(RetryDiagnosis.RETRY_ELSEWHERE);
+    assertThat(reportedError()).isInstanceOf(RetryOnAnyNodeException.class);
+    assertThat(reportedError().failure()).isEqualTo(IoFailure.GONE);
   }
 
   @Test
   void aRequestThatThisNodeCanSoonExecuteFailsAsBusy() {
     startWrite(IoFailure.MEDIUM);
-    outlook.complete(Outlook.AGAIN);
-    assertThat(told()).isInstanceOf(RetryOnAnyNodeException.class);
-    assertThat(told().failure()).isEqualTo(IoFailure.BUSY);
+    outlook.complete(RetryDiagnosis.RETRY_NOW);
+    assertThat(reportedError()).isInstanceOf(RetryOnAnyNodeException.class);
+    assertThat(reportedError().failure()).isEqualTo(IoFailure.BUSY);
   }
 
   @Test
   void aRequestThatNoNodeCanExecuteKeepsItsError() {
     startWrite(IoFailure.MEDIUM);
-    outlook.complete(Outlook.NOBODY);
-    assertThat(told().failure()).isEqualTo(IoFailure.MEDIUM);
+    outlook.complete(RetryDiagnosis.NO_RETRY);
+    assertThat(reportedError().failure()).isEqualTo(IoFailure.MEDIUM);
   }
 
   /** Initiators retry a command in that case, whereas they give up after a medium error. */
   @Test
   void aFailureBecauseNoDiskIsReachableIsNotAMediumError() {
     startWrite(IoFailure.MEDIUM);
-    outlook.complete(Outlook.LATER);
-    assertThat(told().failure()).isEqualTo(IoFailure.GONE);
+    outlook.complete(RetryDiagnosis.RETRY_LATER);
+    assertThat(reportedError().failure()).isEqualTo(IoFailure.GONE);
   }
 
   @Test
   void anInvalidRequestFailsImmediately() {
     startWrite(IoFailure.INVALID);
-    assertThat(told().failure()).isEqualTo(IoFailure.INVALID);
+    assertThat(reportedError().failure()).isEqualTo(IoFailure.INVALID);
   }
 }

@@ -20,7 +20,7 @@ class ClusterArrayTest {
   @TempDir private Path directory;
 
   @Test
-  void whatOneNodeWritesTheOtherReads() throws Exception {
+  void aWriteIsVisibleOnTheOtherNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -140,7 +140,7 @@ class ClusterArrayTest {
       first.awaitMembers(first, second);
       second.array().array().members().fail(second.member(1).name());
       second.write(4096, 2, 4096);
-      first.misses(path -> path.endsWith("/view"));
+      first.dropNotifications(path -> path.endsWith("/view"));
       second.array().stop();
       assertThat(first.slots().get(1)).isInstanceOf(SlotState.Member.class);
 
@@ -167,7 +167,7 @@ class ClusterArrayTest {
       first.write(0, 1, 4096);
       assertThat(second.read(0, 4096)).isEqualTo(bytes(1, 4096));
       first.awaitMembers(first, second);
-      first.awaitQuiet();
+      first.awaitRecovered();
     }
   }
 }

@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class ClusterIdTest {
   @Test
-  void theEntryIsTextAsTheDocumentSays() {
+  void theEntryHasTheDocumentedTextFormat() {
     UUID id = UUID.fromString("00112233-4455-6677-8899-aabbccddeeff");
     Bytes entry = Bytes.utf8("mirrorctl-ensemble 1\n00112233-4455-6677-8899-aabbccddeeff\n");
     assertThat(ClusterId.encode(id)).isEqualTo(entry);
@@ -27,7 +27,7 @@ class ClusterIdTest {
         "mirrorctl-ensemble 1\n1-1-1-1-1\n",
         "mirrorctl-ensemble 1\n00112233-4455-6677-8899-aabbccddeeff\nmore\n"
       })
-  void anythingElseIsRefused(String text) {
+  void aMalformedEntryIsRejected(String text) {
     assertThatIllegalArgumentException().isThrownBy(() -> ClusterId.decode(Bytes.utf8(text)));
   }
 }

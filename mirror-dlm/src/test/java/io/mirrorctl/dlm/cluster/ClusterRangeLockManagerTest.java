@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -44,7 +44,7 @@ class ClusterRangeLockManagerTest {
     void run() throws Exception;
   }
 
-  private static CompletableFuture<Void> begin(Work work) {
+  private static CompletableFuture<Void> runAsync(Work work) {
     return CompletableFuture.runAsync(
         () -> {
           try {
@@ -57,7 +57,7 @@ class ClusterRangeLockManagerTest {
   }
 
   @Test
-  void aRangeIsAPowerOfTwoAndThereAreNeverMoreThanAThousandOrSo() {
+  void theRangeSizeIsAPowerOfTwoAndTheRangeCountIsBounded() {
     assertThat(ClusterRangeLockManager.rangeBytes(1)).isEqualTo(1 << 20);
     assertThat(ClusterRangeLockManager.rangeBytes(1L << 30)).isEqualTo(1 << 20);
     assertThat(ClusterRangeLockManager.rangeBytes((1L << 30) + 512)).isEqualTo(2 << 20);
@@ -84,15 +84,16 @@ class ClusterRangeLockManagerTest {
       rig.coherence(WriteCoherenceMode.CLIENTS);
       ClusterRig.Node next = rig.node(2);
       assertThat(next.read(0, BLOCK)).isEqualTo(bytes(7, BLOCK));
-      next.awaitQuiet();
+      next.awaitRecovered();
     }
   }
 
   /**
-   * R22: two nodes write the same block at the same time. Every block holds one number; each write stores a higher number than all earlier writes.
+   * R22: two nodes write the same block at the same time. Every block holds one number; each write
+   * stores a higher number than all earlier writes.
    */
   @Test
-  void aReadNeverReturnsLessThanAnyNodeHasReadOrWrittenBefore() throws Exception {
+  void readsAreMonotonicAcrossNodes() throws Exception {
     try (var rig = rig(4)) {
       List<ClusterRig.Node> nodes = List.of(rig.node(1), rig.node(2), rig.node(3));
       long[] offsets = {0, BLOCK, RANGE - BLOCK, RANGE};
@@ -103,7 +104,7 @@ class ClusterRangeLockManagerTest {
         ClusterRig.Node node = nodes.get(client % 3);
         var random = new SplittableRandom(client);
         clients.add(
-            begin(() -> {
+            runAsync(() -> {
               for (int i = 0; i < 60; i++) {
                 int block = random.nextInt(offsets.length);
                 if (random.nextInt(2) == 0) {
@@ -116,7 +117,7 @@ class ClusterRangeLockManagerTest {
                   }
                 } else {
                   long least = known.get(block);
-                  long value = whole(node.read(offsets[block], BLOCK));
+                  long value = uniformValue(node.read(offsets[block], BLOCK));
                   assertThat(value).isGreaterThanOrEqualTo(least);
                   known.accumulateAndGet(block, value, Math::max);
                 }
@@ -140,31 +141,31 @@ class ClusterRangeLockManagerTest {
         ClusterRig.Node node = nodes.get(client);
         int number = client;
         clients.add(
-            begin(() -> {
+            runAsync(() -> {
               for (int i = 0; i < 60; i++) {
                 // The write crosses the boundary between two ranges.
                 node.write(RANGE - 4L * BLOCK, number * 1000L + i, 8 * BLOCK);
-                whole(node.read(RANGE - 4L * BLOCK, 8 * BLOCK));
+                uniformValue(node.read(RANGE - 4L * BLOCK, 8 * BLOCK));
               }
             }));
       }
       for (CompletableFuture<Void> client : clients) {
         client.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
-      whole(rig.onMembers(RANGE - 4L * BLOCK, 8 * BLOCK));
+      uniformValue(rig.onMembers(RANGE - 4L * BLOCK, 8 * BLOCK));
     }
   }
 
   /** One update crosses the boundary between two ranges, where another client also writes. */
   @Test
-  void whatNodesMakeOfTheSameBlocksIsNeverLost() throws Exception {
+  void concurrentUpdatesOfTheSameBlocksAreNotLost() throws Exception {
     try (var rig = rig(4)) {
       List<ClusterRig.Node> nodes = List.of(rig.node(1), rig.node(2));
       List<CompletableFuture<Void>> clients = new ArrayList<>();
       for (int client = 0; client < 4; client++) {
         ClusterRig.Node node = nodes.get(client % 2);
         clients.add(
-            begin(() -> {
+            runAsync(() -> {
               for (int i = 0; i < 50; i++) {
                 increment(node, 0, BLOCK);
                 increment(node, RANGE - BLOCK, 2 * BLOCK);
@@ -172,7 +173,7 @@ class ClusterRangeLockManagerTest {
             }));
       }
       clients.add(
-          begin(() -> {
+          runAsync(() -> {
             for (int i = 0; i < 50; i++) {
               nodes.get(1).write(RANGE - BLOCK, 1000L * i, 2 * BLOCK);
             }
@@ -180,8 +181,8 @@ class ClusterRangeLockManagerTest {
       for (CompletableFuture<Void> client : clients) {
         client.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
-      assertThat(whole(rig.onMembers(0, BLOCK))).isEqualTo(200);
-      whole(rig.onMembers(RANGE - BLOCK, 2 * BLOCK));
+      assertThat(uniformValue(rig.onMembers(0, BLOCK))).isEqualTo(200);
+      uniformValue(rig.onMembers(RANGE - BLOCK, 2 * BLOCK));
     }
   }
 
@@ -195,7 +196,7 @@ class ClusterRangeLockManagerTest {
                 held -> {
                   byte[] all = new byte[length];
                   held.get(0, all);
-                  long next = whole(all) + 1;
+                  long next = uniformValue(all) + 1;
                   while (held.hasRemaining()) {
                     held.putLong(next);
                   }
@@ -206,7 +207,7 @@ class ClusterRangeLockManagerTest {
   }
 
   /** Returns the single number that fills the whole buffer. */
-  private static long whole(byte[] data) {
+  private static long uniformValue(byte[] data) {
     ByteBuffer numbers = ByteBuffer.wrap(data);
     long first = numbers.getLong();
     while (numbers.hasRemaining()) {
@@ -217,34 +218,35 @@ class ClusterRangeLockManagerTest {
 
   @Tag("slow")
   @Test
-  void aNodeThatKeepsToItsRangesAsksTheServersNothing() throws Exception {
+  void ioWithinHeldRangesSendsNoZooKeeperRequests() throws Exception {
     try (var rig = rig(4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       first.write(0, 1, BLOCK);
       second.write(RANGE, 1, BLOCK);
-      await().atMost(PATIENCE).until(() -> first.slots().equals(second.slots()));
-      first.awaitQuiet();
-      second.awaitQuiet();
+      await().atMost(AWAIT_TIMEOUT).until(() -> first.slots().equals(second.slots()));
+      first.awaitRecovered();
+      second.awaitRecovered();
       long before = System.nanoTime();
-      long asked = asked(first) + asked(second);
+      long requestsBefore = storeRequests(first) + storeRequests(second);
       for (int i = 0; i < 500; i++) {
         first.write((i % 16) * (long) BLOCK, i, BLOCK);
         second.write(RANGE + (i % 16) * (long) BLOCK, i, BLOCK);
         byte[] _ = first.read(0, BLOCK);
       }
       long renewals = 2 * (2 + TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - before) / 500);
-      assertThat(asked(first) + asked(second) - asked).isLessThanOrEqualTo(renewals);
+      assertThat(storeRequests(first) + storeRequests(second) - requestsBefore)
+          .isLessThanOrEqualTo(renewals);
     }
   }
 
-  private static long asked(ClusterRig.Node node) {
+  private static long storeRequests(ClusterRig.Node node) {
     StoreCounts counts = node.node().membership().store().counts();
     return counts.commits() + counts.reads();
   }
 
   @Test
-  void aRangeOfADeadNodeIsHadOnceItIsSurelyDead() throws Exception {
+  void aDeadNodesRangeIsAcquiredOnceItsDeathIsConfirmed() throws Exception {
     try (var rig = rig(4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -252,7 +254,7 @@ class ClusterRangeLockManagerTest {
       first.die();
       second.write(0, 2, BLOCK);
       assertThat(second.read(0, BLOCK)).isEqualTo(bytes(2, BLOCK));
-      second.awaitQuiet();
+      second.awaitRecovered();
       assertThat(rig.onMembers(0, BLOCK)).isEqualTo(bytes(2, BLOCK));
     }
   }
@@ -274,10 +276,10 @@ class ClusterRangeLockManagerTest {
               Uninterruptibles.awaitUninterruptibly(go);
             }
           });
-      CompletableFuture<Void> holds = begin(() -> first.write(0, 3, BLOCK * 2));
+      CompletableFuture<Void> holds = runAsync(() -> first.write(0, 3, BLOCK * 2));
       assertThat(inside.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       CompletableFuture<Throwable> waits =
-          begin(() -> second.write(0, 2, BLOCK)).handle((_, failure) -> failure);
+          runAsync(() -> second.write(0, 2, BLOCK)).handle((_, failure) -> failure);
       await().during(Duration.ofMillis(300)).until(() -> !waits.isDone());
       second.array().stop();
       assertThat(waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS))

@@ -35,7 +35,7 @@ class ClusterRangeLockTest {
   private static final int SMALL = 4096;
 
   /** A request to the lock manager that has no response yet. */
-  private record Asked(
+  private record PendingRequest(
       LockMode mode, BlockingCallback owner, CompletableFuture<LockOutcome> answer) {
     void grant() {
       answer.complete(
@@ -45,31 +45,31 @@ class ClusterRangeLockTest {
     }
   }
 
-  private final BlockingQueue<Asked> asked = new LinkedBlockingQueue<>();
+  private final BlockingQueue<PendingRequest> requests = new LinkedBlockingQueue<>();
   private volatile boolean unfinished;
-  private final ClusterRangeLock range = new ClusterRangeLock(PlannedLock::new, () -> unfinished);
+  private final ClusterRangeLock range = new ClusterRangeLock(ScriptedLock::new, () -> unfinished);
 
-  private final class PlannedLock implements Lock {
+  private final class ScriptedLock implements Lock {
     private final BlockingCallback blocking;
 
-    private PlannedLock(BlockingCallback blocking) {
+    private ScriptedLock(BlockingCallback blocking) {
       this.blocking = blocking;
     }
 
-    private CompletableFuture<LockOutcome> ask(LockMode mode) {
+    private CompletableFuture<LockOutcome> enqueue(LockMode mode) {
       var answer = new CompletableFuture<LockOutcome>();
-      asked.add(new Asked(mode, blocking, answer));
+      requests.add(new PendingRequest(mode, blocking, answer));
       return answer;
     }
 
     @Override
     public CompletableFuture<LockOutcome> convert(LockRequest request) {
-      return ask(request.mode());
+      return enqueue(request.mode());
     }
 
     @Override
     public CompletableFuture<LockOutcome> unlock() {
-      return ask(LockMode.NL);
+      return enqueue(LockMode.NL);
     }
 
     @Override
@@ -121,12 +121,12 @@ class ClusterRangeLockTest {
               });
     }
 
-    boolean isIn() {
+    boolean hasEntered() {
       return outcome.isDone() && outcome.join() == null;
     }
 
-    Client awaitIn() {
-      await().until(this::isIn);
+    Client awaitEntered() {
+      await().until(this::hasEntered);
       return this;
     }
 
@@ -137,80 +137,80 @@ class ClusterRangeLockTest {
   }
 
   /** Lets a writer enter the range. */
-  private Asked writerIn() throws InterruptedException {
+  private PendingRequest enterWriter() throws InterruptedException {
     Client writer = new Client(LockMode.PW);
-    Asked grant = next(LockMode.PW);
+    PendingRequest grant = next(LockMode.PW);
     grant.grant();
-    writer.awaitIn();
+    writer.awaitEntered();
     return grant;
   }
 
-  private Asked next(LockMode mode) throws InterruptedException {
-    Asked next = asked.poll(TestTimeout.SECONDS, TimeUnit.SECONDS);
+  private PendingRequest next(LockMode mode) throws InterruptedException {
+    PendingRequest next = requests.poll(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThat(next).as("a request for %s", mode).isNotNull();
     assertThat(next.mode()).isEqualTo(mode);
     return next;
   }
 
   @Test
-  void whoComesWhileTheLockIsBeingGivenUpWaitsUntilItIsHadAgain() throws Exception {
+  void aRequestDuringAReleaseWaitsUntilTheLockIsReacquired() throws Exception {
     Client first = new Client(LockMode.PR);
     next(LockMode.PR).grant();
-    first.awaitIn();
+    first.awaitEntered();
     range.exit();
     Client writer = new Client(LockMode.PW).awaitWaiting();
-    Asked release = next(LockMode.NL);
+    PendingRequest release = next(LockMode.NL);
     writer.thread.interrupt();
     assertThat(writer.outcome.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .isInstanceOf(InterruptedIOException.class);
 
     Client reader = new Client(LockMode.PR).awaitWaiting();
     release.grant();
-    assertThat(reader.isIn()).isFalse();
+    assertThat(reader.hasEntered()).isFalse();
     next(LockMode.PR).grant();
-    reader.awaitIn();
+    reader.awaitEntered();
   }
 
   @Test
-  void whoWaitedGetsInBeforeTheLockIsGivenAwayAndWhoComesLaterDoesNot() throws Exception {
+  void onlyEarlierWaitersAreAdmittedBeforeTheLockIsHandedOver() throws Exception {
     Client first = new Client(LockMode.PW).awaitWaiting();
-    Asked grant = next(LockMode.PW);
+    PendingRequest grant = next(LockMode.PW);
     grant.owner().blocking(LockMode.PW); // Another node queues behind this one.
     grant.grant();
-    first.awaitIn();
+    first.awaitEntered();
     Client second = new Client(LockMode.PW).awaitWaiting();
-    assertThat(asked).isEmpty();
+    assertThat(requests).isEmpty();
     range.exit();
     next(LockMode.NL).grant();
-    Asked again = next(LockMode.PW);
+    PendingRequest again = next(LockMode.PW);
     assertThat(again.owner()).as("of a new lock").isNotNull();
-    assertThat(second.isIn()).isFalse();
+    assertThat(second.hasEntered()).isFalse();
     again.grant();
-    second.awaitIn();
+    second.awaitEntered();
   }
 
   @Test
   void aWriterBecomesAReaderWhenAnotherNodeWantsToRead() throws Exception {
-    Asked grant = writerIn();
+    PendingRequest grant = enterWriter();
     grant.owner().blocking(LockMode.PR);
-    assertThat(asked).isEmpty();
+    assertThat(requests).isEmpty();
     range.exit();
     next(LockMode.PR).grant();
-    new Client(LockMode.PR).awaitIn();
+    new Client(LockMode.PR).awaitEntered();
   }
 
   @Test
-  void aRangeThatHasEndedIsStillGivenAway() throws Exception {
-    Asked grant = writerIn();
-    range.end("the array is stopped");
+  void aClosedRangeStillReleasesItsLockToAnotherNode() throws Exception {
+    PendingRequest grant = enterWriter();
+    range.close("the array is stopped");
     grant.owner().blocking(LockMode.PW);
-    assertThat(asked).isEmpty();
+    assertThat(requests).isEmpty();
     range.exit();
     next(LockMode.NL).grant();
     assertThat(new Client(LockMode.PR).outcome.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .isInstanceOf(DeviceException.class)
         .hasMessageContaining("stopped");
-    assertThat(asked).isEmpty();
+    assertThat(requests).isEmpty();
   }
 
   @Test
@@ -223,55 +223,58 @@ class ClusterRangeLockTest {
 
   @Test
   void aNodeThatCannotReleaseALockSendsNoMoreRequests() throws Exception {
-    Asked grant = writerIn();
+    PendingRequest grant = enterWriter();
     grant.owner().blocking(LockMode.PW);
     Client reader = new Client(LockMode.PR).awaitWaiting();
     range.exit();
     next(LockMode.NL).answer().complete(new LockOutcome.Halted("the session is over"));
     assertThat(reader.outcome.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .hasMessageContaining("the session is over");
-    assertThat(asked).isEmpty();
+    assertThat(requests).isEmpty();
   }
 
   @Test
-  void anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne() throws Exception {
-    assertThat(range.visit(LockMode.PR, SMALL)).as("without the lock").isEqualTo(Visit.REFUSED);
-    Asked grant = writerIn();
+  void forwardedRequestsAreServedUntilTheyOutnumberLocalOnes() throws Exception {
+    assertThat(range.admitForwarded(LockMode.PR, SMALL))
+        .as("without the lock")
+        .isEqualTo(Visit.REFUSED);
+    PendingRequest grant = enterWriter();
 
-    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(SMALL)))
+    assertThat(IntStream.range(0, 1000).mapToObj(_ -> remoteThenLocalRequest(SMALL)))
         .containsOnly(Visit.SERVED);
-    List<Visit> more = IntStream.range(0, 100).mapToObj(_ -> visited(SMALL)).toList();
+    List<Visit> more = IntStream.range(0, 100).mapToObj(_ -> remoteRequest(SMALL)).toList();
     assertThat(more.getFirst()).isEqualTo(Visit.SERVED);
     assertThat(more.getLast()).isEqualTo(Visit.LAST);
 
     grant.owner().blocking(LockMode.PW); // The other node takes the range now.
-    assertThat(range.visit(LockMode.PR, SMALL)).isEqualTo(Visit.REFUSED);
+    assertThat(range.admitForwarded(LockMode.PR, SMALL)).isEqualTo(Visit.REFUSED);
   }
 
   @ParameterizedTest
   @CsvSource({"4, 64", "16, 32", "128, 7"})
   void largerRequestsMoveTheRangeSooner(int kibibytes, int visits) throws Exception {
     int bytes = kibibytes << 10;
-    var _ = writerIn();
+    var _ = enterWriter();
 
-    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(bytes)))
+    assertThat(IntStream.range(0, 1000).mapToObj(_ -> remoteThenLocalRequest(bytes)))
         .as("while this node uses it as much")
         .containsOnly(Visit.SERVED);
-    assertThat(IntStream.range(1, visits).mapToObj(_ -> visited(bytes))).containsOnly(Visit.SERVED);
-    assertThat(visited(bytes)).isEqualTo(Visit.LAST);
+    assertThat(IntStream.range(1, visits).mapToObj(_ -> remoteRequest(bytes)))
+        .containsOnly(Visit.SERVED);
+    assertThat(remoteRequest(bytes)).isEqualTo(Visit.LAST);
   }
 
   @Tag("slow")
   @Test
-  void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
+  void aScoreThatIgnoresLocalRequestsIsDetected() throws Exception {
     PlantedBug bug =
         PlantedBug.of(
             "local requests never reduce the score that hands a range to another node",
             "dlm/cluster/ClusterRangeLock",
-            "points = Math.max(0, points - pointsOf(bytes));",
+            "forwardedPoints = Math.max(0, forwardedPoints - pointsOf(bytes));",
             "");
     String test =
-        "dlm.cluster.ClusterRangeLockTest#anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne";
+        "dlm.cluster.ClusterRangeLockTest#forwardedRequestsAreServedUntilTheyOutnumberLocalOnes";
 
     bug.assertFoundBy(test, "LAST");
   }
@@ -281,13 +284,13 @@ class ClusterRangeLockTest {
     unfinished = true;
     Client writer = new Client(LockMode.PW).awaitWaiting();
     next(LockMode.PW).grant();
-    range.takenOver(); // This takeover concerns another slot.
+    range.onSlotTakenOver(); // This takeover concerns another slot.
     assertThat(range.tryEnter(LockMode.PR, SMALL)).as("entered before the takeover").isFalse();
-    assertThat(writer.isIn()).isFalse();
+    assertThat(writer.hasEntered()).isFalse();
 
     unfinished = false;
-    range.takenOver();
-    writer.awaitIn();
+    range.onSlotTakenOver();
+    writer.awaitEntered();
   }
 
   /** Random runs of the head simulation reach this schedule too rarely. */
@@ -297,7 +300,7 @@ class ClusterRangeLockTest {
     PlantedBug.of(
             "a range becomes accessible before the takeover of a dead head",
             "dlm/cluster/ClusterRangeLock",
-            "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
+            "mayBeTorn = mode != LockMode.NL && mayHaveTornWrite.getAsBoolean();",
             "")
         .assertFoundBy(
             "dlm.cluster.ClusterRangeLockTest#aRangeStaysClosedUntilADeadNodesWriteIsTakenOver",
@@ -305,27 +308,27 @@ class ClusterRangeLockTest {
   }
 
   /** Simulates a request for another node, which proceeds if it is accepted. */
-  private Visit visited(int bytes) {
-    Visit visit = range.visit(LockMode.PW, bytes);
+  private Visit remoteRequest(int bytes) {
+    Visit visit = range.admitForwarded(LockMode.PW, bytes);
     assertThat(range.tryEnter(LockMode.PW, bytes)).isTrue();
     range.exit();
     return visit;
   }
 
-  private Visit visitThenOwn(int bytes) {
-    Visit visit = visited(bytes);
+  private Visit remoteThenLocalRequest(int bytes) {
+    Visit visit = remoteRequest(bytes);
     assertThat(range.tryEnter(LockMode.PR, bytes)).isTrue();
     range.exit();
     return visit;
   }
 
   @Test
-  void aRangeIsElsewhereUntilThisNodeWantsIt() throws Exception {
+  void aRangeIsRemoteUntilThisNodeRequestsIt() throws Exception {
     assertThat(range.isElsewhere()).isTrue();
-    range.takeNext();
+    range.acquireOnNextRequest();
     assertThat(range.isElsewhere()).isFalse();
 
-    Asked grant = writerIn();
+    PendingRequest grant = enterWriter();
     assertThat(range.isElsewhere()).isFalse();
     grant.owner().blocking(LockMode.PW);
     range.exit();

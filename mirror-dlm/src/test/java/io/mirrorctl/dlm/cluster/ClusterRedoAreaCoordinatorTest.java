@@ -21,14 +21,14 @@ class ClusterRedoAreaCoordinatorTest {
             Lockspace.class.getClassLoader(),
             new Class<?>[] {Lockspace.class},
             (_, _, _) -> {
-              deaths.began(1);
+              deaths.onTakeoverNeeded(1);
               return CompletableFuture.completedFuture(true);
             });
   }
 
   /** The dead node's atomic write may be partially applied, with the rest only in the redo area. */
   @Test
-  void theRedoAreaStaysForTheTakeoverOfANodeThatDiesJustThen() {
+  void theRedoAreaCannotChangeWhileADeadNodeAwaitsTakeover() {
     var redo = new ClusterRedoAreaCoordinator(lockspace(), deaths, () -> {});
 
     assertThatThrownBy(() -> redo.change(RedoUse.CHANGING)).hasMessageContaining("dead node");

@@ -57,25 +57,25 @@ import java.util.stream.Collectors;
  */
 final class ClusterRig implements AutoCloseable {
   static final int CHUNK = 64 << 10;
-  static final Duration PATIENCE = TestTimeout.AFTER;
+  static final Duration AWAIT_TIMEOUT = TestTimeout.AFTER;
 
   /** A heartbeat whose lease lasts 3 s of {@link StallTolerantClock}. */
-  static final Heartbeat QUICK = new Heartbeat(100, 5, 6);
+  static final Heartbeat FAST_HEARTBEAT = new Heartbeat(100, 5, 6);
 
   private static final int FILE_BYTES = 24 << 20;
 
   private final Path directory;
   private final int port = FreePorts.next();
   private EmbeddedZooKeeper servers;
-  private Heartbeat heartbeat = QUICK;
-  private boolean exact;
+  private Heartbeat heartbeat = FAST_HEARTBEAT;
+  private boolean exactSessions;
   private WriteCoherenceMode coherence = WriteCoherenceMode.CLIENTS;
   private PathPolicy paths = PathPolicy.LEAVE;
   private final List<Path> files = new ArrayList<>();
   private final List<Node> nodes = new CopyOnWriteArrayList<>();
 
   /** The late writes of each node, which are kept for the lifetime of its process. */
-  private final Map<Integer, PostLeaseWriteRegistry> late = new ConcurrentHashMap<>();
+  private final Map<Integer, PostLeaseWriteRegistry> lateWrites = new ConcurrentHashMap<>();
 
   private ClusterRig(Path directory) throws Exception {
     this.directory = directory;
@@ -159,7 +159,7 @@ final class ClusterRig implements AutoCloseable {
 
   /** Makes the sessions of future nodes last no longer than the nodes expect. */
   void exactSessions() {
-    exact = true;
+    exactSessions = true;
   }
 
   /** Sets the path policy of future nodes. */
@@ -279,7 +279,7 @@ final class ClusterRig implements AutoCloseable {
     private final List<MemberFile> members = new ArrayList<>();
     private final List<String> halts = new CopyOnWriteArrayList<>();
     private final List<DiskFinder.Announcement> announced = new CopyOnWriteArrayList<>();
-    private volatile boolean finds = true;
+    private volatile boolean findsDisks = true;
     private Optional<ClusterArray> array = Optional.empty();
     private volatile Predicate<List<StoreOp>> delayed = _ -> false;
     private final CompletableFuture<Void> delay = new CompletableFuture<>();
@@ -290,13 +290,13 @@ final class ClusterRig implements AutoCloseable {
     private Node(int number) throws IOException {
       node =
           ClusterNode.join(
-              new ClusterNode.Self(
+              new ClusterNode.NodeContext(
                   "c",
                   "node" + number,
-                  late.computeIfAbsent(number, _ -> new PostLeaseWriteRegistry())),
+                  lateWrites.computeIfAbsent(number, _ -> new PostLeaseWriteRegistry())),
               MemberSettings.of(number).with(heartbeat),
               loop -> timeout -> connect(timeout, loop),
-              ClusterNode.Judges.NONE,
+              ClusterNode.FailurePolicy.NONE,
               paths,
               StallTolerantClock.env(),
               new ClusterNode.Listener() {
@@ -309,7 +309,7 @@ final class ClusterRig implements AutoCloseable {
 
     private CompletableFuture<Store> connect(Duration timeout, Loop loop) {
       var options = ZooKeeperOptions.of(servers.connectString(), "/cluster");
-      if (exact) {
+      if (exactSessions) {
         return ZooKeeperStore.connect(options.withSessionTimeout(timeout), loop)
             .thenApply(store -> session = store);
       }
@@ -347,7 +347,7 @@ final class ClusterRig implements AutoCloseable {
     }
 
     /** Stops notifying this node of changes to the matching entries. */
-    void misses(Predicate<String> paths) {
+    void dropNotifications(Predicate<String> paths) {
       missed = paths;
     }
 
@@ -383,15 +383,15 @@ final class ClusterRig implements AutoCloseable {
 
     private DiskFinder.Result find(DiskFinder.Announcement announcement) throws IOException {
       announced.add(announcement);
-      if (!finds) {
+      if (!findsDisks) {
         return new DiskFinder.NotFound();
       }
       return new DiskFinder.Found(open(Path.of(announcement.disk())));
     }
 
     /** Sets whether this node finds the disks that other nodes add. */
-    void finds(boolean next) {
-      finds = next;
+    void setFindsDisks(boolean next) {
+      findsDisks = next;
     }
 
     List<DiskFinder.Announcement> announced() {
@@ -479,7 +479,7 @@ final class ClusterRig implements AutoCloseable {
     /** Waits until the slot's last node is gone and its bits are taken over. */
     void awaitFree(int slot) {
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(slots().get(slot)).isEqualTo(new SlotState.Free()));
     }
 
@@ -490,7 +490,7 @@ final class ClusterRig implements AutoCloseable {
               .map(other -> other.node.membership().standing().incarnation())
               .collect(Collectors.toSet());
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() ->
               assertThat(
                       slots().stream()
@@ -501,9 +501,9 @@ final class ClusterRig implements AutoCloseable {
     }
 
     /** Waits until no slot waits for a takeover and everything is copied. */
-    void awaitQuiet() {
+    void awaitRecovered() {
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> {
             assertThat(slots()).noneMatch(SlotState.NeedsTakeover.class::isInstance);
             assertThat(array().sync().isIdle()).isTrue();

@@ -7,7 +7,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.time.Duration;
@@ -24,7 +24,7 @@ class DiskPathFailureDiagnoserTest {
   private final AtomicInteger probes = new AtomicInteger();
 
   /** Returns a prober for a disk that every probe initially finds unreachable. */
-  private DiskPathFailureDiagnoser looks() {
+  private DiskPathFailureDiagnoser newDiagnoser() {
     var time =
         new Ticker() {
           @Override
@@ -51,40 +51,41 @@ class DiskPathFailureDiagnoserTest {
                       }
                       default -> throw new AssertionError(method);
                     });
-    var inbox = new ArrayMessageHandler(null, null, env, _ -> {});
-    inbox.open(array);
+    var handler = new ArrayMessageHandler(null, null, env, _ -> {});
+    handler.open(array);
     return new DiskPathFailureDiagnoser(
-        null, null, inbox, new DiskPathFailureCheck(PathPolicy.LEAVE, env), env);
+        null, null, handler, new DiskPathFailureCheck(PathPolicy.LEAVE, env), env);
   }
 
   /**
    * Returns the result of a probe that starts after the given pause, rather than the cached result
    * of the previous probe.
    */
-  private Outlook after(Duration pause, DiskPathFailureDiagnoser looks) {
+  private RetryDiagnosis diagnoseAfter(Duration pause, DiskPathFailureDiagnoser diagnoser) {
     nanos.addAndGet(pause.toNanos());
     int before = probes.get();
     return await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> looks.diagnose().get(), _ -> probes.get() > before);
+        .until(() -> diagnoser.diagnose().get(), _ -> probes.get() > before);
   }
 
   /** The retried request may itself be the cause. */
   @Tag("slow")
   @Test
-  void whatFailsWithDisksThatAreAwayForAMomentIsNotRepeatedForEver() {
-    DiskPathFailureDiagnoser looks = looks();
+  void aRequestIsNotRetriedForeverDuringRepeatedBriefOutages() {
+    DiskPathFailureDiagnoser diagnoser = newDiagnoser();
     Duration round = Duration.ofSeconds(40);
-    assertThat(after(Duration.ZERO, looks)).isEqualTo(Outlook.AGAIN);
-    assertThat(after(round, looks)).isEqualTo(Outlook.AGAIN);
-    assertThat(after(round, looks)).isEqualTo(Outlook.NOBODY);
-    assertThat(after(round, looks)).isEqualTo(Outlook.AGAIN);
+    assertThat(diagnoseAfter(Duration.ZERO, diagnoser)).isEqualTo(RetryDiagnosis.RETRY_NOW);
+    assertThat(diagnoseAfter(round, diagnoser)).isEqualTo(RetryDiagnosis.RETRY_NOW);
+    assertThat(diagnoseAfter(round, diagnoser)).isEqualTo(RetryDiagnosis.NO_RETRY);
+    assertThat(diagnoseAfter(round, diagnoser)).isEqualTo(RetryDiagnosis.RETRY_NOW);
   }
 
   @Test
-  void disksThatAreAwayForAMomentOnceMoreAreNoReasonToFailARequest() {
-    DiskPathFailureDiagnoser looks = looks();
-    assertThat(after(Duration.ZERO, looks)).isEqualTo(Outlook.AGAIN);
-    assertThat(after(Duration.ofSeconds(70), looks)).isEqualTo(Outlook.AGAIN);
+  void aSeparateLaterOutageDoesNotFailARequest() {
+    DiskPathFailureDiagnoser diagnoser = newDiagnoser();
+    assertThat(diagnoseAfter(Duration.ZERO, diagnoser)).isEqualTo(RetryDiagnosis.RETRY_NOW);
+    assertThat(diagnoseAfter(Duration.ofSeconds(70), diagnoser))
+        .isEqualTo(RetryDiagnosis.RETRY_NOW);
   }
 }

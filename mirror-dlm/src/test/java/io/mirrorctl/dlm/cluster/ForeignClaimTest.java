@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -72,18 +72,19 @@ class ForeignClaimTest {
 
   /** R25: two ZooKeeper ensembles, one set of disks. */
   @Test
-  void nodesOfAnotherEnsembleAreRefusedWithOrWithoutForceWhileTheFirstOnesLive() throws Exception {
+  void anotherEnsembleIsRefusedEvenWithForceWhileTheOwnersAreAlive() throws Exception {
     try (var rig = rig();
         var other = rig.onOtherServers(directory("two"))) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(0, 1, 4096);
-      ClusterRig.Node stranger = other.member(1);
-      stranger.hookMembers((_, _) -> {
+      ClusterRig.Node foreignNode = other.member(1);
+      foreignNode.hookMembers((_, _) -> {
         throw new IOException("it wrote");
       });
-      assertRefused(stranger, ArrayOptions.DEFAULT, "of cluster c, through a different ZooKeeper");
-      assertRefused(stranger, FORCE, "--force does not override");
+      assertRefused(
+          foreignNode, ArrayOptions.DEFAULT, "of cluster c, through a different ZooKeeper");
+      assertRefused(foreignNode, FORCE, "--force does not override");
       assertThat(claims(rig, 0)).filteredOn(OwnershipRecord::isHeld).hasSize(2);
       first.write(0, 2, 4096);
       assertThat(second.read(0, 4096)).isEqualTo(bytes(2, 4096));
@@ -91,9 +92,9 @@ class ForeignClaimTest {
       first.leave();
       second.leave();
       assertAllReleased(rig);
-      stranger.hookMembers((_, _) -> {});
-      stranger.assemble();
-      assertThat(stranger.read(0, 4096)).isEqualTo(bytes(2, 4096));
+      foreignNode.hookMembers((_, _) -> {});
+      foreignNode.assemble();
+      assertThat(foreignNode.read(0, 4096)).isEqualTo(bytes(2, 4096));
     }
   }
 
@@ -125,7 +126,7 @@ class ForeignClaimTest {
   /** A copy has the claims of the nodes that were running when it was made. */
   @Tag("slow")
   @Test
-  void norIsACopyThatWasMadeWhileTheyUsedIt() throws Exception {
+  void aCopyMadeWhileTheArrayWasInUseIsRefused() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       first.write(0, 1, 4096);
@@ -147,7 +148,7 @@ class ForeignClaimTest {
 
   /** The dead node's claims stop changing, both on a copy and on the real disk. */
   @Test
-  void aNodeThatDiesKeepsNobodyOut() throws Exception {
+  void aDeadNodesClaimDoesNotBlockOtherNodes() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       first.write(0, 1, 4096);
@@ -160,7 +161,7 @@ class ForeignClaimTest {
 
   @Tag("slow")
   @Test
-  void nodesThatWereKilledKeepAnotherEnsembleOutUntilItIsForced() throws Exception {
+  void claimsOfKilledNodesBlockAnotherEnsembleUnlessForced() throws Exception {
     try (var rig = rig();
         var other = rig.onOtherServers(directory("two"))) {
       ClusterRig.Node first = rig.node(1);
@@ -168,13 +169,13 @@ class ForeignClaimTest {
       second.write(0, 1, 4096);
       first.die();
       second.die();
-      ClusterRig.Node stranger = other.member(1);
-      assertRefused(stranger, ArrayOptions.DEFAULT, "--force takes the array");
-      stranger.assemble(FORCE);
-      stranger.awaitQuiet();
-      assertThat(stranger.read(0, 4096)).isEqualTo(bytes(1, 4096));
+      ClusterRig.Node foreignNode = other.member(1);
+      assertRefused(foreignNode, ArrayOptions.DEFAULT, "--force takes the array");
+      foreignNode.assemble(FORCE);
+      foreignNode.awaitRecovered();
+      assertThat(foreignNode.read(0, 4096)).isEqualTo(bytes(1, 4096));
       assertThat(claims(rig, 1)).filteredOn(OwnershipRecord::isHeld).hasSize(1);
-      stranger.leave();
+      foreignNode.leave();
       assertAllReleased(rig);
     }
   }
@@ -191,14 +192,14 @@ class ForeignClaimTest {
       assertThat(again.array().array().notices()).isEmpty();
       assertThat(again.read(0, 4096)).isEqualTo(bytes(1, 4096));
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(
               () -> assertThat(claims(rig, 0)).filteredOn(OwnershipRecord::isHeld).hasSize(1));
     }
   }
 
   @Test
-  void afterTheLastHasLeftNoDeadNodesClaimIsLeft() throws Exception {
+  void noDeadNodesClaimRemainsAfterTheLastNodeLeaves() throws Exception {
     try (var rig = rig();
         var other = rig.onOtherServers(directory("two"))) {
       ClusterRig.Node first = rig.node(1);
@@ -206,7 +207,7 @@ class ForeignClaimTest {
       second.write(0, 1, 4096);
       second.die();
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       first.leave();
       assertAllReleased(rig);
       ClusterRig.Node wiped = other.node(1);
@@ -215,16 +216,15 @@ class ForeignClaimTest {
   }
 
   @Test
-  void aNodeWithoutAClusterIsRefusedWhileTheClusterLivesAndKeepsItOutWhileItDoes()
-      throws Exception {
+  void aStandaloneNodeAndALiveClusterExcludeEachOther() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
-      assertThatThrownBy(() -> alone(rig))
+      assertThatThrownBy(() -> assembleStandalone(rig))
           .hasMessageContaining("in use by node node1 of cluster c");
       first.write(0, 1, 4096);
       assertThat(first.halts()).isEmpty();
       first.array().stop();
-      try (LocalMirror local = alone(rig)) {
+      try (LocalMirror local = assembleStandalone(rig)) {
         assertThat(local.array().status().degraded()).isFalse();
         assertRefused(first, FORCE, "in use by node h, which uses it outside any cluster");
       }
@@ -233,7 +233,7 @@ class ForeignClaimTest {
     }
   }
 
-  private static LocalMirror alone(ClusterRig rig) throws IOException {
+  private static LocalMirror assembleStandalone(ClusterRig rig) throws IOException {
     List<BlockDevice> devices = new ArrayList<>();
     // Open it as another host would, without using this host's kernel locks.
     for (Path file : rig.files()) {
@@ -246,7 +246,7 @@ class ForeignClaimTest {
    * Rejects writes to the claims. The data begins at 1 MiB, and the claims are the four blocks
    * before it.
    */
-  private static void noClaims(long offset, int length) throws IOException {
+  private static void rejectClaimWrites(long offset, int length) throws IOException {
     if (offset >= (1 << 20) - 4 * 4096 && offset < 1 << 20) {
       throw new IOException("paused");
     }
@@ -254,26 +254,26 @@ class ForeignClaimTest {
 
   @Tag("slow")
   @Test
-  void aClusterThatWasSilentAndIsBackFindsTheArrayTakenAndHalts() throws Exception {
+  void aClusterThatResumesAfterItsArrayWasTakenOverHalts() throws Exception {
     try (var rig = rig();
         var other = rig.onOtherServers(directory("two"))) {
       ClusterRig.Node first = rig.node(1);
       for (int i = 0; i < rig.files().size(); i++) {
         // The node has written nothing, so it has no bits to clear while another owner has the
         // array.
-        first.member(i).hook(ForeignClaimTest::noClaims);
+        first.member(i).hook(ForeignClaimTest::rejectClaimWrites);
       }
-      ClusterRig.Node stranger = other.member(2);
-      stranger.assemble(FORCE);
+      ClusterRig.Node foreignNode = other.member(2);
+      foreignNode.assemble(FORCE);
       for (int i = 0; i < rig.files().size(); i++) {
         first.member(i).hook((_, _) -> {});
       }
-      await().atMost(PATIENCE).until(() -> !first.halts().isEmpty());
+      await().atMost(AWAIT_TIMEOUT).until(() -> !first.halts().isEmpty());
       assertThat(first.halts().getFirst()).contains("taken by node node2 of cluster c");
       assertThatThrownBy(() -> first.write(8 * CHUNK, 3, 4096)).isInstanceOf(IOException.class);
-      stranger.write(0, 4, 4096);
+      foreignNode.write(0, 4, 4096);
       assertThat(rig.onMembers(0, 4096)).isEqualTo(bytes(4, 4096));
-      assertThat(stranger.halts()).isEmpty();
+      assertThat(foreignNode.halts()).isEmpty();
     }
   }
 }

@@ -67,7 +67,7 @@ class InSyncDisksRecordTest {
     Superblock a = Superblock.builder().deviceUuid(new UUID(0, 1)).events(30).build();
     Map<UUID, Long> events = Map.of(a.deviceUuid(), 30L, new UUID(0, 2), 15L);
 
-    assertThat(record.forbids(new AvailableDisks(events, Map.of("a", a), false))).isTrue();
+    assertThat(record.forbidsStartFrom(new AvailableDisks(events, Map.of("a", a), false))).isTrue();
   }
 
   @ParameterizedTest(name = "{0}")
@@ -84,7 +84,7 @@ class InSyncDisksRecordTest {
     "a disk that Linux started alone, 1, 11, false, false, false",
     "an array that was re-created with the same UUID, 3, 0, false, false, false"
   })
-  void judges(
+  void theRecordDeterminesWhetherADiskIsStale(
       String what, int device, long events, boolean interrupted, boolean missing, boolean stale) {
     Superblock disk =
         Superblock.builder()

@@ -26,7 +26,7 @@ class IoLeaseGateTest {
   private final AtomicBoolean valid = new AtomicBoolean(true);
   private final IoLeaseGate gate = new IoLeaseGate(valid::get, Env.system());
 
-  private CompletableFuture<Thread> waiting() {
+  private CompletableFuture<Thread> awaitAsync() {
     return CompletableFuture.supplyAsync(() -> {
       try {
         gate.await();
@@ -41,24 +41,24 @@ class IoLeaseGateTest {
   void aRequestAfterLeaseExpiryWaitsForTheRenewal() throws Exception {
     gate.await();
     valid.set(false);
-    var waits = waiting();
-    assertThatThrownBy(() -> waits.get(200, TimeUnit.MILLISECONDS))
+    var waiter = awaitAsync();
+    assertThatThrownBy(() -> waiter.get(200, TimeUnit.MILLISECONDS))
         .isInstanceOf(TimeoutException.class);
     valid.set(true);
     gate.resume();
-    assertThat(waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNotNull();
+    assertThat(waiter.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNotNull();
   }
 
   /** R7: the lease is checked when a request is submitted, however long ago the request arrived. */
   @Test
-  void nothingIsSubmittedFromTheEndOfTheLeaseToItsRenewal() throws Exception {
-    gate.submit();
-    gate.returned();
+  void nothingIsSubmittedBetweenLeaseExpiryAndRenewal() throws Exception {
+    gate.admit();
+    gate.onCompleted();
     valid.set(false);
     var submitted =
         CompletableFuture.supplyAsync(() -> {
           try {
-            gate.submit();
+            gate.admit();
             return valid.get();
           } catch (DeviceException e) {
             throw new IllegalStateException(e);
@@ -67,93 +67,93 @@ class IoLeaseGateTest {
     assertThatThrownBy(() -> submitted.get(200, TimeUnit.MILLISECONDS))
         .isInstanceOf(TimeoutException.class);
     // A waiting request is not counted.
-    assertThat(gate.drained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    assertThat(gate.whenDrained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
     valid.set(true);
     assertThat(submitted.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
-    gate.returned();
+    gate.onCompleted();
   }
 
   @Test
-  void aHoldIsCompleteWhenWhatWasSubmittedHasReturnedAndLetsNothingMoreThrough() throws Exception {
-    gate.submit();
-    gate.submit();
-    var held = gate.hold();
+  void aHoldDrainsRequestsInFlightAndBlocksNewOnes() throws Exception {
+    gate.admit();
+    gate.admit();
+    var held = gate.pause();
     assertThat(held).isNotDone();
-    gate.returned();
+    gate.onCompleted();
     assertThat(held).isNotDone();
 
-    var waits =
+    var waiter =
         CompletableFuture.supplyAsync(() -> {
           try {
-            gate.submit();
+            gate.admit();
             return true;
           } catch (DeviceException e) {
             throw new IllegalStateException(e);
           }
         });
-    gate.returned();
+    gate.onCompleted();
     assertThat(held.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
     // A waiting request is not counted.
-    assertThat(gate.hold().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
-    assertThat(waits).isNotDone();
+    assertThat(gate.pause().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    assertThat(waiter).isNotDone();
 
     gate.resume();
-    assertThat(waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
-    assertThat(gate.hold()).isNotDone();
-    gate.returned();
+    assertThat(waiter.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(gate.pause()).isNotDone();
+    gate.onCompleted();
   }
 
   @Test
-  void theEndIsCompleteWhenWhatWasSubmittedHasReturned() throws Exception {
-    gate.submit();
+  void anEndedGateIsDrainedWhenItsRequestsHaveCompleted() throws Exception {
+    gate.admit();
     gate.end("it was ejected");
-    var drained = gate.drained();
+    var drained = gate.whenDrained();
     assertThat(drained).isNotDone();
-    gate.returned();
+    gate.onCompleted();
     assertThat(drained.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
-    assertThatThrownBy(gate::submit).isInstanceOf(DeviceException.class);
-    assertThat(gate.drained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    assertThatThrownBy(gate::admit).isInstanceOf(DeviceException.class);
+    assertThat(gate.whenDrained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
   /** The disk may return before the abandoned requests have taken effect on it. */
   @Test
-  void aNodeIsNotSilentBeforeWhatItLeftBehindHasReturned() throws Exception {
-    gate.submit();
-    gate.abandoned(1);
-    gate.returned();
+  void aNodeIsNotQuiescentUntilItsAbandonedRequestsComplete() throws Exception {
+    gate.admit();
+    gate.onAbandoned(1);
+    gate.onCompleted();
     gate.end("test");
-    assertThat(gate.drained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
-    var silent = gate.quiescent();
-    assertThat(silent).isNotDone();
-    gate.abandonedReturned();
-    assertThat(silent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    assertThat(gate.whenDrained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    var quiescent = gate.whenQuiescent();
+    assertThat(quiescent).isNotDone();
+    gate.onAbandonedCompleted();
+    assertThat(quiescent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
   /** This happens when the disks hang one after another. */
   @Test
-  void whatIsLeftBehindAfterTheEndCountsAsWell() throws Exception {
-    gate.submit();
-    gate.submit();
+  void requestsAbandonedAfterTheGateEndsAlsoDelayQuiescence() throws Exception {
+    gate.admit();
+    gate.admit();
     gate.end("test");
-    var silent = gate.quiescent();
+    var quiescent = gate.whenQuiescent();
     for (int i = 0; i < 2; i++) {
-      assertThat(silent).isNotDone();
-      gate.abandoned(1);
-      gate.returned();
-      assertThat(silent).isNotDone();
-      gate.abandonedReturned();
+      assertThat(quiescent).isNotDone();
+      gate.onAbandoned(1);
+      gate.onCompleted();
+      assertThat(quiescent).isNotDone();
+      gate.onAbandonedCompleted();
     }
-    assertThat(silent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+    assertThat(quiescent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
   @Test
-  void itIsNotSilentEitherBeforeADiskThatIsOutHasAnswered() throws Exception {
+  void aNodeIsNotQuiescentUntilAnAbandonedDiskResponds() throws Exception {
     var begun = new CompletableFuture<Void>();
-    var answers = new CompletableFuture<Void>();
+    var response = new CompletableFuture<Void>();
     var disk = new SimDisk("disk", 1 << 20);
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       begun.complete(null);
-      answers.join();
+      response.join();
     });
     try (var device =
         new LeasedDevice(disk, new ArrayIoLease(gate, new PostLeaseWriteRegistry()))) {
@@ -166,43 +166,43 @@ class IoLeaseGateTest {
             }
           });
       begun.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      device.leaveBehind();
+      device.abandonRequests();
       gate.end("test");
-      assertThat(gate.drained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
-      var silent = gate.quiescent();
-      boolean early = silent.isDone();
-      answers.complete(null);
+      assertThat(gate.whenDrained().get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+      var quiescent = gate.whenQuiescent();
+      boolean early = quiescent.isDone();
+      response.complete(null);
       assertThat(early).isFalse();
-      assertThat(silent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+      assertThat(quiescent.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
       assertThat(write).failsWithin(TestTimeout.AFTER);
     }
   }
 
   @Test
-  void aRenewalThatNobodyToldOfIsNoticed() throws Exception {
+  void aRenewalIsDetectedWithoutANotification() throws Exception {
     valid.set(false);
-    var waits = waiting();
+    var waiter = awaitAsync();
     valid.set(true);
-    assertThat(waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNotNull();
+    assertThat(waiter.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNotNull();
   }
 
   @Test
-  void theEndOfTheIncarnationFailsEverybodyWhateverTheLeaseSays() {
+  void allRequestsFailAfterTheIncarnationEndsEvenWithAValidLease() {
     valid.set(false);
-    var waits = waiting();
+    var waiter = awaitAsync();
     gate.end("it was ejected");
-    await().until(waits::isDone);
+    await().until(waiter::isDone);
     valid.set(true);
     gate.end("another reason");
     assertThatThrownBy(gate::await)
         .isInstanceOfSatisfying(
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.CLOSED))
         .hasMessage("the node left the cluster: it was ejected");
-    assertThat(waits).isCompletedExceptionally();
+    assertThat(waiter).isCompletedExceptionally();
   }
 
   @Test
-  void anInterruptIsKeptForLater() throws Exception {
+  void anInterruptIsPreservedAndDoesNotEndTheWait() throws Exception {
     valid.set(false);
     var interrupted = new CompletableFuture<Boolean>();
     Thread thread =
@@ -223,7 +223,7 @@ class IoLeaseGateTest {
   }
 
   @Test
-  void writesThatCameBackTooLateAreRemembered() {
+  void lateWritesAreRecordedUpToALimit() {
     for (int i = 0; i < 200; i++) {
       gate.reportLateWrite("a", SectorRange.ofLength(i, 1));
     }

@@ -24,12 +24,12 @@ class LostConnectionHandlerTest {
   private DiskServerSessionRecovery sessions(boolean isLost) {
     return new DiskServerSessionRecovery() {
       @Override
-      public Optional<LostSession> lost() {
+      public Optional<LostSession> lostSession() {
         return Optional.of(SESSION).filter(_ -> isLost);
       }
 
       @Override
-      public void cut(LostSession session) {
+      public void terminate(LostSession session) {
         cut.add(session);
       }
 
@@ -60,14 +60,14 @@ class LostConnectionHandlerTest {
   }
 
   @Test
-  void aNodeThatReachesAllDataHasTheSessionCut() {
+  void aNodeThatReachesAllDataHasTheSessionTerminated() {
     var _ = answer(Set.of(0, 1));
 
     assertThat(cut).containsExactly(SESSION);
   }
 
   @Test
-  void aNodeThatReachesOnlyADiskBeingFilledLetsTheOtherKeepTheArray() {
+  void aNodeThatReachesOnlyARebuildingDiskLetsTheOtherKeepTheArray() {
     assertThat(answer(Set.of(0))).isEqualTo(new Answer.Accepted());
     assertThat(cut).isEmpty();
   }

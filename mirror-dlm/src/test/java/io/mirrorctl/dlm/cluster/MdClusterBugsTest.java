@@ -37,7 +37,7 @@ class MdClusterBugsTest {
    */
   @Tag("slow")
   @Test
-  void a12WhoCopiesAndRemovesADiskWhileAnotherNodeChangesTheMembersDoesNotHang() throws Exception {
+  void a12ConcurrentMemberChangesDuringARebuildDoNotDeadlock() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
@@ -49,13 +49,13 @@ class MdClusterBugsTest {
       one.array().array().members().remove(lost);
       one.array().add(one.open(rig.newDisk("filled")), false, NONE);
       await()
-          .atMost(ClusterRig.PATIENCE)
+          .atMost(ClusterRig.AWAIT_TIMEOUT)
           .until(() ->
               one.array().sync().progress().isPresent()
                   || two.array().sync().progress().isPresent());
 
-      CompletableFuture<Void> here = changing(one, rig.newDisk("x"));
-      CompletableFuture<Void> there = changing(two, rig.newDisk("y"));
+      CompletableFuture<Void> here = addAndRemoveSpare(one, rig.newDisk("x"));
+      CompletableFuture<Void> there = addAndRemoveSpare(two, rig.newDisk("y"));
 
       here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
@@ -71,7 +71,7 @@ class MdClusterBugsTest {
   }
 
   /** Adds and removes a spare. */
-  private static CompletableFuture<Void> changing(ClusterRig.Node node, Path disk) {
+  private static CompletableFuture<Void> addAndRemoveSpare(ClusterRig.Node node, Path disk) {
     return inParallel(() -> {
       try {
         for (int round = 0; round < ROUNDS; round++) {
@@ -87,7 +87,7 @@ class MdClusterBugsTest {
   /** A17: assembling takes a cluster-wide lock, and nodes are fenced because they wait for it. */
   @Tag("slow")
   @Test
-  void a17NodesThatWaitLongToAssembleAreNotPutOutForIt() throws Exception {
+  void a17NodesThatWaitLongToAssembleAreNotEjected() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       List<ClusterRig.Node> late = List.of(rig.member(2), rig.member(3));

@@ -41,7 +41,7 @@ final class MemberFile implements BlockDevice {
   }
 
   /** Hides any growth of the file from this node. */
-  void staysSmall() {
+  void hideGrowth() {
     grows = false;
   }
 
@@ -102,14 +102,14 @@ final class MemberFile implements BlockDevice {
       throw new DeviceException(IoFailure.CLOSED, name() + ": the lease is not valid");
     }
     hook.at(offset, from.remaining());
-    writeAsBegun(offset, from, options);
+    writeWithoutLeaseCheck(offset, from, options);
   }
 
   /**
    * Writes as if the request that the hook delayed were already in the kernel, so the lease is not
    * checked again.
    */
-  private void writeAsBegun(long offset, ByteBuffer from, Set<WriteOption> options)
+  private void writeWithoutLeaseCheck(long offset, ByteBuffer from, Set<WriteOption> options)
       throws IOException {
     var write =
         new FutureTask<Void>(() -> {

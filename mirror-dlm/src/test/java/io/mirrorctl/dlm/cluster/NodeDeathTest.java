@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -35,7 +35,7 @@ class NodeDeathTest {
 
   /** R17: a slot is reused before it was taken over. */
   @Test
-  void aDeadNodesChunksAreCopiedByASurvivorAndNoOthers() throws Exception {
+  void aSurvivorResyncsOnlyTheDeadNodesChunks() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -45,7 +45,7 @@ class NodeDeathTest {
       rig.corrupt(1, 5 * CHUNK + 4096, bytes(8, 512));
       second.die();
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       byte[] chunk = rig.onMembers(5 * CHUNK, CHUNK);
       assertThat(first.read(5 * CHUNK, CHUNK)).isEqualTo(chunk);
       assertThat(chunk).startsWith(bytes(5, 4096));
@@ -56,7 +56,7 @@ class NodeDeathTest {
 
   @Tag("slow")
   @Test
-  void twoThatDieAtOnceAreTakenOver() throws Exception {
+  void twoNodesThatDieTogetherAreTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -69,7 +69,7 @@ class NodeDeathTest {
       third.die();
       first.awaitFree(1);
       first.awaitFree(2);
-      first.awaitQuiet();
+      first.awaitRecovered();
       var _ = rig.onMembers(0, CHUNK);
       var _ = rig.onMembers(3 * CHUNK, CHUNK);
     }
@@ -77,7 +77,7 @@ class NodeDeathTest {
 
   /** T1. */
   @Test
-  void whenTheAdopterDiesToNothingIsLost() throws Exception {
+  void nothingIsLostIfTheAdopterAlsoDies() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -89,14 +89,14 @@ class NodeDeathTest {
       // it clears the other slot.
       var dead = new AtomicBoolean();
       first.member(0).hook((offset, length) -> dieOnce(first, dead));
-      await().atMost(PATIENCE).until(() -> second.slots().get(2).equals(new SlotState.Free()));
+      await().atMost(AWAIT_TIMEOUT).until(() -> second.slots().get(2).equals(new SlotState.Free()));
       first.member(0).hook((_, _) -> {});
       if (dead.get()) {
         second.awaitFree(0);
-        second.awaitQuiet();
+        second.awaitRecovered();
       } else {
-        first.awaitQuiet();
-        second.awaitQuiet();
+        first.awaitRecovered();
+        second.awaitRecovered();
       }
       var _ = rig.onMembers(7 * CHUNK, CHUNK);
     }
@@ -116,7 +116,7 @@ class NodeDeathTest {
   /** R13. */
   @Tag("slow")
   @Test
-  void aChangeThatItsNodeDidNotLiveToEndIsEndedByAnother() throws Exception {
+  void anotherNodeCompletesADeadNodesChange() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -149,12 +149,12 @@ class NodeDeathTest {
       assertThat(first.read(2 * CHUNK, 4096)).isEqualTo(bytes(3, 4096));
       assertThat(first.states()).isEqualTo(third.states());
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       failing.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(third.states()).containsExactly("in-sync", "faulty");
       String disk = first.member(1).name();
       first.array().array().members().reAdd(disk);
-      first.awaitQuiet();
+      first.awaitRecovered();
       assertThat(third.states()).containsExactly("in-sync", "in-sync");
       assertThat(first.status().neededChunks()).isZero();
     }
@@ -162,7 +162,7 @@ class NodeDeathTest {
 
   @Tag("slow")
   @Test
-  void whatADeadNodeWasCopyingStaysClosedUntilItIsTakenOver() throws Exception {
+  void aDeadNodesResyncWindowBlocksWritesUntilTheTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -185,7 +185,7 @@ class NodeDeathTest {
 
   /** T8, R17. */
   @Test
-  void allDieAndTheNextOneFindsEverything() throws Exception {
+  void theNextNodeRecoversEverythingAfterAllNodesDie() throws Exception {
     try (var rig = ClusterRig.start(directory, 2)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -197,7 +197,7 @@ class NodeDeathTest {
       rig.corrupt(1, 9 * CHUNK + 512, bytes(9, 512));
       // Both slots are waiting for a takeover, and no node is there to perform it.
       ClusterRig.Node third = rig.node(3);
-      third.awaitQuiet();
+      third.awaitRecovered();
       var _ = rig.onMembers(0, CHUNK);
       var _ = rig.onMembers(9 * CHUNK, CHUNK);
       assertThat(third.slots()).contains(new SlotState.Free());
@@ -219,15 +219,15 @@ class NodeDeathTest {
       third.write(CHUNK, 3, 4096);
       assertThat(first.read(CHUNK, 4096)).isEqualTo(bytes(3, 4096));
       first.awaitFree(1);
-      first.awaitQuiet();
-      third.awaitQuiet();
+      first.awaitRecovered();
+      third.awaitRecovered();
       assertThat(rig.onMembers(CHUNK, 4096)).isEqualTo(bytes(3, 4096));
     }
   }
 
   /** R15. */
   @Test
-  void whoComesBeforeTheTakeoverWaitsForItAsNobodyKnowsWhatTheDeadWasCopying() throws Exception {
+  void writesOfAJoiningNodeWaitForAPendingTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       rig.paths(PathPolicy.FAIL);
       ClusterRig.Node first = rig.node(1);
@@ -245,7 +245,9 @@ class NodeDeathTest {
           };
       first.hookReads(unreadable);
       second.die();
-      await().atMost(PATIENCE).until(() -> first.slots().get(1) instanceof SlotState.NeedsTakeover);
+      await()
+          .atMost(AWAIT_TIMEOUT)
+          .until(() -> first.slots().get(1) instanceof SlotState.NeedsTakeover);
       ClusterRig.Node third = rig.member(3);
       third.hookReads((offset, length) -> {
         if (!third.node().arrays().isEmpty()) { // The node has assembled the array.
@@ -264,19 +266,19 @@ class NodeDeathTest {
   }
 
   @Test
-  void aLostSessionEndsTheArrayAndTheNodeCanJoinAgain() throws Exception {
+  void aLostSessionStopsTheArrayAndTheNodeCanRejoin() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(0, 2, 4096);
       var ejected = first.node().membership().eject(2, Vouch.NO, "test");
-      await().atMost(PATIENCE).until(() -> !second.halts().isEmpty());
+      await().atMost(AWAIT_TIMEOUT).until(() -> !second.halts().isEmpty());
       var _ = ejected.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      assertThat(second.array().halted()).isPresent();
+      assertThat(second.array().haltReason()).isPresent();
       assertThatThrownBy(() -> second.write(0, 3, 4096)).isInstanceOf(DeviceException.class);
       assertThatThrownBy(() -> second.read(0, 4096)).isInstanceOf(DeviceException.class);
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       second.die();
       ClusterRig.Node again = rig.node(2);
       assertThat(again.read(0, 4096)).isEqualTo(bytes(2, 4096));

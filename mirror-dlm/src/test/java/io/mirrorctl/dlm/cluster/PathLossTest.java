@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -33,12 +33,12 @@ class PathLossTest {
   @TempDir private Path directory;
 
   private static DiskPathLossReason awaitLost(ClusterRig.Node node) throws Exception {
-    return node.array().lost().get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
+    return node.array().whenAbandoned().get(AWAIT_TIMEOUT.toSeconds(), TimeUnit.SECONDS);
   }
 
   /** A18: one node loses its path to a disk, and the disk is failed for all. */
   @Test
-  void whoAloneDoesNotReachAMemberLeavesAndNothingIsFailed() throws Exception {
+  void theOnlyNodeThatCannotReachAMemberLeavesWithoutFailingIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -49,17 +49,17 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(CHUNK, 2, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
 
-      DiskPathLossReason why = awaitLost(second);
-      assertThat(why.disk()).contains(second.status().members().get(1).disk());
-      assertThat(why.reachedBy()).isEqualTo(OptionalInt.of(1));
+      DiskPathLossReason reason = awaitLost(second);
+      assertThat(reason.disk()).contains(second.status().members().get(1).disk());
+      assertThat(reason.reachedBy()).isEqualTo(OptionalInt.of(1));
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       assertThat(first.states()).containsExactly("in-sync", "in-sync");
       assertThat(first.status().events()).isEqualTo(events);
       var _ = rig.onMembers(0, 2 * CHUNK);
       assertThat(second.halts()).isEmpty();
-      await().atMost(PATIENCE).until(() -> second.node().arrays().isEmpty());
+      await().atMost(AWAIT_TIMEOUT).until(() -> second.node().arrays().isEmpty());
 
       second.assemble();
       second.write(CHUNK, 3, 4096);
@@ -69,7 +69,7 @@ class PathLossTest {
   }
 
   @Test
-  void aMemberThatNobodyReachesIsFailedForAll() throws Exception {
+  void aMemberThatNoNodeReachesIsFailedOnAllNodes() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       List<ClusterRig.Node> nodes = List.of(rig.node(1), rig.node(2), rig.node(3));
       nodes.forEach(node -> node.member(1).fail());
@@ -82,14 +82,14 @@ class PathLossTest {
       }
       for (ClusterRig.Node node : nodes) {
         assertThat(node.states()).containsExactly("in-sync", "faulty");
-        assertThat(node.array().lost()).isNotDone();
+        assertThat(node.array().whenAbandoned()).isNotDone();
         assertThat(node.halts()).isEmpty();
       }
     }
   }
 
   @Test
-  void aSectorThatCannotBeWrittenIsTheMembersOwnAffair() throws Exception {
+  void aMediumErrorFailsTheMemberAndIsNotAPathLoss() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -101,7 +101,7 @@ class PathLossTest {
             }
           });
       second.write(8 << 20, 2, 4096);
-      assertThat(second.array().lost()).isNotDone();
+      assertThat(second.array().whenAbandoned()).isNotDone();
       for (ClusterRig.Node node : List.of(first, second)) {
         assertThat(node.states()).containsExactly("in-sync", "faulty");
       }
@@ -109,7 +109,7 @@ class PathLossTest {
   }
 
   @Test
-  void withFailTheMemberIsFailedForAllAtOnce() throws Exception {
+  void theFailPolicyFailsTheMemberOnAllNodesImmediately() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       rig.paths(PathPolicy.FAIL);
       ClusterRig.Node first = rig.node(1);
@@ -117,12 +117,12 @@ class PathLossTest {
       second.member(1).fail();
       second.write(0, 2, 4096);
       assertThat(first.states()).containsExactly("in-sync", "faulty");
-      assertThat(second.array().lost()).isNotDone();
+      assertThat(second.array().whenAbandoned()).isNotDone();
     }
   }
 
   @Test
-  void whenTwoNodesLoseDifferentMembersOneLeavesAndTheOtherGoesOn() throws Exception {
+  void whenTwoNodesLoseDifferentMembersOneLeavesAndTheOtherContinues() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -130,16 +130,18 @@ class PathLossTest {
       second.member(1).fail();
       var here = first.tryWriting(0, 1);
       var there = second.tryWriting(CHUNK, 2);
-      boolean firstDid = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      boolean secondDid = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      assertThat(firstDid ^ secondDid).as("first %s, second %s", firstDid, secondDid).isTrue();
-      ClusterRig.Node stays = firstDid ? first : second;
-      ClusterRig.Node leaves = firstDid ? second : first;
+      boolean firstSucceeded = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean secondSucceeded = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      assertThat(firstSucceeded ^ secondSucceeded)
+          .as("first %s, second %s", firstSucceeded, secondSucceeded)
+          .isTrue();
+      ClusterRig.Node survivor = firstSucceeded ? first : second;
+      ClusterRig.Node leaves = firstSucceeded ? second : first;
       var _ = awaitLost(leaves);
-      assertThat(stays.array().lost()).isNotDone();
-      stays.write(2 * CHUNK, 3, 4096);
-      assertThat(stays.read(2 * CHUNK, 4096)).isEqualTo(bytes(3, 4096));
-      assertThat(stays.states()).containsOnlyOnce("in-sync");
+      assertThat(survivor.array().whenAbandoned()).isNotDone();
+      survivor.write(2 * CHUNK, 3, 4096);
+      assertThat(survivor.read(2 * CHUNK, 4096)).isEqualTo(bytes(3, 4096));
+      assertThat(survivor.states()).containsOnlyOnce("in-sync");
       assertThat(first.halts()).isEmpty();
       assertThat(second.halts()).isEmpty();
     }
@@ -156,7 +158,7 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(0, 1, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
-      assertThat(second.array().hasKeptAll()).as("others go on with the disks").isTrue();
+      assertThat(second.array().stoppedWithoutLoss()).as("others go on with the disks").isTrue();
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
       first.write(0, 3, 4096);
@@ -184,7 +186,7 @@ class PathLossTest {
   /** The other nodes report the loss only to their own clients. */
   @Tag("slow")
   @Test
-  void whoLeavesKnowsOfALossThatNoFlushHasTold() throws Exception {
+  void aLeavingNodeRemembersAWriteLossThatNoFlushHasReported() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -203,13 +205,13 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(0, 3, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
-      assertThat(second.array().hasKeptAll()).isFalse();
+      assertThat(second.array().stoppedWithoutLoss()).isFalse();
     }
   }
 
   @Tag("slow")
   @Test
-  void aloneNobodyLeaves() throws Exception {
+  void theOnlyNodeNeverLeavesTheArray() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node only = rig.node(1);
       only.member(0).fail();
@@ -221,21 +223,21 @@ class PathLossTest {
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));
       only.member(1).heal();
       only.write(0, 2, 4096);
-      assertThat(only.array().lost()).isNotDone();
+      assertThat(only.array().whenAbandoned()).isNotDone();
     }
   }
 
   @Tag("slow")
   @Test
-  void whoCannotFollowAChangeGivesUpTheArrayAndNotTheCluster() throws Exception {
+  void aNodeThatCannotApplyAChangeLeavesTheArrayButNotTheCluster() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(0, 2, 4096);
       second.member(2).fail(); // The node has not noticed yet.
       first.array().array().members().fail(first.status().members().get(1).disk());
-      DiskPathLossReason why = awaitLost(second);
-      assertThat(why.text(Integer::toString)).contains("member2");
+      DiskPathLossReason reason = awaitLost(second);
+      assertThat(reason.text(Integer::toString)).contains("member2");
       first.awaitFree(1);
       first.write(CHUNK, 1, 4096);
       assertThat(first.states()).containsExactly("in-sync", "faulty", "in-sync");
@@ -245,7 +247,7 @@ class PathLossTest {
 
   @Tag("slow")
   @Test
-  void whoeverChangesTheMembersLooksWhetherItReachesTheOthersFirst() throws Exception {
+  void aNodeProbesTheOtherMembersBeforeAMemberChange() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -263,16 +265,16 @@ class PathLossTest {
 
   @Tag("slow")
   @Test
-  void aPathThatHangsAtTheOneWhoIsAskedCountsAsLostAndEjectsNobody() throws Exception {
+  void aHungPathOnTheQueriedNodeCountsAsLostAndEjectsNoNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       var end = new CountDownLatch(1);
-      var hangs = new AtomicReference<Thread>();
+      var hungThread = new AtomicReference<Thread>();
       first
           .member(1)
           .hook((_, _) -> {
-            hangs.set(Thread.currentThread());
+            hungThread.set(Thread.currentThread());
             wait(end);
           });
       second.member(1).fail();
@@ -282,7 +284,7 @@ class PathLossTest {
         assertThat(node.halts()).isEmpty();
       }
       first.write(CHUNK, 1, 4096);
-      assertThat(hangs.get()).isNotNull();
+      assertThat(hungThread.get()).isNotNull();
 
       second.member(1).heal();
       String disk = second.status().members().get(1).disk();
@@ -290,15 +292,15 @@ class PathLossTest {
           .hasMessageContaining("refused"); // The hanging request may still reach the disk.
       end.countDown();
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .ignoreExceptions()
           .until(() -> {
             second.array().array().members().reAdd(disk);
             return true;
           });
-      first.awaitQuiet();
+      first.awaitRecovered();
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsExactly("in-sync", "in-sync"));
       var _ = rig.onMembers(0, 2 * CHUNK);
     }
@@ -311,7 +313,7 @@ class PathLossTest {
    * @param answer releases the disk's response
    * @return a future that completes when the node has stopped the array; it has already closed it
    */
-  private static CompletableFuture<Void> stopWithAWriteOut(
+  private static CompletableFuture<Void> stopWithWriteInFlight(
       ClusterRig rig, ClusterRig.Node node, ClusterRig.Node other, CountDownLatch answer)
       throws Exception {
     long data = rig.dataOffset(1);
@@ -335,19 +337,19 @@ class PathLossTest {
             throw new UncheckedIOException(e);
           }
         });
-    await().atMost(PATIENCE).until(node.member(0)::isClosed);
+    await().atMost(AWAIT_TIMEOUT).until(node.member(0)::isClosed);
     return stopped;
   }
 
   /** Decision 18: the node's abandoned writes to that disk could overwrite newer data. */
   @Test
-  void aDiskIsOutAsLongAsANodeThatHasClosedTheArrayHasWritesOnTheWayToIt() throws Exception {
+  void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       String disk = first.status().members().get(1).disk();
       var answer = new CountDownLatch(1);
-      CompletableFuture<Void> stopped = stopWithAWriteOut(rig, second, first, answer);
+      CompletableFuture<Void> stopped = stopWithWriteInFlight(rig, second, first, answer);
 
       for (int change = 0; change < 2; change++) {
         assertThatThrownBy(() -> first.array().array().members().reAdd(disk))
@@ -360,20 +362,22 @@ class PathLossTest {
       stopped.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       first.array().array().members().reAdd(disk);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsExactly("in-sync", "in-sync"));
       assertThat(rig.onMembers(0, 4096)).isEqualTo(bytes(1, 4096));
     }
   }
 
   @Test
-  void aNodeThatHaltsWaitsForNoAnswerOfAFailedDisk() throws Exception {
+  void aHaltingNodeDoesNotWaitForAFailedDisk() throws Exception {
     var answer = new CountDownLatch(1);
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      CompletableFuture<Void> stopped = stopWithAWriteOut(rig, second, first, answer);
-      await().atMost(PATIENCE).until(() -> second.array().diskWithOutstandingWrites().isPresent());
+      CompletableFuture<Void> stopped = stopWithWriteInFlight(rig, second, first, answer);
+      await()
+          .atMost(AWAIT_TIMEOUT)
+          .until(() -> second.array().diskWithOutstandingWrites().isPresent());
 
       second.die();
 
@@ -394,8 +398,8 @@ class PathLossTest {
   }
 
   /** Makes a node rebuild the second member, and pauses it at the start of the data. */
-  private static void beginToFill(ClusterRig rig, ClusterRig.Node node, CountDownLatch goOn)
-      throws IOException {
+  private static void startPausedRebuild(
+      ClusterRig rig, ClusterRig.Node node, CountDownLatch resume) throws IOException {
     String disk = node.status().members().get(1).disk();
     node.array().array().members().fail(disk);
     node.write(0, 1, 4096);
@@ -405,7 +409,7 @@ class PathLossTest {
         .hook((offset, _) -> {
           if (offset >= data) {
             copies.countDown();
-            wait(goOn);
+            wait(resume);
           }
         });
     node.array().array().members().reAdd(disk);
@@ -415,7 +419,7 @@ class PathLossTest {
   /** I10: the node's last write is only on the other member, and has been read there. */
   @Tag("slow")
   @Test
-  void aMemberThatIsFilledHasWhatANodeWroteThatLeftForTheLossOfIt() throws Exception {
+  void aRebuiltMemberHasTheLastWriteOfANodeThatLostItsPathToIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -423,7 +427,7 @@ class PathLossTest {
       second.array().sync().pause();
       third.array().sync().pause();
       var left = new CountDownLatch(1);
-      beginToFill(rig, first, left);
+      startPausedRebuild(rig, first, left);
 
       byte[] written = bytes(2, 8 << 20);
       long data = rig.dataOffset(1);
@@ -435,19 +439,19 @@ class PathLossTest {
               throw new DeviceException(IoFailure.MEDIUM, "the path is lost");
             }
           });
-      var _ = second.array().lost().thenRun(left::countDown);
+      var _ = second.array().whenAbandoned().thenRun(left::countDown);
       var write =
           CompletableFuture.runAsync(() ->
               assertThatThrownBy(() -> second.write(4 << 20, 2, written.length))
                   .isInstanceOf(IOException.class));
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .until(() -> Arrays.equals(third.read(4 << 20, written.length), written));
-      boolean filled = false;
-      while (!filled) {
-        filled = third.states().equals(List.of("in-sync", "in-sync"));
+      boolean rebuilt = false;
+      while (!rebuilt) {
+        rebuilt = third.states().equals(List.of("in-sync", "in-sync"));
         assertThat(Arrays.equals(third.read(4 << 20, written.length), written))
-            .as("what was read is still there; the member is filled: %s", filled)
+            .as("what was read is still there; the member is filled: %s", rebuilt)
             .isTrue();
       }
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
@@ -460,13 +464,13 @@ class PathLossTest {
    */
   @Tag("slow")
   @Test
-  void aMemberIsNotInSyncWhileANodeIsOnItsWayOutWhoseWriteHasMissedIt() throws Exception {
+  void aMemberThatMissedALeavingNodesWriteIsNotInSyncUntilThatNodeHasLeft() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.array().sync().pause();
       var left = new CountDownLatch(1);
-      beginToFill(rig, first, left);
+      startPausedRebuild(rig, first, left);
       var leaves =
           second.delay(commit -> {
             // Otherwise it also removes lock records.
@@ -484,14 +488,14 @@ class PathLossTest {
       wait(left);
       long events = first.status().events();
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .until(() ->
               first.status().events() > events + 1 || first.states().get(1).equals("in-sync"));
       assertThat(first.states().get(1)).isNotEqualTo("in-sync");
 
       leaves.complete(null);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsExactly("in-sync", "in-sync"));
       assertThat(rig.onMembers(4 << 20, 4096)).isEqualTo(bytes(2, 4096));
     }
@@ -523,17 +527,17 @@ class PathLossTest {
       third.write(8 << 20, 3, 4096);
       third.die();
       rig.corrupt(1, (8 << 20) + 4096, bytes(9, 512));
-      await().atMost(PATIENCE).until(() -> copies.get() != null);
-      ClusterRig.Node stays = copies.get() == first ? second : first;
+      await().atMost(AWAIT_TIMEOUT).until(() -> copies.get() != null);
+      ClusterRig.Node survivor = copies.get() == first ? second : first;
       var _ = awaitLost(copies.get());
       await()
-          .atMost(PATIENCE)
-          .until(
-              () -> stays.slots().stream().filter(SlotState.Free.class::isInstance).count() == 3);
-      stays.awaitQuiet();
+          .atMost(AWAIT_TIMEOUT)
+          .until(() ->
+              survivor.slots().stream().filter(SlotState.Free.class::isInstance).count() == 3);
+      survivor.awaitRecovered();
       var _ = rig.onMembers(8 << 20, CHUNK);
-      assertThat(stays.states()).containsExactly("in-sync", "in-sync");
-      stays.write(8 << 20, 4, 4096);
+      assertThat(survivor.states()).containsExactly("in-sync", "in-sync");
+      survivor.write(8 << 20, 4, 4096);
       assertThat(copies.get().halts()).isEmpty();
     }
   }

@@ -20,40 +20,40 @@ class PeerWindowsTest {
     return new SectorRange(start, end);
   }
 
-  private List<SectorRange> told(int slot, Window... windows) {
+  private List<SectorRange> announce(int slot, Window... windows) {
     return peers.update(slot, ResyncWindows.of(List.of(windows)));
   }
 
   @Test
-  void whoHeardOfAWindowKeepsItsMaskWhenTheNextOneIsAnnounced() {
-    assertThat(told(1, FIRST)).containsExactlyElementsOf(FIRST.parts());
-    assertThat(told(1, FIRST, SECOND))
+  void aKnownWindowKeepsItsMaskWhenTheNextOneIsAnnounced() {
+    assertThat(announce(1, FIRST)).containsExactlyElementsOf(FIRST.parts());
+    assertThat(announce(1, FIRST, SECOND))
         .containsExactlyInAnyOrder(range(0, 8), range(16, 24), range(32, 40), range(48, 56));
-    assertThat(told(1, SECOND, THIRD))
+    assertThat(announce(1, SECOND, THIRD))
         .containsExactlyInAnyOrder(range(32, 40), range(48, 56), range(64, 72), range(80, 88));
-    assertThat(told(1, THIRD)).containsExactlyElementsOf(THIRD.parts());
+    assertThat(announce(1, THIRD)).containsExactlyElementsOf(THIRD.parts());
   }
 
   @Test
-  void toWhoDidNotHearOfAWindowAllOfItCounts() {
-    assertThat(told(1, FIRST, SECOND))
+  void aWindowWithAnUnknownMaskIsSuspendedEntirely() {
+    assertThat(announce(1, FIRST, SECOND))
         .containsExactlyInAnyOrder(range(0, 24), range(32, 40), range(48, 56));
   }
 
   @Test
-  void aMaskIsOfOneNodeAndOfNoWindowThatIsOver() {
-    var _ = told(1, FIRST);
-    assertThat(told(2, FIRST, SECOND)).contains(range(0, 24));
+  void aMaskAppliesOnlyToItsNodeAndExpiresWithItsWindow() {
+    var _ = announce(1, FIRST);
+    assertThat(announce(2, FIRST, SECOND)).contains(range(0, 24));
     peers.forget(1);
-    assertThat(told(1, FIRST, SECOND)).contains(range(0, 24));
-    var _ = told(1, THIRD);
-    assertThat(told(1, FIRST, SECOND)).contains(range(0, 24));
+    assertThat(announce(1, FIRST, SECOND)).contains(range(0, 24));
+    var _ = announce(1, THIRD);
+    assertThat(announce(1, FIRST, SECOND)).contains(range(0, 24));
   }
 
   @Test
   void theSameRangeAnnouncedAgainHasTheNewMask() {
-    var _ = told(1, FIRST);
+    var _ = announce(1, FIRST);
     var other = new Window(List.of(range(0, 4), range(8, 24)));
-    assertThat(told(1, other)).containsExactlyElementsOf(other.parts());
+    assertThat(announce(1, other)).containsExactlyElementsOf(other.parts());
   }
 }

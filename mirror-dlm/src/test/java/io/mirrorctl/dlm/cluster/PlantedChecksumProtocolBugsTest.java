@@ -13,23 +13,26 @@ class PlantedChecksumProtocolBugsTest {
   private static final String SCHEDULES = "dlm.cluster.ChecksumsOverZooKeeperTest#";
 
   @Test
-  void marksAreAbandoned() throws Exception {
+  void abandonedMarksAreDetected() throws Exception {
     PlantedBug.of(
             "C21: a node that leaves with marks frees its slot",
             "dlm/cluster/ClusterArray",
-            "&& !parts.array().checksums().hasMarks()",
+            "&& !components.array().checksums().hasMarks()",
             "")
         .assertFoundBy(SCHEDULES + "theMarksOfALeavingNodeAreAdopted", "marks adopted");
   }
 
   @Test
-  void theSettingIsNotRestored() throws Exception {
+  void aSettingThatIsNotRestoredIsDetected() throws Exception {
     PlantedBug.of(
             "SR16: an interrupted change of the checksum setting prevents nodes from joining",
             "dlm/cluster/DeadNodeTakeover",
             "checksums.restoreSetting(array);",
             "")
-        .with("dlm/cluster/ClusteredArrayJoiner", "FULL_RETRIES = 120;", "FULL_RETRIES = 2;")
+        .with(
+            "dlm/cluster/ClusteredArrayJoiner",
+            "MAX_JOIN_ATTEMPTS = 120;",
+            "MAX_JOIN_ATTEMPTS = 2;")
         .assertFoundBy(SCHEDULES + "aNodeJoinsAfterAnotherHasDiedDuringAChange", "being changed");
   }
 }

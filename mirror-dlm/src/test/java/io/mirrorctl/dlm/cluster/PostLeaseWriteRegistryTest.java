@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
@@ -37,16 +37,16 @@ class PostLeaseWriteRegistryTest {
   @TempDir private Path directory;
 
   /** Delays a node's writes to one location on one member until they are late. */
-  private static final class Held {
+  private static final class DelayedWrite {
     private final CountDownLatch begun = new CountDownLatch(1);
-    private final CountDownLatch late = new CountDownLatch(1);
+    private final CountDownLatch release = new CountDownLatch(1);
 
-    Held(MemberFile member, long from, long to) {
+    DelayedWrite(MemberFile member, long from, long to) {
       member.hook((offset, _) -> {
         if (offset >= from && offset < to) {
           begun.countDown();
           try {
-            late.await();
+            release.await();
           } catch (InterruptedException e) {
             throw new IOException(e);
           }
@@ -62,12 +62,12 @@ class PostLeaseWriteRegistryTest {
   /** Expires the node's session while its requests are still in flight. */
   private static void kill(ClusterRig rig, ClusterRig.Node node) {
     rig.expire(node);
-    await().atMost(PATIENCE).until(() -> node.node().ended().isPresent());
+    await().atMost(AWAIT_TIMEOUT).until(() -> node.node().endReason().isPresent());
   }
 
-  private static void arrive(Held held, ClusterRig.Node dead, int before) {
-    held.late.countDown();
-    await().atMost(PATIENCE).until(() -> dead.node().lateWrites().size() > before);
+  private static void completeLateWrite(DelayedWrite delayed, ClusterRig.Node dead, int before) {
+    delayed.release.countDown();
+    await().atMost(AWAIT_TIMEOUT).until(() -> dead.node().lateWrites().size() > before);
     dead.die();
   }
 
@@ -75,81 +75,83 @@ class PostLeaseWriteRegistryTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void whereTheDataMayDifferIsCopiedAgainWhenTheNodeIsBack(boolean onReader) throws Exception {
+  void theRangeOfALateWriteIsResyncedWhenTheNodeRejoins(boolean onReader) throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      long place = 5L * CHUNK;
-      int reader = readerOf(first, place);
+      long arrayOffset = 5L * CHUNK;
+      int reader = readerOf(first, arrayOffset);
       int member = onReader ? reader : 1 - reader;
-      var held = new Held(second.member(member), DATA + place, DATA + place + 1);
-      var write = second.tryWriting(place, 5);
-      held.awaitBegun();
+      var delayed =
+          new DelayedWrite(second.member(member), DATA + arrayOffset, DATA + arrayOffset + 1);
+      var write = second.tryWriting(arrayOffset, 5);
+      delayed.awaitBegun();
       kill(rig, second);
       first.awaitFree(1);
-      first.awaitQuiet();
-      first.write(place, 7, 4096);
-      arrive(held, second, 0);
+      first.awaitRecovered();
+      first.write(arrayOffset, 7, 4096);
+      completeLateWrite(delayed, second, 0);
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      assertThat(rig.onMember(member, place, 4096)).isEqualTo(bytes(5, 4096));
-      assertThat(rig.onMember(1 - member, place, 4096)).isEqualTo(bytes(7, 4096));
+      assertThat(rig.onMember(member, arrayOffset, 4096)).isEqualTo(bytes(5, 4096));
+      assertThat(rig.onMember(1 - member, arrayOffset, 4096)).isEqualTo(bytes(7, 4096));
 
       ClusterRig.Node again = rig.node(2);
-      again.awaitQuiet();
-      byte[] data = rig.onMembers(place, 4096);
+      again.awaitRecovered();
+      byte[] data = rig.onMembers(arrayOffset, 4096);
       assertThat(data).as("what was written last").isEqualTo(bytes(7, 4096));
-      assertThat(first.read(place, 4096)).isEqualTo(data);
-      assertThat(again.read(place, 4096)).isEqualTo(data);
+      assertThat(first.read(arrayOffset, 4096)).isEqualTo(data);
+      assertThat(again.read(arrayOffset, 4096)).isEqualTo(data);
     }
   }
 
   @Test
-  void whatWasReadStaysWhenNobodyHasTakenOver() throws Exception {
+  void aLateWriteOnTheReadSourceIsKeptIfNoNodeHasTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node only = rig.node(1);
-      long place = 5L * CHUNK;
-      int reader = readerOf(only, place);
-      var held = new Held(only.member(reader), DATA + place, DATA + place + 1);
-      var write = only.tryWriting(place, 5);
-      held.awaitBegun();
+      long arrayOffset = 5L * CHUNK;
+      int reader = readerOf(only, arrayOffset);
+      var delayed =
+          new DelayedWrite(only.member(reader), DATA + arrayOffset, DATA + arrayOffset + 1);
+      var write = only.tryWriting(arrayOffset, 5);
+      delayed.awaitBegun();
       kill(rig, only);
-      arrive(held, only, 0);
+      completeLateWrite(delayed, only, 0);
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       // Act as if the write had not been sent to that member.
-      rig.corrupt(1 - reader, place, bytes(0, 4096));
-      assertThat(rig.onMember(reader, place, 4096)).isEqualTo(bytes(5, 4096));
+      rig.corrupt(1 - reader, arrayOffset, bytes(0, 4096));
+      assertThat(rig.onMember(reader, arrayOffset, 4096)).isEqualTo(bytes(5, 4096));
 
       ClusterRig.Node again = rig.node(1);
-      again.awaitQuiet();
-      assertThat(rig.onMembers(place, 4096)).isEqualTo(bytes(5, 4096));
+      again.awaitRecovered();
+      assertThat(rig.onMembers(arrayOffset, 4096)).isEqualTo(bytes(5, 4096));
     }
   }
 
   /** Returns the member that serves reads of this location. */
-  private static int readerOf(ClusterRig.Node node, long place) throws IOException {
-    var asked = new AtomicInteger(-1);
+  private static int readerOf(ClusterRig.Node node, long arrayOffset) throws IOException {
+    var servingMember = new AtomicInteger(-1);
     for (int i = 0; i < 2; i++) {
       int member = i;
       node.member(i)
           .readHook((offset, _) -> {
-            if (offset == DATA + place) {
-              asked.set(member);
+            if (offset == DATA + arrayOffset) {
+              servingMember.set(member);
             }
           });
     }
-    node.read(place, 4096);
-    return asked.get();
+    node.read(arrayOffset, 4096);
+    return servingMember.get();
   }
 
   @Tag("slow")
   @Test
-  void aSlotThatAnotherNodeHasByNowIsWrittenOnceMoreByItsNode() throws Exception {
+  void aReassignedSlotIsRewrittenByItsNewOwnerAfterALateWrite() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      var held = new Held(second.member(0), SLOT_1, SLOT_1 + 4096);
+      var delayed = new DelayedWrite(second.member(0), SLOT_1, SLOT_1 + 4096);
       var write = second.tryWriting(0, 5);
-      held.awaitBegun();
+      delayed.awaitBegun();
       kill(rig, second);
       first.awaitFree(1);
       ClusterRig.Node third = rig.node(3);
@@ -158,7 +160,7 @@ class PostLeaseWriteRegistryTest {
       // Otherwise the sweep changes the page while it is being compared.
       third.array().array().clearIdleBits();
       assertThat(page(rig, 0)).isEqualTo(page(rig, 1));
-      arrive(held, second, 0);
+      completeLateWrite(delayed, second, 0);
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(page(rig, 0)).isNotEqualTo(page(rig, 1));
 
@@ -170,7 +172,7 @@ class PostLeaseWriteRegistryTest {
         third.array().array().members().reAdd(failed.disk());
         await().until(() -> Arrays.equals(page(rig, 0), page(rig, 1)));
       }
-      again.awaitQuiet();
+      again.awaitRecovered();
       assertThat(rig.onMembers(0, 4096)).isEqualTo(first.read(0, 4096));
       assertThat(third.halts()).isEmpty();
       assertThat(first.halts()).isEmpty();
@@ -187,7 +189,7 @@ class PostLeaseWriteRegistryTest {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      var held = new Held(second.member(0), SUPERBLOCK, SUPERBLOCK + 4096);
+      var delayed = new DelayedWrite(second.member(0), SUPERBLOCK, SUPERBLOCK + 4096);
       String disk = first.status().members().get(2).disk();
       byte[] older = rig.raw(0, SUPERBLOCK, 4096);
       var change =
@@ -198,16 +200,16 @@ class PostLeaseWriteRegistryTest {
               // Its node is dead.
             }
           });
-      held.awaitBegun();
+      delayed.awaitBegun();
       kill(rig, second);
       first.awaitFree(1);
-      await().atMost(PATIENCE).until(() -> first.states().contains("faulty"));
+      await().atMost(AWAIT_TIMEOUT).until(() -> first.states().contains("faulty"));
       first.array().array().members().reAdd(disk); // The event count increases.
-      first.awaitQuiet();
+      first.awaitRecovered();
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsOnly("in-sync"));
-      arrive(held, second, 0);
+      completeLateWrite(delayed, second, 0);
       change.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       // The file was closed before the write was executed; a real disk would have executed it.
       rig.corrupt(0, SUPERBLOCK - DATA, older);
@@ -223,34 +225,34 @@ class PostLeaseWriteRegistryTest {
 
   @Tag("slow")
   @Test
-  void whoComesBackAloneAfterALateWriteOfABitmapCopiesEverything() throws Exception {
+  void aNodeThatRejoinsAloneAfterALateBitmapWriteResyncsEverything() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node only = rig.node(1);
-      var held = new Held(only.member(0), 8192, 8192 + 4096);
+      var delayed = new DelayedWrite(only.member(0), 8192, 8192 + 4096);
       var write = only.tryWriting(0, 5);
-      held.awaitBegun();
+      delayed.awaitBegun();
       kill(rig, only);
-      arrive(held, only, 0);
+      completeLateWrite(delayed, only, 0);
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       rig.corrupt(1, 100L * CHUNK, bytes(3, 4096)); // Act as if a lost bit had covered this chunk.
 
       ClusterRig.Node again = rig.node(1);
-      again.awaitQuiet();
+      again.awaitRecovered();
       byte[] data = rig.onMembers(100L * CHUNK, 4096);
       assertThat(again.read(100L * CHUNK, 4096)).isEqualTo(data);
     }
   }
 
   @Test
-  void tooManyToTellApartCountAsEverything() {
+  void tooManyLateWritesAreMergedIntoTheWholeArray() {
     var late = new PostLeaseWriteRegistry();
     UUID array = new UUID(1, 2);
     for (int i = 0; i < 5000; i++) {
       late.add(array, "a", SectorRange.ofLength(8L * i, 8));
     }
-    assertThat(late.of(array)).containsExactly(PostLeaseWriteRange.EVERYTHING);
-    late.settled(array, late.of(array));
-    assertThat(late.of(array)).isEmpty();
-    assertThat(late.of(new UUID(3, 4))).isEmpty();
+    assertThat(late.rangesOf(array)).containsExactly(PostLeaseWriteRange.EVERYTHING);
+    late.removeRepaired(array, late.rangesOf(array));
+    assertThat(late.rangesOf(array)).isEmpty();
+    assertThat(late.rangesOf(new UUID(3, 4))).isEmpty();
   }
 }

@@ -73,7 +73,7 @@ class SharedAtomicWritesTest {
   }
 
   @Test
-  void allNodesHaveThemAndSeeTheSameArray() throws Exception {
+  void allNodesSupportAtomicWritesAndSeeTheSameSize() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       long before = first.array().device().sizeBytes();
@@ -98,7 +98,7 @@ class SharedAtomicWritesTest {
   }
 
   @Test
-  void theirPlaceIsMadeAndGivenBackByANodeThatHasTheArrayAlone() throws Exception {
+  void creatingOrErasingTheRedoAreaRequiresExclusiveUseOfTheArray() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -116,7 +116,7 @@ class SharedAtomicWritesTest {
   }
 
   @Test
-  void withoutAnOrderOfAllRequestsThereAreNone() throws Exception {
+  void atomicWritesRequireACoherentArray() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node node = rig.node(1);
       assertThatThrownBy(() -> create(node)).hasMessageContaining("--coherent");
@@ -129,7 +129,7 @@ class SharedAtomicWritesTest {
    * redo area.
    */
   @Test
-  void aWriteThatItsNodeCouldNotFinishIsFinishedBeforeAnybodySeesIt() throws Exception {
+  void aDeadNodesAtomicWriteIsCompletedBeforeAnyNodeReadsIt() throws Exception {
     try (var rig = rig()) {
       ClusterRig.Node dying = rig.node(1);
       create(dying);
@@ -160,7 +160,7 @@ class SharedAtomicWritesTest {
       assertThat(values(seen.get())).containsExactly((byte) 2);
       third.write(AT, 3, BYTES);
       second.awaitFree(0);
-      second.awaitQuiet();
+      second.awaitRecovered();
       assertThat(values(second.read(AT, BYTES))).containsExactly((byte) 3);
       assertThat(values(rig.onMembers(AT, BYTES))).containsExactly((byte) 3);
     }
@@ -181,7 +181,7 @@ class SharedAtomicWritesTest {
 
   /** The node can neither finish nor undo its write, and the other nodes are healthy. */
   @Test
-  void aNodeThatLosesItsDisksInTheMiddleLetsNobodyInUntilItsWriteIsFinished() throws Exception {
+  void anAtomicWriteInterruptedByAPathLossBlocksItsRangeUntilItIsCompleted() throws Exception {
     try (var rig = rig()) {
       rig.paths(PathPolicy.LEAVE);
       ClusterRig.Node losing = rig.node(1);
@@ -204,7 +204,7 @@ class SharedAtomicWritesTest {
       assertThat(values(second.read(AT, BYTES))).containsExactly((byte) 2);
       second.write(AT, 3, BYTES);
       second.awaitFree(0);
-      second.awaitQuiet();
+      second.awaitRecovered();
       assertThat(values(second.read(AT, BYTES))).containsExactly((byte) 3);
       assertThat(values(rig.onMembers(AT, BYTES))).containsExactly((byte) 3);
       assertThat(written.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isFalse();

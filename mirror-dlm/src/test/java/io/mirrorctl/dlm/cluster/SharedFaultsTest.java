@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -55,21 +55,23 @@ class SharedFaultsTest {
       second.member(1).fail();
       var here = first.tryWriting(0, 1);
       var there = second.tryWriting(CHUNK, 2);
-      boolean firstDid = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-      boolean secondDid = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean firstSucceeded = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean secondSucceeded = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       // One of the nodes either treats its disk as the last one and passes its errors to clients,
       // or halts.
-      assertThat(firstDid ^ secondDid).as("first %s, second %s", firstDid, secondDid).isTrue();
-      ClusterRig.Node lucky = firstDid ? first : second;
-      lucky.write(2 * CHUNK, 3, 4096);
-      assertThat(lucky.read(2 * CHUNK, 4096)).isEqualTo(bytes(3, 4096));
-      assertThat(lucky.states()).containsOnlyOnce("in-sync");
+      assertThat(firstSucceeded ^ secondSucceeded)
+          .as("first %s, second %s", firstSucceeded, secondSucceeded)
+          .isTrue();
+      ClusterRig.Node survivor = firstSucceeded ? first : second;
+      survivor.write(2 * CHUNK, 3, 4096);
+      assertThat(survivor.read(2 * CHUNK, 4096)).isEqualTo(bytes(3, 4096));
+      assertThat(survivor.states()).containsOnlyOnce("in-sync");
     }
   }
 
   /** R14. */
   @Test
-  void aDiskThatAnotherNodeDoesNotReachIsNotTakenBack() throws Exception {
+  void aDiskThatAnotherNodeCannotReachIsNotReAdded() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       rig.paths(PathPolicy.FAIL);
       ClusterRig.Node first = rig.node(1);
@@ -90,14 +92,14 @@ class SharedFaultsTest {
       second.member(1).heal();
       first.array().array().members().reAdd(disk);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(second.states()).containsExactly("in-sync", "in-sync"));
     }
   }
 
   /** A17, T5, R16. */
   @Test
-  void nodesThatComeAtTheSameTimeAllGetIn() throws Exception {
+  void concurrentJoinsAllSucceed() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       List<ClusterRig.Node> nodes = List.of(rig.member(1), rig.member(2), rig.member(3));
       var joins = nodes.stream().map(node -> CompletableFuture.runAsync(() -> join(node))).toList();
@@ -135,28 +137,29 @@ class SharedFaultsTest {
   }
 
   @Test
-  void readingAndWritingAsksTheServersNothing() throws Exception {
+  void readsAndWritesSendNoZooKeeperRequests() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       first.write(0, 1, 4096);
       second.write(CHUNK, 1, 4096);
-      await().atMost(PATIENCE).until(() -> first.slots().equals(second.slots()));
-      first.awaitQuiet();
-      second.awaitQuiet();
+      await().atMost(AWAIT_TIMEOUT).until(() -> first.slots().equals(second.slots()));
+      first.awaitRecovered();
+      second.awaitRecovered();
       long before = System.nanoTime();
-      long asked = asked(first) + asked(second);
+      long requestsBefore = storeRequests(first) + storeRequests(second);
       for (int i = 0; i < 1000; i++) {
         first.write((i % 16) * 4096L, i, 4096);
         second.write(CHUNK + (i % 16) * 4096L, i, 4096);
         byte[] _ = first.read(CHUNK, 4096);
       }
       long renewals = 2 * (2 + TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - before) / 500);
-      assertThat(asked(first) + asked(second) - asked).isLessThanOrEqualTo(renewals);
+      assertThat(storeRequests(first) + storeRequests(second) - requestsBefore)
+          .isLessThanOrEqualTo(renewals);
     }
   }
 
-  private static long asked(ClusterRig.Node node) {
+  private static long storeRequests(ClusterRig.Node node) {
     StoreCounts counts = node.node().membership().store().counts();
     return counts.commits() + counts.reads();
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -30,7 +30,7 @@ class SharedResyncTest {
    * block for "none".
    */
   @Test
-  void nobodyWritesWhereAnotherNodeCopies() throws Exception {
+  void noNodeWritesIntoAnotherNodesResyncWindow() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -54,7 +54,7 @@ class SharedResyncTest {
   }
 
   @Test
-  void oneCopiesAtATimeAndWhoRepairsIsLetIn() throws Exception {
+  void oneNodeResyncsAtATimeAndRepairsHavePriority() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -62,7 +62,7 @@ class SharedResyncTest {
       var waiting = begin(second, false);
       assertThat(copying.isWanted()).isFalse();
       var repairing = begin(second, true);
-      await().atMost(PATIENCE).until(copying::isWanted);
+      await().atMost(AWAIT_TIMEOUT).until(copying::isWanted);
       assertThat(waiting).isNotDone();
       copying.close();
       ClusterPort.Permit repair = repairing.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
@@ -78,7 +78,7 @@ class SharedResyncTest {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      await().atMost(PATIENCE).until(() -> copier(first).isEmpty());
+      await().atMost(AWAIT_TIMEOUT).until(() -> copier(first).isEmpty());
       try (ClusterPort.Permit _ = second.array().port().beginResync()) {
         assertThat(copier(first))
             .contains(new ResyncLockHolder(second.array().slot(), ResyncLockHolder.Work.COPY));
@@ -96,7 +96,7 @@ class SharedResyncTest {
   }
 
   private static Optional<ResyncLockHolder> copier(ClusterRig.Node node) throws Exception {
-    return node.array().copier().get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+    return node.array().resyncLockHolder().get(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 
   private static CompletableFuture<ClusterPort.Permit> begin(ClusterRig.Node node, boolean repair) {
@@ -112,7 +112,7 @@ class SharedResyncTest {
 
   /** A14: a node that waits for its turn to resync cannot be stopped. */
   @Test
-  void aStopEndsTheWaitForATurn() throws Exception {
+  void aStopCancelsTheWaitForAResyncPermit() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -128,7 +128,7 @@ class SharedResyncTest {
 
   /** T9. */
   @Test
-  void aMemberThatComesBackGetsWhatAnyNodeWroteWithoutIt() throws Exception {
+  void aReAddedMemberGetsTheMissedWritesOfAllNodes() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -138,7 +138,7 @@ class SharedResyncTest {
       second.write(8 * CHUNK, 2, 4096);
       first.array().array().members().reAdd(disk);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> {
             assertThat(first.states()).containsExactly("in-sync", "in-sync");
             assertThat(second.states()).containsExactly("in-sync", "in-sync");
@@ -159,12 +159,12 @@ class SharedResyncTest {
       second.write(2 * CHUNK, 2, 4096); // The chunk stays dirty, because a member is missing.
       second.leave();
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.status().dirtyChunks()).isEqualTo(1));
       first.awaitFree(1);
       first.array().array().members().reAdd(disk);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsExactly("in-sync", "in-sync"));
       assertThat(rig.onMembers(2 * CHUNK, CHUNK)).startsWith(bytes(2, 4096));
     }

@@ -22,7 +22,7 @@ class ShortPathLossTest {
 
   /** The disks are temporarily unreachable, but healthy. */
   @Test
-  void whoLosesAllPathsForAMomentTellsItsClientsToTryAgain() throws Exception {
+  void aBriefLossOfAllPathsCausesARetryableError() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -40,7 +40,7 @@ class ShortPathLossTest {
       }
       assertThatThrownBy(() -> second.write(0, 1, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
-      assertThat(second.array().lost()).isNotDone();
+      assertThat(second.array().whenAbandoned()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("in-sync", "in-sync");
     }
@@ -48,7 +48,7 @@ class ShortPathLossTest {
 
   /** The paths return before the other nodes are asked. */
   @Test
-  void whoLosesAllPathsForLessThanAProbeTellsItsClientsToTryAgain() throws Exception {
+  void aPathLossShorterThanAProbeCausesARetryableError() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node _ = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -78,7 +78,7 @@ class ShortPathLossTest {
 
   @Tag("slow")
   @Test
-  void whereOneDiskStaysAwayAndAnotherIsBackClientsAreToldToTryAgain() throws Exception {
+  void theErrorIsRetryableIfOnlyOneDiskBecomesReachableAgain() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -94,7 +94,7 @@ class ShortPathLossTest {
           });
       assertThatThrownBy(() -> second.write(0, 1, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
-      assertThat(second.array().lost()).isNotDone();
+      assertThat(second.array().whenAbandoned()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("faulty", "in-sync");
     }
@@ -126,8 +126,7 @@ class ShortPathLossTest {
    * are asked.
    */
   @Test
-  void anOutageOfAllPathsThatIsOverByTheTimeTheOthersAreAskedCostsNobodyTheArray()
-      throws Exception {
+  void noNodeLeavesIfAnOutageEndsBeforeTheOtherNodesProbe() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -145,7 +144,7 @@ class ShortPathLossTest {
         assertThat(node.states()).containsExactly("in-sync", "faulty", "in-sync");
       }
       second.write(0, 2, 4096);
-      assertThat(second.array().lost()).isNotDone();
+      assertThat(second.array().whenAbandoned()).isNotDone();
     }
   }
 }

@@ -117,7 +117,7 @@ class StaleDisksTest {
     try (ClusterRig other = rig.onOtherServers(Files.createDirectory(directory.resolve("other")))) {
       ClusterRig.Node outsider = other.node(1);
       outsider.array().array().members().reAdd(a.toString());
-      await().atMost(ClusterRig.PATIENCE).until(() -> !outsider.status().degraded());
+      await().atMost(ClusterRig.AWAIT_TIMEOUT).until(() -> !outsider.status().degraded());
       outsider.leave();
 
       assertServes(2, RUN, a);

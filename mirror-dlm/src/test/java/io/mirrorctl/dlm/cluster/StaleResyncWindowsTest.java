@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
@@ -36,14 +36,14 @@ class StaleResyncWindowsTest {
    * slot's next node does so twice. This test passes without the second and third.
    */
   @Test
-  void theNextNodeInTheSlotOfADeadOneIsNotTakenToCopyWhatThatOneDid() throws Exception {
+  void theNextNodeInASlotDoesNotInheritTheDeadNodesWindow() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.array().port().beginResync().announce(FIRST_CHUNK);
       second.die();
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       ClusterRig.Node next = rig.node(3);
       assertThat(next.array().slot()).isEqualTo(1);
       ClusterRig.Node last = rig.node(4);
@@ -58,7 +58,7 @@ class StaleResyncWindowsTest {
    * Trap T2: the window of the copying node stays suspended, whichever other node dies or finishes.
    */
   @Test
-  void theEndOfOneNodesWindowLeavesThatOfAnother() throws Exception {
+  void theDeathOfOneNodeDoesNotClearAnotherNodesWindow() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -78,21 +78,21 @@ class StaleResyncWindowsTest {
 
   /** A16: otherwise each node that finds nothing to copy would make all other nodes check again. */
   @Test
-  void aTurnInWhichNothingWasCopiedIsToldToNobody() throws Exception {
+  void aResyncThatCopiesNothingSendsNoBroadcast() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      await().atMost(PATIENCE).until(() -> first.slots().equals(second.slots()));
+      await().atMost(AWAIT_TIMEOUT).until(() -> first.slots().equals(second.slots()));
       assertThat(first.slots()).filteredOn(SlotState.Member.class::isInstance).hasSize(2);
-      second.awaitQuiet();
+      second.awaitRecovered();
       int turns = 50;
       long before = System.nanoTime();
-      long asked = commits(second);
+      long commitsBefore = commits(second);
       for (int turn = 0; turn < turns; turn++) {
         first.array().port().beginResync().close();
       }
       long renewals = 2 + TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - before) / 500;
-      assertThat(commits(second) - asked)
+      assertThat(commits(second) - commitsBefore)
           .as("commits of who has nothing to answer, in %d turns", turns)
           .isLessThanOrEqualTo(renewals);
     }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -25,13 +25,13 @@ class ZooKeeperOutageTest {
 
   /** R7, R23. */
   @Test
-  void ioStopsAtTheEndOfTheLeaseAndGoesOnWithTheServers() throws Exception {
+  void ioStopsWhenTheLeaseExpiresAndResumesWhenZooKeeperReturns() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       rig.stopServers();
       first.write(0, 1, 4096); // The lease remains valid for a while.
-      await().atMost(PATIENCE).until(() -> !first.node().membership().lease().isValid());
+      await().atMost(AWAIT_TIMEOUT).until(() -> !first.node().membership().lease().isValid());
       var submitted = new AtomicInteger();
       first.member(0).hook((_, _) -> submitted.incrementAndGet());
       var held = first.writing(CHUNK, 2);
@@ -48,8 +48,7 @@ class ZooKeeperOutageTest {
   }
 
   @Test
-  void aWriteThatCameBackAfterTheEndOfTheLeaseIsNeverAcknowledgedWithoutTheSession()
-      throws Exception {
+  void aLateWriteIsNeverAcknowledgedIfTheSessionIsLost() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       rig.exactSessions();
       rig.heartbeat(Heartbeat.DEFAULT); // The machine may stall while the node joins.
@@ -65,7 +64,7 @@ class ZooKeeperOutageTest {
           });
       var write = node.writing(CHUNK, 2);
       rig.stopServers();
-      await().atMost(PATIENCE).until(() -> !node.node().membership().lease().isValid());
+      await().atMost(AWAIT_TIMEOUT).until(() -> !node.node().membership().lease().isValid());
       leaseOver.countDown();
       assertThatThrownBy(() -> write.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
           .hasRootCauseInstanceOf(DeviceException.class);
@@ -76,13 +75,13 @@ class ZooKeeperOutageTest {
   }
 
   @Test
-  void aLostSessionFailsWhatWaitsAndTheNodeCanJoinAgain() throws Exception {
+  void aLostSessionFailsWaitingRequestsAndTheNodeCanRejoin() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(0, 1, 4096);
       rig.expire(second);
-      await().atMost(PATIENCE).until(() -> !second.halts().isEmpty());
+      await().atMost(AWAIT_TIMEOUT).until(() -> !second.halts().isEmpty());
       assertThatThrownBy(() -> second.write(0, 3, 4096)).isInstanceOf(DeviceException.class);
       second.die();
       ClusterRig.Node again = rig.node(2);
@@ -90,8 +89,8 @@ class ZooKeeperOutageTest {
       again.write(0, 4, 4096);
       assertThat(first.read(0, 4096)).isEqualTo(bytes(4, 4096));
       first.awaitMembers(first, again);
-      first.awaitQuiet();
-      again.awaitQuiet();
+      first.awaitRecovered();
+      again.awaitRecovered();
       assertThat(rig.onMembers(0, 4096)).isEqualTo(bytes(4, 4096));
     }
   }

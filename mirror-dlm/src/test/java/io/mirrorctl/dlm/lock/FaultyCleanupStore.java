@@ -42,7 +42,7 @@ final class FaultyCleanupStore extends ForwardingStore {
       return super.commit(ops);
     }
     return switch (bug) {
-      case REMOVED_WHILE_IN_USE -> blindly(ops);
+      case REMOVED_WHILE_IN_USE -> commitIgnoringVersions(ops);
       case VIEW_STAYS ->
           super.commit(
               ops.stream()
@@ -56,20 +56,22 @@ final class FaultyCleanupStore extends ForwardingStore {
           super.commit(
               ops.stream()
                   .map(op ->
-                      op.path().endsWith("/numbers") ? new StoreOp.Check(LockRig.ALWAYS, 0) : op)
+                      op.path().endsWith("/numbers")
+                          ? new StoreOp.Check(LockRig.UNCHANGING_PATH, 0)
+                          : op)
                   .toList());
     };
   }
 
-  private CompletableFuture<CommitResult> blindly(List<StoreOp> ops) {
-    CompletableFuture<List<StoreOp>> asked = CompletableFuture.completedFuture(List.of());
+  private CompletableFuture<CommitResult> commitIgnoringVersions(List<StoreOp> ops) {
+    CompletableFuture<List<StoreOp>> rewritten = CompletableFuture.completedFuture(List.of());
     for (StoreOp op : ops) {
       CompletableFuture<Optional<StoreEntry>> now =
           op instanceof StoreOp.Delete
               ? read(op.path())
               : CompletableFuture.completedFuture(Optional.empty());
-      asked =
-          asked.thenCombine(
+      rewritten =
+          rewritten.thenCombine(
               now,
               (before, entry) -> {
                 List<StoreOp> more = new ArrayList<>(before);
@@ -78,6 +80,6 @@ final class FaultyCleanupStore extends ForwardingStore {
                 return more;
               });
     }
-    return asked.thenCompose(super::commit);
+    return rewritten.thenCompose(super::commit);
   }
 }

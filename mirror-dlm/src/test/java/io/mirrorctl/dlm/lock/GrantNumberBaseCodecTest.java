@@ -16,7 +16,7 @@ class GrantNumberBaseCodecTest {
   }
 
   @Test
-  void theVectorIsTheNumber() throws MalformedRecordException {
+  void theNumberMatchesItsGoldenVector() throws MalformedRecordException {
     Bytes vector = bytes("01000000 00000000 0a01000000000000");
     assertThat(GrantNumberBaseCodec.encode(266)).isEqualTo(vector);
     assertThat(GrantNumberBaseCodec.decode(vector)).isEqualTo(266);

@@ -25,29 +25,30 @@ class GrantQueueHistoriesTest {
   private static final int STEPS = 25;
 
   /** Replays one seed: {@code -Dmirrorctl.lock.history=SEED}. */
-  private static final Optional<Long> ONE =
+  private static final Optional<Long> REPLAY_SEED =
       Optional.ofNullable(Long.getLong("mirrorctl.lock.history"));
 
   @Test
-  void historiesAreThoseOfTheModel() {
-    all(Seeds.of(40_000));
+  void historiesMatchTheModel() {
+    runSeeds(Seeds.of(40_000));
   }
 
   @Tag("nightly")
   @Test
-  void millionsOfHistoriesAreThoseOfTheModel() {
-    all(LongStream.range(40_000, 5_000_000));
+  void millionsOfHistoriesMatchTheModel() {
+    runSeeds(LongStream.range(40_000, 5_000_000));
   }
 
-  private static void all(LongStream seeds) {
-    ONE.map(LongStream::of)
+  private static void runSeeds(LongStream seeds) {
+    REPLAY_SEED
+        .map(LongStream::of)
         .orElse(seeds)
         .forEach(seed -> new History(seed, (ours, _) -> ours).run());
   }
 
   @Tag("slow")
   @Test
-  void aRuleThatIsLeftOutIsNoticed() {
+  void aMissingRuleIsDetected() {
     // Waiting conversions are forgotten as soon as anything else happens.
     BinaryOperator<LockRecord> forgetful =
         (after, before) ->
@@ -80,7 +81,7 @@ class GrantQueueHistoriesTest {
     private final long[] lastRequest;
     private final List<LockRecordOperation> lastOp = new ArrayList<>();
     private final ReferenceDlm model = new ReferenceDlm();
-    private final StringBuilder story = new StringBuilder();
+    private final StringBuilder trace = new StringBuilder();
     private LockRecord record = LockRecord.NEW;
     private long requests;
 
@@ -119,7 +120,7 @@ class GrantQueueHistoriesTest {
           dead.add(i);
         }
       }
-      story.append("\npurge ").append(dead);
+      trace.append("\npurge ").append(dead);
       record = LockGrantRules.purge(record, owner -> dead.contains(owner.slot()), 7);
       model.purge(dead);
     }
@@ -130,26 +131,28 @@ class GrantQueueHistoriesTest {
       long request = again ? lastRequest[number] : ++requests;
       lastOp.set(number, op);
       lastRequest[number] = request;
-      story.append("\n%d #%d %s".formatted(number, request, op));
-      if (again && op instanceof LockRecordOperation.Acquire && notDone(number, request)) {
+      trace.append("\n%d #%d %s".formatted(number, request, op));
+      if (again
+          && op instanceof LockRecordOperation.Acquire
+          && hasOtherRequestPending(number, request)) {
         return;
       }
       LockGrantRules.Result result = LockGrantRules.apply(record, owner(number), request, op, 7);
       String expected =
           switch (op) {
             case LockRecordOperation.Acquire(LockRequest ask) ->
-                model.ask(number, request, ask.mode(), ask.noQueue(), ask.value().orElse(null));
+                model.request(number, request, ask.mode(), ask.noQueue(), ask.value().orElse(null));
             case LockRecordOperation.Cancel _, LockRecordOperation.Withdraw _ ->
                 model.cancel(number, request);
             case LockRecordOperation.Unlock(Optional<Bytes> value) ->
                 model.unlock(number, value.orElse(null));
           };
-      assertThat(result.outcome()).as("seed %d%s", seed, story).hasToString(expected);
+      assertThat(result.outcome()).as("seed %d%s", seed, trace).hasToString(expected);
       record = result.record();
     }
 
     /** A refused request may be repeated only while no request is in progress. */
-    private boolean notDone(int number, long request) {
+    private boolean hasOtherRequestPending(int number, long request) {
       ReferenceDlm.Lkb lkb = model.find(number);
       return lkb != null && lkb.requested != null && lkb.lastId != request;
     }
@@ -184,19 +187,19 @@ class GrantQueueHistoriesTest {
       String theirs = describe(model);
       if (!ours.equals(theirs)) {
         throw new AssertionError(
-            "seed %d%s\nrecord %s\nmodel  %s".formatted(seed, story, ours, theirs));
+            "seed %d%s\nrecord %s\nmodel  %s".formatted(seed, trace, ours, theirs));
       }
-      readsBack();
+      checkRoundTrip();
     }
 
-    private void readsBack() {
+    private void checkRoundTrip() {
       try {
         LockRecord read = LockRecordCodec.decode(LockRecordCodec.encode(record));
         if (!read.equals(record)) {
           throw new AssertionError("seed %d: %s is read as %s".formatted(seed, record, read));
         }
       } catch (MalformedRecordException e) {
-        throw new AssertionError("seed %d%s\n%s".formatted(seed, story, record), e);
+        throw new AssertionError("seed %d%s\n%s".formatted(seed, trace, record), e);
       }
     }
 

@@ -19,14 +19,14 @@ final class History {
    * @param time the time on a clock that all nodes share
    * @param node one incarnation of a node
    */
-  record Event(long time, String node, What what) {}
+  record Event(long time, String node, Detail detail) {}
 
   /** The content of an event. */
-  sealed interface What {
+  sealed interface Detail {
     /**
      * A lock was requested in these modes, one after the other, optionally with a value to write.
      */
-    record Asked(String resource, Set<LockMode> modes, long written) implements What {}
+    record Requested(String resource, Set<LockMode> modes, long written) implements Detail {}
 
     /**
      * A mode was granted. {@code wrote} is true if the value is the one that the request asked to
@@ -40,29 +40,29 @@ final class History {
         long generation,
         long version,
         boolean wrote)
-        implements What {}
+        implements Detail {}
 
     /** The request has its outcome, and the mode that was granted last is held. */
-    record Settled(String resource) implements What {}
+    record Settled(String resource) implements Detail {}
 
     /** The lock has been released. */
-    record Released(String resource) implements What {}
+    record Released(String resource) implements Detail {}
 
     /** A blocking callback. */
-    record Blocking(String resource) implements What {}
+    record Blocking(String resource) implements Detail {}
 
     /** A callback of the lockspace. */
-    record Callback(String text, long generation) implements What {}
+    record Callback(String text, long generation) implements Detail {}
 
     /** The node's locks are valid until the given time, unless the lease is renewed. */
-    record Lease(long until) implements What {}
+    record Lease(long until) implements Detail {}
 
     /** None of the locks that the node believes it holds is valid any more. */
-    record Over() implements What {}
+    record Terminated() implements Detail {}
   }
 
-  void add(long time, String node, What what) {
-    events.add(new Event(time, node, what));
+  void add(long time, String node, Detail detail) {
+    events.add(new Event(time, node, detail));
   }
 
   /** Returns the events in time order. Events with equal times are in order of arrival. */

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
-import io.mirrorctl.dlm.lock.History.What;
 import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.HashMap;
@@ -39,13 +39,13 @@ final class HistoryChecker {
 
   private record Write(long value, long generation, String node) {}
 
-  private record Read(Event event, What.Granted grant) {}
+  private record Read(Event event, Detail.Granted grant) {}
 
-  private final List<String> complaints = new ArrayList<>();
+  private final List<String> violations = new ArrayList<>();
   private final Map<Key, Set<LockMode>> held = new HashMap<>();
-  private final Map<Key, Set<LockMode>> asked = new HashMap<>();
+  private final Map<Key, Set<LockMode>> requested = new HashMap<>();
   private final Map<Key, Long> writing = new HashMap<>();
-  private final Map<String, Set<Long>> untold = new HashMap<>();
+  private final Map<String, Set<Long>> unconfirmedWrites = new HashMap<>();
   private final Map<String, NavigableMap<Long, Write>> writes = new HashMap<>();
   private final Map<String, List<Read>> reads = new HashMap<>();
   private final Map<Key, Long> newestVersion = new HashMap<>();
@@ -58,8 +58,8 @@ final class HistoryChecker {
   private final Map<String, Long> purged = new HashMap<>();
 
   private final Map<String, Long> leases = new HashMap<>();
-  private final Set<String> over = new HashSet<>();
-  private final Set<Key> askedTooLate = new HashSet<>();
+  private final Set<String> terminated = new HashSet<>();
+  private final Set<Key> requestedAfterEnd = new HashSet<>();
 
   /**
    * The node that last held each resource in EX, if no other node has held it since. That node may
@@ -76,73 +76,76 @@ final class HistoryChecker {
   /** Returns the violations in the history; empty if there are none. */
   static List<String> check(List<Event> events) {
     HistoryChecker checker = new HistoryChecker();
-    events.forEach(checker::take);
+    events.forEach(checker::process);
     checker.checkValues();
     checker.checkCallbacks();
-    checker.asked.forEach((key, modes) ->
-        checker.complaints.add(
+    checker.requested.forEach((key, modes) ->
+        checker.violations.add(
             "I9: %s was never told what became of its request for %s of %s"
                 .formatted(key.node(), modes, key.resource())));
-    return checker.complaints;
+    return checker.violations;
   }
 
   private static boolean compatible(LockMode one, LockMode other) {
     return COMPATIBLE.get(one.name()).contains(other.name());
   }
 
-  private void complain(Event event, String text) {
-    complaints.add("%d %s: %s".formatted(event.time(), event.node(), text));
+  private void reportViolation(Event event, String text) {
+    violations.add("%d %s: %s".formatted(event.time(), event.node(), text));
   }
 
-  private void take(Event event) {
-    if (over.contains(event.node())) {
+  private void process(Event event) {
+    if (terminated.contains(event.node())) {
       checkTooLate(event);
       return;
     }
-    switch (event.what()) {
-      case What.Asked ask -> ask(event, ask);
-      case What.Granted grant -> grant(event, grant);
-      case What.Settled(String resource) -> asked.remove(new Key(resource, event.node()));
-      case What.Released(String resource) -> {
-        wrote(event.node(), resource);
-        asked.remove(new Key(resource, event.node()));
+    switch (event.detail()) {
+      case Detail.Requested request -> onRequest(event, request);
+      case Detail.Granted grant -> grant(event, grant);
+      case Detail.Settled(String resource) -> requested.remove(new Key(resource, event.node()));
+      case Detail.Released(String resource) -> {
+        onUnlock(event.node(), resource);
+        requested.remove(new Key(resource, event.node()));
         held.remove(new Key(resource, event.node()));
       }
-      case What.Callback(String text, long generation) -> callback(event, text, generation);
-      case What.Blocking(String resource) -> {
+      case Detail.Callback(String text, long generation) -> callback(event, text, generation);
+      case Detail.Blocking(String resource) -> {
         if (frozen.containsKey(event.node())) {
-          complain(event, "a blocking callback of %s between prep and done".formatted(resource));
+          reportViolation(
+              event, "a blocking callback of %s between prep and done".formatted(resource));
         }
       }
-      case What.Lease(long until) -> {
+      case Detail.Lease(long until) -> {
         leases.put(event.node(), until);
         held.keySet().stream()
             .filter(key -> key.node().equals(event.node()))
             .forEach(key -> checkOthers(event, key));
       }
-      case What.Over _ -> end(event.node());
+      case Detail.Terminated _ -> end(event.node());
     }
   }
 
   /** Checks that a request of a node that other nodes consider dead is never granted. */
   private void checkTooLate(Event event) {
-    if (event.what() instanceof What.Asked ask) {
-      askedTooLate.add(new Key(ask.resource(), event.node()));
-    } else if (event.what() instanceof What.Granted grant
-        && askedTooLate.contains(new Key(grant.resource(), event.node()))) {
-      complain(
+    if (event.detail() instanceof Detail.Requested request) {
+      requestedAfterEnd.add(new Key(request.resource(), event.node()));
+    } else if (event.detail() instanceof Detail.Granted grant
+        && requestedAfterEnd.contains(new Key(grant.resource(), event.node()))) {
+      reportViolation(
           event, "I4: is granted %s of %s after its end".formatted(grant.mode(), grant.resource()));
     }
   }
 
-  private void ask(Event event, What.Asked ask) {
-    Key key = new Key(ask.resource(), event.node());
-    if (asked.put(key, ask.modes()) != null) {
-      complain(event, "two requests for " + ask.resource());
+  private void onRequest(Event event, Detail.Requested request) {
+    Key key = new Key(request.resource(), event.node());
+    if (requested.put(key, request.modes()) != null) {
+      reportViolation(event, "two requests for " + request.resource());
     }
-    if (ask.written() != 0) {
-      writing.put(key, ask.written());
-      untold.computeIfAbsent(ask.resource(), _ -> new HashSet<>()).add(ask.written());
+    if (request.written() != 0) {
+      writing.put(key, request.written());
+      unconfirmedWrites
+          .computeIfAbsent(request.resource(), _ -> new HashSet<>())
+          .add(request.written());
     }
   }
 
@@ -150,30 +153,31 @@ final class HistoryChecker {
    * Records a write by an unlock, which reports no version, so the write may be anywhere in the
    * order.
    */
-  private void wrote(String node, String resource) {
+  private void onUnlock(String node, String resource) {
     writing.remove(new Key(resource, node));
   }
 
-  private void grant(Event event, What.Granted grant) {
+  private void grant(Event event, Detail.Granted grant) {
     grantCount++;
     Key key = new Key(grant.resource(), event.node());
-    if (!asked.containsKey(key)) {
-      complain(event, "a grant of %s that nobody asked for".formatted(grant.resource()));
+    if (!requested.containsKey(key)) {
+      reportViolation(event, "a grant of %s that nobody asked for".formatted(grant.resource()));
     }
     if (frozen.containsKey(event.node())) {
-      complain(
+      reportViolation(
           event,
           "a grant of %s between prep and done of generation %d"
               .formatted(grant.resource(), frozen.get(event.node())));
     }
-    long known =
+    long knownGeneration =
         callbacks.getOrDefault(event.node(), new TreeMap<>()).isEmpty()
             ? grant.generation()
             : callbacks.get(event.node()).lastKey();
-    if (grant.generation() > known) {
-      complain(
+    if (grant.generation() > knownGeneration) {
+      reportViolation(
           event,
-          "a grant of generation %d while the node knows %d".formatted(grant.generation(), known));
+          "a grant of generation %d while the node knows %d"
+              .formatted(grant.generation(), knownGeneration));
     }
     held.put(key, EnumSet.of(grant.mode()));
     if (grant.mode() == LockMode.EX) {
@@ -184,23 +188,24 @@ final class HistoryChecker {
     checkOthers(event, key);
     Long newest = newestVersion.put(key, grant.version());
     if (newest != null && newest > grant.version()) {
-      complain(event, "version of %s went back".formatted(grant.resource()));
+      reportViolation(event, "version of %s went back".formatted(grant.resource()));
     }
     if (grant.wrote()) {
-      Long asked = writing.remove(key);
-      if (asked == null || asked != grant.value()) {
-        complain(event, "I7: asked to write %d, is told %d".formatted(asked, grant.value()));
+      Long requested = writing.remove(key);
+      if (requested == null || requested != grant.value()) {
+        reportViolation(
+            event, "I7: asked to write %d, is told %d".formatted(requested, grant.value()));
       }
-      untold.get(grant.resource()).remove(grant.value());
+      unconfirmedWrites.get(grant.resource()).remove(grant.value());
       Write write = new Write(grant.value(), grant.generation(), event.node());
       if (writes.computeIfAbsent(grant.resource(), _ -> new TreeMap<>()).put(grant.version(), write)
           != null) {
-        complain(event, "two writes of %s at one version".formatted(grant.resource()));
+        reportViolation(event, "two writes of %s at one version".formatted(grant.resource()));
       }
     } else {
       reads.computeIfAbsent(grant.resource(), _ -> new ArrayList<>()).add(new Read(event, grant));
       if (!grant.valid() && !mayBeInvalid(grant.resource(), event.time())) {
-        complain(
+        reportViolation(
             event,
             "I7: the value of %s is not valid, but no writer died".formatted(grant.resource()));
       }
@@ -208,17 +213,17 @@ final class HistoryChecker {
   }
 
   private void checkOthers(Event event, Key mine) {
-    Set<LockMode> ours = believed(mine);
+    Set<LockMode> ours = possibleModes(mine);
     if (!hasLease(mine.node(), event.time())) {
       return;
     }
     held.forEach((key, _) -> {
-      Set<LockMode> theirs = believed(key);
+      Set<LockMode> theirs = possibleModes(key);
       if (key.resource().equals(mine.resource())
           && !key.node().equals(mine.node())
           && hasLease(key.node(), event.time())
           && ours.stream().noneMatch(a -> theirs.stream().anyMatch(b -> compatible(a, b)))) {
-        complain(
+        reportViolation(
             event,
             "I8: is granted %s of %s while %s holds %s"
                 .formatted(ours, mine.resource(), key.node(), theirs));
@@ -226,10 +231,10 @@ final class HistoryChecker {
     });
   }
 
-  private Set<LockMode> believed(Key key) {
+  private Set<LockMode> possibleModes(Key key) {
     EnumSet<LockMode> modes = EnumSet.noneOf(LockMode.class);
     modes.addAll(held.getOrDefault(key, Set.of()));
-    modes.addAll(asked.getOrDefault(key, Set.of()));
+    modes.addAll(requested.getOrDefault(key, Set.of()));
     return modes;
   }
 
@@ -247,19 +252,19 @@ final class HistoryChecker {
 
   private boolean mayBeInvalid(String resource, long time) {
     return mayBeInvalid.contains(resource)
-        || Stream.concat(held.keySet().stream(), asked.keySet().stream())
+        || Stream.concat(held.keySet().stream(), requested.keySet().stream())
             .anyMatch(key ->
                 key.resource().equals(resource)
                     && !hasLease(key.node(), time)
-                    && believed(key).stream().anyMatch(HistoryChecker::writer));
+                    && possibleModes(key).stream().anyMatch(HistoryChecker::isWriteMode));
   }
 
-  private static boolean writer(LockMode mode) {
+  private static boolean isWriteMode(LockMode mode) {
     return mode == LockMode.PW || mode == LockMode.EX;
   }
 
   private void end(String node) {
-    over.add(node);
+    terminated.add(node);
     lastExclusive.forEach((resource, owner) -> {
       if (owner.equals(node) && !hasValue(resource)) {
         mayBeInvalid.add(resource);
@@ -267,18 +272,18 @@ final class HistoryChecker {
     });
     frozen.remove(node);
     Set<Key> keys = new HashSet<>(held.keySet());
-    keys.addAll(asked.keySet());
+    keys.addAll(requested.keySet());
     for (Key key : keys) {
       if (key.node().equals(node)) {
-        Set<LockMode> modes = believed(key);
-        if (modes.stream().anyMatch(HistoryChecker::writer)) {
+        Set<LockMode> modes = possibleModes(key);
+        if (modes.stream().anyMatch(HistoryChecker::isWriteMode)) {
           mayBeInvalid.add(key.resource());
         }
-        if (!asked.containsKey(key) && modes.stream().allMatch(HistoryChecker::writer)) {
+        if (!requested.containsKey(key) && modes.stream().allMatch(HistoryChecker::isWriteMode)) {
           diedAsWriter.add(key);
         }
         held.remove(key);
-        asked.remove(key);
+        requested.remove(key);
       }
     }
   }
@@ -288,7 +293,7 @@ final class HistoryChecker {
       frozen.put(event.node(), generation);
     } else if (text.startsWith("slot")) {
       if (!frozen.containsKey(event.node())) {
-        complain(event, text + " without prep");
+        reportViolation(event, text + " without prep");
       }
     } else if (text.startsWith("done")) {
       frozen.remove(event.node());
@@ -303,8 +308,8 @@ final class HistoryChecker {
 
   private void checkValues() {
     reads.forEach((resource, all) -> {
-      NavigableMap<Long, Write> told = writes.getOrDefault(resource, new TreeMap<>());
-      all.forEach(read -> checkValue(resource, read, lastBefore(told, read)));
+      NavigableMap<Long, Write> confirmedWrites = writes.getOrDefault(resource, new TreeMap<>());
+      all.forEach(read -> checkValue(resource, read, lastBefore(confirmedWrites, read)));
     });
   }
 
@@ -312,35 +317,37 @@ final class HistoryChecker {
    * Returns the last write before a read. A commit that both writes and reads may read before or
    * after its write.
    */
-  private static Map.Entry<Long, Write> lastBefore(NavigableMap<Long, Write> told, Read read) {
+  private static Map.Entry<Long, Write> lastBefore(
+      NavigableMap<Long, Write> confirmedWrites, Read read) {
     long version = read.grant().version();
-    Write same = told.get(version);
+    Write same = confirmedWrites.get(version);
     return same != null
             && same.node().equals(read.event().node())
             && same.value() != read.grant().value()
-        ? told.lowerEntry(version)
-        : told.floorEntry(version);
+        ? confirmedWrites.lowerEntry(version)
+        : confirmedWrites.floorEntry(version);
   }
 
   private void checkValue(String resource, Read read, Map.Entry<Long, Write> last) {
-    What.Granted grant = read.grant();
+    Detail.Granted grant = read.grant();
     long expected = last == null ? 0 : last.getValue().value();
-    boolean isUntold = untold.getOrDefault(resource, Set.of()).contains(grant.value());
-    if (grant.value() != expected && !isUntold) {
-      complain(
+    boolean isUnconfirmed =
+        unconfirmedWrites.getOrDefault(resource, Set.of()).contains(grant.value());
+    if (grant.value() != expected && !isUnconfirmed) {
+      reportViolation(
           read.event(),
           "I7: reads %d of %s at version %d, but %d was written last"
               .formatted(grant.value(), resource, grant.version(), expected));
     }
     long written = last == null ? 0 : last.getValue().generation();
-    if (grant.valid() && !isUntold) {
+    if (grant.valid() && !isUnconfirmed) {
       for (Key key : diedAsWriter) {
         long purged = purgeGeneration(key.node());
         if (key.resource().equals(resource)
             && purged > written
             && purged <= grant.generation()
             && newestVersion.get(key) < grant.version()) {
-          complain(
+          reportViolation(
               read.event(),
               "I7: the value of %s is valid though its writer %s died in generation %d"
                   .formatted(resource, key.node(), purged));
@@ -358,8 +365,8 @@ final class HistoryChecker {
   }
 
   private long findPurge(String node) {
-    for (NavigableMap<Long, List<String>> heard : callbacks.values()) {
-      for (Map.Entry<Long, List<String>> generation : heard.entrySet()) {
+    for (NavigableMap<Long, List<String>> received : callbacks.values()) {
+      for (Map.Entry<Long, List<String>> generation : received.entrySet()) {
         if (generation.getValue().stream()
             .anyMatch(text -> text.startsWith("slot ") && text.endsWith(" of " + node))) {
           return generation.getKey();
@@ -371,17 +378,18 @@ final class HistoryChecker {
 
   private void checkCallbacks() {
     Map<Long, List<String>> agreed = new HashMap<>();
-    callbacks.forEach((node, heard) -> {
-      long before = heard.isEmpty() ? 0 : heard.firstKey() - 1;
-      for (Map.Entry<Long, List<String>> one : heard.entrySet()) {
+    callbacks.forEach((node, received) -> {
+      long before = received.isEmpty() ? 0 : received.firstKey() - 1;
+      for (Map.Entry<Long, List<String>> one : received.entrySet()) {
         if (one.getKey() != before + 1) {
-          complaints.add("%s has not heard of generation %d".formatted(node, before + 1));
+          violations.add("%s has not heard of generation %d".formatted(node, before + 1));
         }
         before = one.getKey();
         List<String> other = agreed.putIfAbsent(one.getKey(), one.getValue());
-        boolean halfHeard = over.contains(node) && one.getKey().equals(heard.lastKey());
-        if (other != null && !other.equals(one.getValue()) && !halfHeard) {
-          complaints.add(
+        boolean partlyReceived =
+            terminated.contains(node) && one.getKey().equals(received.lastKey());
+        if (other != null && !other.equals(one.getValue()) && !partlyReceived) {
+          violations.add(
               "generation %d is %s on %s, %s elsewhere"
                   .formatted(one.getKey(), one.getValue(), node, other));
         }

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Splitter;
+import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
-import io.mirrorctl.dlm.lock.History.What;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
@@ -17,14 +17,14 @@ final class HistoryLines {
 
   static String line(Event event) {
     String what =
-        switch (event.what()) {
-          case What.Asked(String resource, Set<LockMode> modes, long written) ->
+        switch (event.detail()) {
+          case Detail.Requested(String resource, Set<LockMode> modes, long written) ->
               join(
                   "asked",
                   resource,
                   modes.stream().map(LockMode::name).collect(Collectors.joining(" ")),
                   written);
-          case What.Granted g ->
+          case Detail.Granted g ->
               join(
                   "granted",
                   g.resource(),
@@ -34,12 +34,12 @@ final class HistoryLines {
                   g.generation(),
                   g.version(),
                   g.wrote());
-          case What.Settled(String resource) -> join("settled", resource);
-          case What.Released(String resource) -> join("released", resource);
-          case What.Blocking(String resource) -> join("blocking", resource);
-          case What.Callback(String text, long generation) -> join("callback", text, generation);
-          case What.Lease(long until) -> join("lease", until);
-          case What.Over _ -> "over";
+          case Detail.Settled(String resource) -> join("settled", resource);
+          case Detail.Released(String resource) -> join("released", resource);
+          case Detail.Blocking(String resource) -> join("blocking", resource);
+          case Detail.Callback(String text, long generation) -> join("callback", text, generation);
+          case Detail.Lease(long until) -> join("lease", until);
+          case Detail.Terminated _ -> "over";
         };
     return join(event.time(), event.node(), what);
   }
@@ -54,11 +54,11 @@ final class HistoryLines {
 
   static Event event(String line) {
     List<String> f = FIELDS.splitToList(line);
-    What what =
+    Detail what =
         switch (f.get(2)) {
-          case "asked" -> new What.Asked(f.get(3), modes(f.get(4)), Long.parseLong(f.get(5)));
+          case "asked" -> new Detail.Requested(f.get(3), modes(f.get(4)), Long.parseLong(f.get(5)));
           case "granted" ->
-              new What.Granted(
+              new Detail.Granted(
                   f.get(3),
                   LockMode.valueOf(f.get(4)),
                   Long.parseLong(f.get(5)),
@@ -66,12 +66,12 @@ final class HistoryLines {
                   Long.parseLong(f.get(7)),
                   Long.parseLong(f.get(8)),
                   Boolean.parseBoolean(f.get(9)));
-          case "settled" -> new What.Settled(f.get(3));
-          case "released" -> new What.Released(f.get(3));
-          case "blocking" -> new What.Blocking(f.get(3));
-          case "callback" -> new What.Callback(f.get(3), Long.parseLong(f.get(4)));
-          case "lease" -> new What.Lease(Long.parseLong(f.get(3)));
-          case "over" -> new What.Over();
+          case "settled" -> new Detail.Settled(f.get(3));
+          case "released" -> new Detail.Released(f.get(3));
+          case "blocking" -> new Detail.Blocking(f.get(3));
+          case "callback" -> new Detail.Callback(f.get(3), Long.parseLong(f.get(4)));
+          case "lease" -> new Detail.Lease(Long.parseLong(f.get(3)));
+          case "over" -> new Detail.Terminated();
           default -> throw new IllegalArgumentException(line);
         };
     return new Event(Long.parseLong(f.get(0)), f.get(1), what);

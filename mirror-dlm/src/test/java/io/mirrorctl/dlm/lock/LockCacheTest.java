@@ -33,7 +33,7 @@ class LockCacheTest {
   }
 
   /** Acquires and releases the lock until that needs no commit. */
-  private Lock kept(RigNode node, String resource) {
+  private Lock cachedLock(RigNode node, String resource) {
     Lock lock = node.lockspace.lock(resource);
     node.grant(lock, NL);
     for (int i = 0; i < 10; i++) {
@@ -61,10 +61,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aLockThatIsTakenAgainCostsNoCommitAndEveryGrantHasAHigherNumber() {
+  void reacquiringACachedLockCostsNoCommitAndGrantNumbersIncrease() {
     RigNode a = member();
     member();
-    Lock lock = kept(a, "r");
+    Lock lock = cachedLock(a, "r");
     List<Long> numbers = new ArrayList<>();
     for (int i = 0; i < 1000; i++) {
       numbers.add(a.grant(lock, EX).version());
@@ -74,10 +74,10 @@ class LockCacheTest {
   }
 
   @Test
-  void anotherNodeGetsAKeptLockWhenItAsksAndItsNumberIsHigher() {
+  void anotherNodeAcquiresACachedLockWithAHigherGrantNumber() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     long number = a.grant(ours, EX).version();
     a.grant(ours, NL);
     Lock theirs = b.lockspace.lock("r");
@@ -90,10 +90,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aKeptLockIsFreeForWhoDoesNotWaitAndOneInUseIsBusy() {
+  void aNoQueueRequestGetsACachedLockUnlessItIsInUse() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     Lock theirs = b.lockspace.lock("r");
     assertThat(b.grant(theirs, LockRequest.to(PR).orBusy()).mode()).isEqualTo(PR);
     b.grant(theirs, NL);
@@ -109,10 +109,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aLockThatIsNotTakenForAWhileIsGivenBack() {
+  void anIdleCachedLockIsReleased() {
     RigNode a = member();
     RigNode b = member();
-    kept(a, "r");
+    cachedLock(a, "r");
     assertThat(resource(b, "r").held()).extracting(LockTable.Held::mode).containsExactly(EX);
     rig.settle();
     assertThat(resource(b, "r").held()).extracting(LockTable.Held::mode).containsExactly(NL);
@@ -121,10 +121,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aValueIsWrittenAtOnceAndNotKeptBack() {
+  void aValueBlockIsWrittenThroughImmediately() {
     RigNode a = member();
     RigNode b = member();
-    Lock lock = kept(a, "r");
+    Lock lock = cachedLock(a, "r");
     a.grant(lock, EX);
     a.grant(lock, LockRequest.to(NL).writing(VALUE));
     assertThat(rig.await(b.lockspace.lock("r").read())).isEqualTo(new ValueBlock(VALUE, true));
@@ -139,22 +139,22 @@ class LockCacheTest {
   }
 
   @Test
-  void nothingIsTakenWithoutALease() {
+  void aCachedLockIsNotGrantedWithoutALease() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
-    rig.await(a.poison());
-    rig.gone(a);
+    Lock ours = cachedLock(a, "r");
+    rig.await(a.eject());
+    rig.declareDead(a);
     assertThat(ours.convert(EX)).isNotDone();
     assertThat(b.grant(b.lockspace.lock("r"), EX).mode()).isEqualTo(EX);
   }
 
   /** Delays the commits that release a cached lock until the test runs them. */
-  private static final class Slow extends ForwardingStore {
+  private static final class DelayingStore extends ForwardingStore {
     private final List<Runnable> held = new ArrayList<>();
     private boolean holding;
 
-    Slow(Store store) {
+    DelayingStore(Store store) {
       super(store);
     }
 
@@ -172,36 +172,36 @@ class LockCacheTest {
   }
 
   @Test
-  void aLockThatIsBeingGivenBackIsNotTakenThoughTheViewChanges() {
-    List<Slow> slow = new ArrayList<>();
+  void aLockBeingReleasedIsNotGrantedFromTheCacheAfterAViewChange() {
+    List<DelayingStore> stores = new ArrayList<>();
     rig.storeWrapper =
         store -> {
-          slow.add(new Slow(store));
-          return slow.getLast();
+          stores.add(new DelayingStore(store));
+          return stores.getLast();
         };
     RigNode a = member();
     RigNode b = member();
     RigNode c = member();
-    Lock ours = kept(a, "r");
-    slow.getFirst().holding = true;
+    Lock ours = cachedLock(a, "r");
+    stores.getFirst().holding = true;
     rig.settle();
-    assertThat(slow.getFirst().held).hasSize(1);
+    assertThat(stores.getFirst().held).hasSize(1);
     rig.await(c.lockspace.leave(Lockspace.Leaving.CLEAN));
     rig.simulation.run(Duration.ofMillis(100));
     var taken = ours.convert(EX);
     assertThat(taken).isNotDone();
-    slow.getFirst().holding = false;
-    a.node.loop().execute(slow.getFirst().held.getFirst());
+    stores.getFirst().holding = false;
+    a.node.loop().execute(stores.getFirst().held.getFirst());
     rig.await(taken);
     assertThat(b.convert(b.lockspace.lock("r"), LockRequest.to(PR).orBusy()))
         .isInstanceOf(LockOutcome.Busy.class);
   }
 
   @Test
-  void whoUsesALockAllTheTimeGivesItToWhoWaits() {
+  void aContinuouslyUsedLockIsHandedOverToAWaiter() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     var waiting = b.lockspace.lock("r").convert(EX);
     for (int i = 0; i < 1000 && !waiting.isDone(); i++) {
       rig.simulation.run(Duration.ofMillis(1));
@@ -215,9 +215,9 @@ class LockCacheTest {
   }
 
   @Test
-  void nothingIsKeptWhileANodeOfTheFirstReleaseIsThere() {
+  void noLockIsCachedWhileANodeOfTheFirstReleaseIsAMember() {
     RigNode a = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     RigNode old = rig.node();
     rig.await(
         old.store.commit(
@@ -238,10 +238,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aLockThatIsUnlockedIsForgotten() {
+  void unlockingRemovesALockFromTheCache() {
     RigNode a = member();
     RigNode b = member();
-    assertThat(rig.await(kept(a, "r").unlock())).isInstanceOf(LockOutcome.Released.class);
+    assertThat(rig.await(cachedLock(a, "r").unlock())).isInstanceOf(LockOutcome.Released.class);
     assertThat(b.grant(b.lockspace.lock("r"), LockRequest.to(EX).orBusy()).mode()).isEqualTo(EX);
     long before = rig.simulation.events();
     rig.simulation.run(Duration.ofMinutes(10));
@@ -249,10 +249,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aLeavingNodeReleasesItsKeptLocks() {
+  void aLeavingNodeReleasesItsCachedLocks() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     var leaving = a.lockspace.leave(Lockspace.Leaving.CLEAN);
     assertThat(rig.await(ours.convert(EX))).isInstanceOf(LockOutcome.Left.class);
     rig.await(leaving);
@@ -263,7 +263,7 @@ class LockCacheTest {
   void aLockIsNotTakenWhileItIsBeingUnlocked() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     a.grant(ours, EX);
     a.grant(ours, LockRequest.to(NL).writing(Bytes.utf8("\0".repeat(ValueBlock.BYTES))));
     List<CompletableFuture<LockOutcome>> taken = new ArrayList<>();
@@ -284,10 +284,10 @@ class LockCacheTest {
   }
 
   @Test
-  void aRequestThatIsRefusedAsTheLockIsInUseLeavesNoNote() {
+  void aRequestRejectedAsBusyDoesNotStoreItsNote() {
     RigNode a = member();
     RigNode b = member();
-    Lock ours = kept(a, "r");
+    Lock ours = cachedLock(a, "r");
     Lock theirs = b.lockspace.lock("r");
     b.grant(theirs, LockRequest.to(NL).noting(Bytes.utf8("before")));
     a.grant(ours, EX);
@@ -300,19 +300,19 @@ class LockCacheTest {
   }
 
   @Test
-  void eachLockOfARunHasItsTimeToBeGivenBack() {
-    List<Slow> slow = new ArrayList<>();
+  void eachCachedLockOfABatchHasItsOwnReleaseTimeout() {
+    List<DelayingStore> stores = new ArrayList<>();
     rig.storeWrapper =
         store -> {
-          slow.add(new Slow(store));
-          return slow.getLast();
+          stores.add(new DelayingStore(store));
+          return stores.getLast();
         };
     RigNode a = member();
     RigNode b = member();
-    kept(a, "r");
+    cachedLock(a, "r");
     rig.simulation.run(Duration.ofMillis(250)); // Numbers are not skipped more often than this.
-    kept(a, "s");
-    Slow holder = slow.getFirst();
+    cachedLock(a, "s");
+    DelayingStore holder = stores.getFirst();
     holder.holding = true;
     var run =
         b.lockspace.run(

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
-import io.mirrorctl.dlm.lock.History.What;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.dlm.member.JoinResult;
@@ -30,9 +30,9 @@ import java.util.concurrent.CompletionStage;
 public final class LockChild {
   static final String DONE = "done";
 
-  private static final Duration JOIN_TIME = Duration.ofMinutes(2);
-  private static final Duration LATE = Duration.ofSeconds(30);
-  private static final Duration LEASE_NOTE = Duration.ofMillis(50);
+  private static final Duration JOIN_TIMEOUT = Duration.ofMinutes(2);
+  private static final Duration DIAGNOSTICS_INTERVAL = Duration.ofSeconds(30);
+  private static final Duration LEASE_RECORD_INTERVAL = Duration.ofMillis(50);
   private static final LockspaceSettings SETTINGS =
       new LockspaceSettings(16, Map.of("test", "real nodes"));
 
@@ -46,24 +46,24 @@ public final class LockChild {
     String servers = arguments[0];
     long end = Long.parseLong(arguments[1]);
     SplittableRandom random = new SplittableRandom(Long.parseLong(arguments[2]));
-    List<NodeLife> lives = new ArrayList<>();
+    List<NodeRunner> runners = new ArrayList<>();
     for (int i = 3; i < arguments.length; i++) {
-      lives.add(new NodeLife(servers, Integer.parseInt(arguments[i]), end, random.split()));
+      runners.add(new NodeRunner(servers, Integer.parseInt(arguments[i]), end, random.split()));
     }
-    for (NodeLife life : lives) {
-      life.finished.join();
+    for (NodeRunner runner : runners) {
+      runner.finished.join();
     }
     System.out.println(DONE);
     System.out.flush();
     Thread.sleep(Duration.ofMinutes(10));
   }
 
-  private static void say(Event event) {
+  private static void print(Event event) {
     System.out.println(HistoryLines.line(event));
   }
 
   /** The successive incarnations of one node number. */
-  private static final class NodeLife {
+  private static final class NodeRunner {
     final CompletableFuture<Void> finished = new CompletableFuture<>();
     private final String servers;
     private final int number;
@@ -73,7 +73,7 @@ public final class LockChild {
 
     private Optional<Incarnation> current = Optional.empty();
 
-    NodeLife(String servers, int number, long end, SplittableRandom random) {
+    NodeRunner(String servers, int number, long end, SplittableRandom random) {
       this.servers = servers;
       this.number = number;
       this.end = end;
@@ -86,7 +86,9 @@ public final class LockChild {
                 Runtime.getRuntime().halt(3);
               });
       loop.execute(this::begin);
-      loop.after(Duration.ofNanos(end - System.nanoTime()).plus(LATE), this::complain);
+      loop.after(
+          Duration.ofNanos(end - System.nanoTime()).plus(DIAGNOSTICS_INTERVAL),
+          this::printDiagnostics);
     }
 
     private void begin() {
@@ -95,110 +97,110 @@ public final class LockChild {
     }
 
     /** Prints diagnostics that help to explain a slow run. */
-    private void complain() {
+    private void printDiagnostics() {
       if (!finished.isDone()) {
-        current.ifPresent(Incarnation::complain);
-        loop.after(LATE, this::complain);
+        current.ifPresent(Incarnation::printDiagnostics);
+        loop.after(DIAGNOSTICS_INTERVAL, this::printDiagnostics);
       }
     }
   }
 
   /** One membership and its worker. */
-  private static final class Incarnation implements LockWorker.Home, MembershipListener {
-    private final NodeLife life;
+  private static final class Incarnation implements LockWorker.Host, MembershipListener {
+    private final NodeRunner runner;
     private final Membership membership;
     private LockWorker worker;
     private long incarnation;
-    private boolean resting;
-    private boolean over;
+    private boolean draining;
+    private boolean ended;
 
-    Incarnation(NodeLife life) {
-      this.life = life;
+    Incarnation(NodeRunner runner) {
+      this.runner = runner;
       MemberPorts ports =
           MemberPorts.of(
-              life.loop,
+              runner.loop,
               Env.system(),
               timeout ->
                   ZooKeeperStore.connect(
-                          ZooKeeperOptions.of(life.servers, "/real").withSessionTimeout(timeout),
-                          life.loop)
+                          ZooKeeperOptions.of(runner.servers, "/real").withSessionTimeout(timeout),
+                          runner.loop)
                       .thenApply(store -> store),
               this);
       membership =
-          Membership.of(MemberSettings.of(life.number).with(new Heartbeat(200, 2, 10)), ports);
+          Membership.of(MemberSettings.of(runner.number).with(new Heartbeat(200, 2, 10)), ports);
     }
 
     void join() {
       var _ =
           membership
-              .join(JOIN_TIME)
+              .join(JOIN_TIMEOUT)
               .thenAccept(result -> {
                 if (result instanceof JoinResult.Joined) {
                   incarnation = membership.standing().incarnation();
-                  worker = new LockWorker(this, this::record, life.random.split());
-                  noteLease();
+                  worker = new LockWorker(this, this::record, runner.random.split());
+                  recordLease();
                   worker.join();
                   watch();
                 } else {
-                  again();
+                  rejoin();
                 }
               });
     }
 
-    void complain() {
+    void printDiagnostics() {
       System.out.printf(
           "late: %s, over %s, worker %s, lease %s%n",
-          name(), over, worker, membership.lease().remaining());
+          name(), ended, worker, membership.lease().remaining());
       var _ = membership.diagnostics().thenAccept(System.out::println);
     }
 
-    private void again() {
-      if (!over) {
-        over = true;
-        life.loop.after(Duration.ofMillis(200), life::begin);
+    private void rejoin() {
+      if (!ended) {
+        ended = true;
+        runner.loop.after(Duration.ofMillis(200), runner::begin);
       }
     }
 
-    private void record(What what) {
+    private void record(Detail what) {
       long now = System.nanoTime();
-      if (!over || what instanceof What.Over) {
-        say(new Event(now, name(), what));
+      if (!ended || what instanceof Detail.Terminated) {
+        print(new Event(now, name(), what));
       }
     }
 
     /** Records how long this node's locks remain valid. */
-    private void noteLease() {
-      if (!over) {
-        record(new What.Lease(System.nanoTime() + membership.lease().remaining().toNanos()));
-        life.loop.after(LEASE_NOTE, this::noteLease);
+    private void recordLease() {
+      if (!ended) {
+        record(new Detail.Lease(System.nanoTime() + membership.lease().remaining().toNanos()));
+        runner.loop.after(LEASE_RECORD_INTERVAL, this::recordLease);
       }
     }
 
     /** Detects the end of the random phase and the completion of all work. */
     private void watch() {
-      if (over) {
+      if (ended) {
         return;
       }
       if (worker.isHalted()) {
         membership.close();
-        again();
+        rejoin();
         return;
       }
-      boolean late = System.nanoTime() > life.end;
-      if (late && !resting) {
-        resting = true;
+      boolean late = System.nanoTime() > runner.end;
+      if (late && !draining) {
+        draining = true;
         worker.stopWorking();
-      } else if (late && worker.isQuiet() && !worker.isServing()) {
-        worker.takeEverythingOnce();
+      } else if (late && worker.isIdle() && !worker.isServing()) {
+        worker.acquireEachLockOnce();
       } else if (late && worker.isServed()) {
-        life.finished.complete(null);
+        runner.finished.complete(null);
       }
-      life.loop.after(Duration.ofMillis(100), this::watch);
+      runner.loop.after(Duration.ofMillis(100), this::watch);
     }
 
     @Override
     public String name() {
-      return "node " + life.number + " " + incarnation;
+      return "node " + runner.number + " " + incarnation;
     }
 
     @Override
@@ -208,13 +210,13 @@ public final class LockChild {
 
     @Override
     public Loop loop() {
-      return life.loop;
+      return runner.loop;
     }
 
     @Override
     public CompletableFuture<JoinOutcome> join(LockspaceListener listener) {
       return Lockspace.join(
-          new Lockspace.Node(membership.store(), life.loop, Env.system(), membership.standing()),
+          new Lockspace.Node(membership.store(), runner.loop, Env.system(), membership.standing()),
           "space",
           SETTINGS,
           listener);
@@ -228,7 +230,7 @@ public final class LockChild {
 
     @Override
     public void left() {
-      var _ = membership.leave().thenRun(this::again);
+      var _ = membership.leave().thenRun(this::rejoin);
     }
 
     @Override
@@ -241,7 +243,7 @@ public final class LockChild {
       if (worker != null) {
         worker.halted(text);
       }
-      again();
+      rejoin();
       return CompletableFuture.completedFuture(null);
     }
   }

@@ -25,7 +25,7 @@ final class LockChurnSimulation {
   private static final int MEMBERS = 4;
 
   /** The number of work items for which several nodes compete at the same time. */
-  private static final int NAMES_AT_ONCE = 3;
+  private static final int CONTENDED_NAMES = 3;
 
   private static final LockspaceSettings SETTINGS = new LockspaceSettings(8, Map.of());
 
@@ -34,14 +34,14 @@ final class LockChurnSimulation {
   private final List<Worker> workers = new ArrayList<>();
   private final Map<String, Worker> owners = new HashMap<>();
   private final Map<String, Long> numbers = new HashMap<>();
-  private final List<String> complaints = new ArrayList<>();
+  private final List<String> violations = new ArrayList<>();
   private int names;
   private int granted;
-  private boolean over;
+  private boolean stopping;
 
-  LockChurnSimulation(long seed, UnaryOperator<Store> between) {
+  LockChurnSimulation(long seed, UnaryOperator<Store> storeWrapper) {
     rig = new LockRig(seed);
-    rig.storeWrapper = between;
+    rig.storeWrapper = storeWrapper;
     rig.session = Duration.ofSeconds(3);
     random = rig.simulation.random();
   }
@@ -51,23 +51,23 @@ final class LockChurnSimulation {
     for (int i = 0; i < MEMBERS; i++) {
       workers.add(new Worker());
     }
-    for (int change = 0; change < changes && complaints.isEmpty(); change++) {
+    for (int change = 0; change < changes && violations.isEmpty(); change++) {
       rig.simulation.run(Duration.ofMillis(random.nextInt(4_000)));
-      names += NAMES_AT_ONCE;
-      bury();
-      disturb(workers.get(random.nextInt(workers.size())));
+      names += CONTENDED_NAMES;
+      replaceExpiredNodes();
+      injectFault(workers.get(random.nextInt(workers.size())));
     }
     rig.simulation.run(rig.session);
-    bury();
-    over = true;
+    replaceExpiredNodes();
+    stopping = true;
     if (!rig.simulation.runUntil(() -> workers.stream().allMatch(Worker::isIdle), LONG)) {
-      complaints.add("I9: not served: " + workers.stream().filter(w -> !w.isIdle()).toList());
+      violations.add("I9: not served: " + workers.stream().filter(w -> !w.isIdle()).toList());
     }
-    return complaints;
+    return violations;
   }
 
   /** Declares dead the nodes that were paused long enough to lose their sessions. */
-  private void bury() {
+  private void replaceExpiredNodes() {
     for (Worker worker : List.copyOf(workers)) {
       if (!rig.servers.isAlive(worker.node.store.sessionId())) {
         replace(worker);
@@ -77,11 +77,11 @@ final class LockChurnSimulation {
 
   private void replace(Worker worker) {
     worker.end();
-    rig.gone(worker.node);
+    rig.declareDead(worker.node);
     workers.set(workers.indexOf(worker), new Worker());
   }
 
-  private void disturb(Worker worker) {
+  private void injectFault(Worker worker) {
     SimulatedNode node = worker.node.node;
     switch (random.nextInt(8)) {
       case 0, 1 -> {
@@ -148,20 +148,20 @@ final class LockChurnSimulation {
     }
 
     private void next() {
-      if (over) {
+      if (stopping) {
         return;
       }
-      String name = "order-" + (names + random.nextInt(NAMES_AT_ONCE));
+      String name = "order-" + (names + random.nextInt(CONTENDED_NAMES));
       Lock lock = node.lockspace.lock(name);
       wanted.put(name, lock);
-      ask(name, lock);
+      request(name, lock);
     }
 
     /**
      * Requests a lock. A worker that does not wait retries, and the lock may have become obsolete
      * in between.
      */
-    private void ask(String name, Lock lock) {
+    private void request(String name, Lock lock) {
       LockRequest request = LockRequest.to(LockMode.EX);
       boolean waits = random.nextBoolean();
       var _ =
@@ -172,9 +172,9 @@ final class LockChurnSimulation {
                 }
                 switch (outcome) {
                   case LockOutcome.Granted(Grant grant) -> granted(name, lock, grant);
-                  case LockOutcome.Busy _ -> later(() -> ask(name, lock));
+                  case LockOutcome.Busy _ -> later(() -> request(name, lock));
                   case LockOutcome.Halted _ -> end();
-                  default -> complaints.add("%s: %s is %s".formatted(node, name, outcome));
+                  default -> violations.add("%s: %s is %s".formatted(node, name, outcome));
                 }
               });
     }
@@ -183,23 +183,23 @@ final class LockChurnSimulation {
       granted++;
       Worker other = owners.put(name, this);
       if (other != null) {
-        complaints.add("I8: %s has %s, and %s too".formatted(other, name, this));
+        violations.add("I8: %s has %s, and %s too".formatted(other, name, this));
       }
       Long before = numbers.put(name, grant.version());
       if (before != null && before >= grant.version()) {
-        complaints.add(
+        violations.add(
             "%s: a grant has number %d after %d".formatted(name, grant.version(), before));
       }
       if (grant.value().valid() && !grant.value().content().equals(ValueBlock.ZERO.content())) {
-        complaints.add("I7: %s has a value that was taken back".formatted(name));
+        violations.add("I7: %s has a value that was taken back".formatted(name));
       }
-      later(() -> giveUp(name, lock));
+      later(() -> release(name, lock));
     }
 
-    private void giveUp(String name, Lock lock) {
+    private void release(String name, Lock lock) {
       owners.remove(name, this); // This precedes the request, because the response may be delayed.
       if (random.nextInt(4) == 0) {
-        var _ = lock.convert(LockMode.NL).thenAccept(_ -> takeAgain(name, lock));
+        var _ = lock.convert(LockMode.NL).thenAccept(_ -> reacquire(name, lock));
         return;
       }
       Optional<Bytes> zero =
@@ -214,9 +214,9 @@ final class LockChurnSimulation {
           });
     }
 
-    private void takeAgain(String name, Lock lock) {
+    private void reacquire(String name, Lock lock) {
       if (!ended) {
-        ask(name, lock);
+        request(name, lock);
       }
     }
 

@@ -16,14 +16,14 @@ import org.junit.jupiter.params.provider.EnumSource;
 class LockChurnSimulationTest {
   @Test
   void thousandsOfNodesAndLocksLeaveNothingBehind() {
-    var life = new LockChurnSimulation(1, UnaryOperator.identity());
-    assertThat(life.run(2_000)).isEmpty();
-    assertThat(life.granted()).isGreaterThan(5_000);
-    assertThat(life.records()).isLessThan(300);
+    var simulation = new LockChurnSimulation(1, UnaryOperator.identity());
+    assertThat(simulation.run(2_000)).isEmpty();
+    assertThat(simulation.granted()).isGreaterThan(5_000);
+    assertThat(simulation.records()).isLessThan(300);
   }
 
   @Test
-  void noPromiseIsBrokenByRemovals() {
+  void removalsViolateNoInvariant() {
     Seeds.of(300)
         .parallel()
         .forEach(seed ->
@@ -34,18 +34,18 @@ class LockChurnSimulationTest {
 
   @ParameterizedTest
   @EnumSource
-  void aBugThatIsPlantedInRemovalsIsFound(FaultyCleanupStore.Bug bug) {
+  void aPlantedRemovalBugIsDetected(FaultyCleanupStore.Bug bug) {
     assertThat(
             LongStream.range(0, 300)
-                .filter(seed -> isWrong(seed, s -> new FaultyCleanupStore(s, bug)))
+                .filter(seed -> findsViolation(seed, s -> new FaultyCleanupStore(s, bug)))
                 .findFirst())
         .as("a seed that finds %s", bug)
         .isPresent();
   }
 
-  private static boolean isWrong(long seed, UnaryOperator<Store> between) {
+  private static boolean findsViolation(long seed, UnaryOperator<Store> storeWrapper) {
     try {
-      return !new LockChurnSimulation(seed, between).run(40).isEmpty();
+      return !new LockChurnSimulation(seed, storeWrapper).run(40).isEmpty();
     } catch (AssertionError _) {
       return true;
     }

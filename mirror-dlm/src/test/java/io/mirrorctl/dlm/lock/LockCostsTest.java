@@ -72,7 +72,7 @@ class LockCostsTest {
   }
 
   @Test
-  void whoWaitedAndWhoWasWaitedForReleasesByOneCommitTheNextTime() {
+  void aLockKnownToBeContendedIsReleasedInOneCommit() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock ours = a.lockspace.lock("r");
@@ -106,7 +106,7 @@ class LockCostsTest {
   }
 
   @Test
-  void whoIsWaitedForNoMoreForgetsIt() {
+  void aLockThatIsNoLongerContendedReturnsToTheUncontendedCost() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock ours = a.lockspace.lock("r");
@@ -125,7 +125,7 @@ class LockCostsTest {
   }
 
   @Test
-  void aRunIsOneCommitAsFarAsItCanBeGranted() {
+  void theGrantableStepsOfABatchCostOneCommit() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     List<Lock> ours = new ArrayList<>();
@@ -176,7 +176,7 @@ class LockCostsTest {
   }
 
   @Test
-  void aLongRunIsSeveralCommits() {
+  void aLongBatchIsSplitIntoSeveralCommits() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock theirs = b.lockspace.lock("r70");

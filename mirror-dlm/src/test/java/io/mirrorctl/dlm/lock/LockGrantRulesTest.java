@@ -25,11 +25,11 @@ class LockGrantRulesTest {
   private LockRecord record = LockRecord.NEW;
   private long requests;
 
-  private Outcome ask(LockOwner owner, LockMode mode) {
-    return ask(owner, LockRequest.to(mode));
+  private Outcome request(LockOwner owner, LockMode mode) {
+    return request(owner, LockRequest.to(mode));
   }
 
-  private Outcome ask(LockOwner owner, LockRequest request) {
+  private Outcome request(LockOwner owner, LockRequest request) {
     return apply(owner, new LockRecordOperation.Acquire(request));
   }
 
@@ -40,14 +40,14 @@ class LockGrantRulesTest {
   }
 
   private Optional<LockMode> held(LockOwner owner) {
-    return record.of(owner).flatMap(entry -> entry.state().heldMode());
+    return record.entryOf(owner).flatMap(entry -> entry.state().heldMode());
   }
 
   @Test
   void theReleaserGrantsTheNextWaiter() {
-    ask(A, EX);
-    assertThat(ask(B, PR)).isEqualTo(Outcome.QUEUED);
-    ask(A, NL);
+    request(A, EX);
+    assertThat(request(B, PR)).isEqualTo(Outcome.QUEUED);
+    request(A, NL);
     assertThat(held(B)).contains(PR);
   }
 
@@ -56,94 +56,94 @@ class LockGrantRulesTest {
    * starve a writer.
    */
   @Test
-  void whoAsksBehindOthersDoesNotPassAConversionThatWaits() {
-    ask(A, PR);
-    ask(B, PR);
-    ask(C, PR);
+  void aRequestQueuedBehindOthersDoesNotOvertakeAWaitingConversion() {
+    request(A, PR);
+    request(B, PR);
+    request(C, PR);
     LockRequest again = LockRequest.to(PR).behindOthers();
-    assertThat(ask(A, again)).isEqualTo(Outcome.GRANTED);
-    assertThat(ask(A, EX)).isEqualTo(Outcome.QUEUED);
-    ask(B, NL);
-    assertThat(ask(B, again.orBusy())).isEqualTo(Outcome.BUSY);
-    assertThat(ask(B, again)).isEqualTo(Outcome.QUEUED);
-    ask(C, NL);
+    assertThat(request(A, again)).isEqualTo(Outcome.GRANTED);
+    assertThat(request(A, EX)).isEqualTo(Outcome.QUEUED);
+    request(B, NL);
+    assertThat(request(B, again.orBusy())).isEqualTo(Outcome.BUSY);
+    assertThat(request(B, again)).isEqualTo(Outcome.QUEUED);
+    request(C, NL);
     assertThat(held(A)).contains(EX);
-    assertThat(ask(C, again)).isEqualTo(Outcome.QUEUED);
-    ask(A, PR);
+    assertThat(request(C, again)).isEqualTo(Outcome.QUEUED);
+    request(A, PR);
     assertThat(held(B)).contains(PR);
     assertThat(held(C)).contains(PR);
   }
 
   @Test
   void aNewRequestForNullNeverWaits() {
-    ask(A, EX);
-    ask(B, PR);
-    assertThat(ask(C, NL)).isEqualTo(Outcome.GRANTED);
+    request(A, EX);
+    request(B, PR);
+    assertThat(request(C, NL)).isEqualTo(Outcome.GRANTED);
   }
 
   @Test
   void aNewRequestDoesNotOvertakeOneThatWaits() {
-    ask(A, CR);
-    ask(B, EX);
-    assertThat(ask(C, CR)).isEqualTo(Outcome.QUEUED);
+    request(A, CR);
+    request(B, EX);
+    assertThat(request(C, CR)).isEqualTo(Outcome.QUEUED);
   }
 
   @Test
   void aConversionOvertakesNewRequestsThatWait() {
-    ask(C, NL);
-    ask(A, CR);
-    ask(B, EX);
-    assertThat(ask(C, PR)).isEqualTo(Outcome.GRANTED);
+    request(C, NL);
+    request(A, CR);
+    request(B, EX);
+    assertThat(request(C, PR)).isEqualTo(Outcome.GRANTED);
   }
 
   @Test
-  void aConversionThatWaitsKeepsWhatItHolds() {
-    ask(A, CR);
-    ask(B, CR);
-    assertThat(ask(A, EX)).isEqualTo(Outcome.QUEUED);
+  void aWaitingConversionKeepsItsGrantedMode() {
+    request(A, CR);
+    request(B, CR);
+    assertThat(request(A, EX)).isEqualTo(Outcome.QUEUED);
     assertThat(held(A)).contains(CR);
-    assertThat(ask(C, LockRequest.to(EX).orBusy())).isEqualTo(Outcome.BUSY);
-    ask(B, NL);
+    assertThat(request(C, LockRequest.to(EX).orBusy())).isEqualTo(Outcome.BUSY);
+    request(B, NL);
     assertThat(held(A)).contains(EX);
   }
 
   @Test
-  void ofTwoReadersThatWantToWriteTheSecondIsRefused() {
-    ask(A, CR);
-    ask(B, CR);
-    ask(A, EX);
+  void theSecondOfTwoUpgradingReadersIsRefused() {
+    request(A, CR);
+    request(B, CR);
+    request(A, EX);
     LockRecord before = record;
-    assertThat(ask(B, EX)).isEqualTo(Outcome.DEADLOCK);
+    assertThat(request(B, EX)).isEqualTo(Outcome.DEADLOCK);
     assertThat(record).isSameAs(before);
-    assertThat(ask(B, LockRequest.to(EX).orBusy())).isEqualTo(Outcome.BUSY);
+    assertThat(request(B, LockRequest.to(EX).orBusy())).isEqualTo(Outcome.BUSY);
   }
 
   @Test
-  void aConversionBehindOneThatItHoldsUpIsRefusedThoughTheOtherDoesNotHoldItUp() {
-    ask(A, CR);
-    ask(B, CR);
-    ask(C, PR);
-    ask(A, EX);
-    assertThat(ask(B, CW)).isEqualTo(Outcome.DEADLOCK);
+  void aConversionQueuedBehindOneThatItBlocksIsADeadlock() {
+    request(A, CR);
+    request(B, CR);
+    request(C, PR);
+    request(A, EX);
+    assertThat(request(B, CW)).isEqualTo(Outcome.DEADLOCK);
   }
 
   @Test
-  void aDownConversionWritesTheValueAndServesTheQueueAtOnce() {
-    ask(A, EX);
-    ask(B, NL);
-    ask(B, CW);
-    assertThat(ask(A, LockRequest.to(CW).writing(ONES))).isEqualTo(Outcome.GRANTED);
+  void aDownConversionWritesTheValueAndGrantsWaitersImmediately() {
+    request(A, EX);
+    request(B, NL);
+    request(B, CW);
+    assertThat(request(A, LockRequest.to(CW).writing(ONES))).isEqualTo(Outcome.GRANTED);
     assertThat(record.value()).isEqualTo(new ValueBlock(ONES, true));
     assertThat(held(B)).contains(CW);
   }
 
   @Test
-  void fromProtectedWriteToItselfWritesToExclusiveReads() {
-    assertThat(LockGrantRules.writes(PW, PW)).isTrue();
-    assertThat(LockGrantRules.writes(PW, EX)).isFalse();
+  void convertingFromPwToPwWritesTheValueButFromPwToExDoesNot() {
+    assertThat(LockGrantRules.writesValueBlock(PW, PW)).isTrue();
+    assertThat(LockGrantRules.writesValueBlock(PW, EX)).isFalse();
     for (LockMode from : LockMode.values()) {
       for (LockMode to : LockMode.values()) {
-        assertThat(LockGrantRules.writes(from, to))
+        assertThat(LockGrantRules.writesValueBlock(from, to))
             .as("%s to %s", from, to)
             .isEqualTo(ReferenceDlm.stores(from, to));
       }
@@ -151,50 +151,50 @@ class LockGrantRulesTest {
   }
 
   @Test
-  void theDeathOfAWriterTakesTheValuesValidityUntilTheNextWrite() {
-    ask(A, PW);
-    ask(A, LockRequest.to(PW).writing(ONES));
-    ask(B, PR);
+  void theDeathOfAWriterInvalidatesTheValueUntilTheNextWrite() {
+    request(A, PW);
+    request(A, LockRequest.to(PW).writing(ONES));
+    request(B, PR);
     record = LockGrantRules.purge(record, A::equals, 0);
     assertThat(record.value()).isEqualTo(new ValueBlock(ONES, false));
     assertThat(held(B)).contains(PR);
-    ask(B, EX);
-    ask(B, LockRequest.to(NL).writing(filled(2)));
+    request(B, EX);
+    request(B, LockRequest.to(NL).writing(filled(2)));
     assertThat(record.value()).isEqualTo(new ValueBlock(filled(2), true));
   }
 
   @Test
   void theDeathOfAReaderLeavesTheValueValid() {
-    ask(A, PR);
+    request(A, PR);
     record = LockGrantRules.purge(record, A::equals, 0);
     assertThat(record.value().valid()).isTrue();
     assertThat(record.entries()).isEmpty();
   }
 
   @Test
-  void aWriterThatDiesWhileItConvertsWasAWriter() {
-    ask(B, CR);
-    ask(A, PW);
-    ask(A, EX);
+  void aWriterThatDiesDuringAConversionStillCountsAsAWriter() {
+    request(B, CR);
+    request(A, PW);
+    request(A, EX);
     record = LockGrantRules.purge(record, A::equals, 0);
     assertThat(record.value().valid()).isFalse();
   }
 
   @Test
   void aCancelledConversionKeepsTheNoteThatCameWithIt() {
-    ask(A, EX);
-    ask(B, NL);
-    assertThat(ask(B, LockRequest.to(PR).noting(NOTE))).isEqualTo(Outcome.QUEUED);
+    request(A, EX);
+    request(B, NL);
+    assertThat(request(B, LockRequest.to(PR).noting(NOTE))).isEqualTo(Outcome.QUEUED);
     assertThat(apply(B, new LockRecordOperation.Cancel())).isEqualTo(Outcome.CANCELLED);
     assertThat(held(B)).contains(NL);
-    assertThat(record.of(B).orElseThrow().note()).isEqualTo(NOTE);
+    assertThat(record.entryOf(B).orElseThrow().note()).isEqualTo(NOTE);
   }
 
   @Test
-  void cancelLetsThroughWhatStoodBehind() {
-    ask(A, PR);
-    ask(B, EX);
-    ask(C, PR);
+  void cancellingUnblocksLaterRequests() {
+    request(A, PR);
+    request(B, EX);
+    request(C, PR);
     assertThat(apply(B, new LockRecordOperation.Cancel())).isEqualTo(Outcome.CANCELLED);
     assertThat(held(C)).contains(PR);
     assertThat(apply(C, new LockRecordOperation.Cancel())).isEqualTo(Outcome.NOT_QUEUED);
@@ -202,21 +202,21 @@ class LockGrantRulesTest {
 
   @Test
   void aSecondRequestWhileOneIsInProgressIsABug() {
-    ask(A, EX);
-    ask(B, PR);
-    assertThatThrownBy(() -> ask(B, EX)).isInstanceOf(AssertionError.class);
+    request(A, EX);
+    request(B, PR);
+    assertThatThrownBy(() -> request(B, EX)).isInstanceOf(AssertionError.class);
   }
 
   @Test
-  void theOneInTheWayIsToldTheHighestModeThatWaits() {
-    ask(A, CR);
-    ask(B, CR);
-    ask(C, NL);
-    ask(C, EX);
-    assertThat(LockConflicts.strongestBlockedBy(A, record).map(LockConflicts.Wanted::mode))
+  void aBlockingHolderIsNotifiedOfTheStrongestWaitingMode() {
+    request(A, CR);
+    request(B, CR);
+    request(C, NL);
+    request(C, EX);
+    assertThat(LockConflicts.strongestBlockedBy(A, record).map(LockConflicts.WaitingRequest::mode))
         .contains(EX);
     assertThat(LockConflicts.strongestBlockedBy(C, record)).isEmpty();
-    LockRecord.Entry waiting = record.of(C).orElseThrow();
-    assertThat(LockConflicts.of(waiting, record)).containsExactlyInAnyOrder(A, B);
+    LockRecord.Entry waiting = record.entryOf(C).orElseThrow();
+    assertThat(LockConflicts.blockersOf(waiting, record)).containsExactlyInAnyOrder(A, B);
   }
 }

@@ -12,7 +12,7 @@ class LockModeTest {
   };
 
   @Test
-  void compatibilityIsTheMatrixOfTheDlm() {
+  void compatibilityMatchesTheDlmMatrix() {
     LockMode[] modes = LockMode.values();
     for (int held = 0; held < modes.length; held++) {
       for (int asked = 0; asked < modes.length; asked++) {
@@ -24,9 +24,9 @@ class LockModeTest {
   }
 
   @Test
-  void whatTwoModesHaveInCommonIsTheWeakerOneButForThoseThatExcludeEachOther() {
-    assertThat(LockMode.EX.common(LockMode.PR)).isEqualTo(LockMode.PR);
-    assertThat(LockMode.NL.common(LockMode.EX)).isEqualTo(LockMode.NL);
-    assertThat(LockMode.CW.common(LockMode.PR)).isEqualTo(LockMode.CR);
+  void theCommonModeIsTheWeakerOneExceptForCwAndPr() {
+    assertThat(LockMode.EX.strongestCommonMode(LockMode.PR)).isEqualTo(LockMode.PR);
+    assertThat(LockMode.NL.strongestCommonMode(LockMode.EX)).isEqualTo(LockMode.NL);
+    assertThat(LockMode.CW.strongestCommonMode(LockMode.PR)).isEqualTo(LockMode.CR);
   }
 }

@@ -52,7 +52,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void whatNobodyHasALockOnIsRemovedUnlessItHasAValue() {
+  void anUnusedRecordIsRemovedUnlessItHasAValue() {
     RigNode a = member();
     RigNode b = member();
     for (int i = 0; i < 1_000; i++) {
@@ -84,7 +84,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void aReleaseCostsNoMoreThanBeforeAndAThousandAFewCommits() {
+  void cleaningUpAThousandRecordsAddsOnlyAFewCommits() {
     RigNode a = member();
     rig.settle();
     StoreCounts before = a.store.counts();
@@ -96,7 +96,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void whoLeavesRemovesWhatItWasTheLastToUse() {
+  void aLeavingNodeRemovesTheRecordsOfWhichItWasTheLastUser() {
     RigNode a = member();
     RigNode b = member();
     rig.await(held(a, "order-1", EX).unlock());
@@ -106,7 +106,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void whatOthersLeftIsRemovedByWhoHasTheFirstSlot() {
+  void theNodeInTheFirstSlotRemovesLeftoverRecords() {
     RigNode old = rig.member(); // This node removes nothing, like nodes of the first release.
     for (int i = 0; i < 600; i++) {
       rig.await(held(old, "order-" + i, EX).unlock());
@@ -118,7 +118,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void nothingIsRemovedWhileAMemberIsThereThatDoesNotKnowOfIt() {
+  void nothingIsRemovedWhileAMemberDoesNotSupportCleanup() {
     RigNode old = rig.member();
     rig.await(
         old.store.commit(
@@ -131,7 +131,7 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void whoRemembersARecordThatWasMadeAnewDoesNotWriteOverIt() {
+  void aNodeWithAStaleCacheDoesNotOverwriteARecreatedRecord() {
     RigNode a = member();
     RigNode b = member();
     RigNode c = member();
@@ -152,12 +152,12 @@ class LockRecordCleanerTest {
   }
 
   /** Loses its connection after it first reads a record, until it is notified of the reconnect. */
-  private static final class Cut extends ForwardingStore {
+  private static final class DisconnectingStore extends ForwardingStore {
     private final List<Consumer<SessionEvent>> listeners = new ArrayList<>();
     private final String last;
     private boolean read;
 
-    Cut(Store store, String last) {
+    DisconnectingStore(Store store, String last) {
       super(store);
       this.last = last;
     }
@@ -167,7 +167,7 @@ class LockRecordCleanerTest {
       listeners.add(listener);
     }
 
-    void tell(SessionEvent event) {
+    void fire(SessionEvent event) {
       listeners.forEach(listener -> listener.accept(event));
     }
 
@@ -177,7 +177,7 @@ class LockRecordCleanerTest {
           .thenApply(entry -> {
             if (path.endsWith(last) && !read) {
               read = true;
-              tell(SessionEvent.SUSPENDED);
+              fire(SessionEvent.SUSPENDED);
             }
             return entry;
           });
@@ -185,14 +185,14 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void whoTakesOverASlotDoesNotWriteOverARecordThatWasMadeAnewMeanwhile() {
+  void aTakeoverDoesNotOverwriteARecreatedRecord() {
     RigNode a = member();
     RigNode b = member();
     RigNode dead = member();
-    List<Cut> cut = new ArrayList<>();
+    List<DisconnectingStore> cut = new ArrayList<>();
     rig.storeWrapper =
         store -> {
-          cut.add(new Cut(store, "/order"));
+          cut.add(new DisconnectingStore(store, "/order"));
           return cut.getFirst();
         };
     RigNode taking = member();
@@ -206,7 +206,7 @@ class LockRecordCleanerTest {
     // The new record has the version that was read from the old record.
     Lock lock = held(b, "order", NL);
     b.grant(lock, EX);
-    taking.node.loop().execute(() -> cut.getFirst().tell(SessionEvent.RECONNECTED));
+    taking.node.loop().execute(() -> cut.getFirst().fire(SessionEvent.RECONNECTED));
     rig.await(taken);
     assertThat(a.convert(a.lockspace.lock("order"), LockRequest.to(EX).orBusy()))
         .isInstanceOf(LockOutcome.Busy.class);
@@ -228,16 +228,18 @@ class LockRecordCleanerTest {
   /**
    * A store whose records appear to have been changed a billion times, until they are re-created.
    */
-  private static final class Aged extends ForwardingStore {
-    private final Set<String> young;
+  private static final class AgedStore extends ForwardingStore {
+    private final Set<String> recreated;
 
-    Aged(Store store, Set<String> young) {
+    AgedStore(Store store, Set<String> recreated) {
       super(store);
-      this.young = young;
+      this.recreated = recreated;
     }
 
     private int age(String path) {
-      return path.contains("/locks/") && !young.contains(path) ? LockRecordCleaner.MAX_CHANGES : 0;
+      return path.contains("/locks/") && !recreated.contains(path)
+          ? LockRecordCleaner.MAX_CHANGES
+          : 0;
     }
 
     @Override
@@ -269,7 +271,7 @@ class LockRecordCleanerTest {
               ops.stream()
                   .filter(StoreOp.Delete.class::isInstance)
                   .map(StoreOp::path)
-                  .forEach(young::add);
+                  .forEach(recreated::add);
             }
             return result;
           });
@@ -283,9 +285,9 @@ class LockRecordCleanerTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aRecordWhoseVersionComesToItsEndIsMadeAnewWithItsHoldersAndWhoWaits(boolean removing) {
-    Set<String> young = new HashSet<>();
-    rig.storeWrapper = store -> new Aged(store, young);
+  void aRecordNearVersionOverflowIsRecreatedWithItsHoldersAndWaiters(boolean removing) {
+    Set<String> recreated = new HashSet<>();
+    rig.storeWrapper = store -> new AgedStore(store, recreated);
     RigNode a = removing ? member() : rig.member();
     RigNode b = removing ? member() : rig.member();
     Lock ours = held(a, "hot", NL);
@@ -296,7 +298,7 @@ class LockRecordCleanerTest {
     assertThat(number).isGreaterThan(LockRecordCleaner.MAX_CHANGES);
     var waiting = theirs.convert(EX);
     rig.simulation.run(Duration.ofMinutes(3));
-    assertThat(young).hasSize(1);
+    assertThat(recreated).hasSize(1);
     assertThat(rig.servers.peek("/lockspaces/space/locks/hot").orElseThrow().version())
         .isLessThan(3);
     assertThat(waiting).isNotDone();

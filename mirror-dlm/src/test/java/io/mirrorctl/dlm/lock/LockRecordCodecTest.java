@@ -54,7 +54,7 @@ class LockRecordCodecTest {
   }
 
   @Test
-  void theVectorIsTheRecord() throws MalformedRecordException {
+  void theRecordMatchesItsGoldenVector() throws MalformedRecordException {
     assertThat(LockRecordCodec.encode(RECORD)).isEqualTo(Bytes.of(vector()));
     assertThat(LockRecordCodec.decode(Bytes.of(vector()))).isEqualTo(RECORD);
   }
@@ -75,7 +75,7 @@ class LockRecordCodecTest {
     "2, 4, slot should be 2 bytes",
     "2, 2, the end should be here",
   })
-  void whatCannotBeIsNamed(int at, int value, String message) {
+  void aMalformedRecordIsRejectedWithTheReason(int at, int value, String message) {
     byte[] bytes = vector();
     bytes[at] = (byte) value;
     assertThatThrownBy(() -> LockRecordCodec.decode(Bytes.of(bytes)))

@@ -34,7 +34,7 @@ public final class LockRecords {
   }
 
   /** Requests a mode. */
-  public Outcome ask(int slot, String resource, LockRequest request) {
+  public Outcome request(int slot, String resource, LockRequest request) {
     var result =
         LockGrantRules.apply(
             of(resource), owner(slot), ++requests, new LockRecordOperation.Acquire(request), 0);
@@ -59,7 +59,7 @@ public final class LockRecords {
   /** Returns the owner's grant, or empty if the owner is waiting or has no lock on the resource. */
   public Optional<Grant> grant(int slot, String resource) {
     LockRecord record = of(resource);
-    Optional<Entry> own = record.of(owner(slot));
+    Optional<Entry> own = record.entryOf(owner(slot));
     if (own.isEmpty() || !(own.get().state() instanceof LockRecord.State.Granted(LockMode mode))) {
       return Optional.empty();
     }
@@ -77,9 +77,9 @@ public final class LockRecords {
   }
 
   /** Returns the number of the request that this owner's mode blocks, or 0 if there is none. */
-  public long heldUp(int slot, String resource) {
+  public long blockedRequest(int slot, String resource) {
     return LockConflicts.strongestBlockedBy(owner(slot), of(resource))
-        .map(LockConflicts.Wanted::request)
+        .map(LockConflicts.WaitingRequest::request)
         .orElse(0L);
   }
 

@@ -30,7 +30,7 @@ final class LockRig {
   private static final Duration LONG = Duration.ofMinutes(5);
 
   /** An entry that never changes. */
-  static final String ALWAYS = "/always";
+  static final String UNCHANGING_PATH = "/always";
 
   final Simulation simulation;
   final SimulatedZooKeeper servers;
@@ -56,7 +56,8 @@ final class LockRig {
     membership = servers.connect(simulation.node("membership"), Duration.ofDays(1));
     await(
         membership.commit(
-            List.of(new StoreOp.Create(ALWAYS, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))));
+            List.of(
+                new StoreOp.Create(UNCHANGING_PATH, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))));
   }
 
   /** Returns a value block in which every byte has the given value. */
@@ -74,7 +75,7 @@ final class LockRig {
     node.incarnation = nextIncarnation++;
     nodes.add(node);
     view.add(node.incarnation());
-    tellView();
+    publishView();
     return node;
   }
 
@@ -88,10 +89,10 @@ final class LockRig {
   /**
    * Declares the incarnation dead and its lease expired. Each node is notified after its own delay.
    */
-  void gone(RigNode node) {
+  void declareDead(RigNode node) {
     if (view.remove(node.incarnation())) {
-      node.leaseIsOver = true;
-      tellView();
+      node.leaseExpired = true;
+      publishView();
     }
   }
 
@@ -101,18 +102,18 @@ final class LockRig {
 
   void kill(RigNode node) {
     node.node.kill();
-    gone(node);
+    declareDead(node);
   }
 
-  private void tellView() {
+  private void publishView() {
     Set<Long> now = Set.copyOf(view);
     long next = nextIncarnation;
     for (RigNode node : nodes) {
       long late = simulation.random().nextLong(maxNotificationDelay.toNanos() + 1);
-      node.newsAt = Math.max(node.newsAt, simulation.nanos() + late);
+      node.notifyAtNanos = Math.max(node.notifyAtNanos, simulation.nanos() + late);
       simulation.after(
-          Duration.ofNanos(node.newsAt - simulation.nanos()),
-          () -> node.node.loop().execute(() -> node.sees(now, next)));
+          Duration.ofNanos(node.notifyAtNanos - simulation.nanos()),
+          () -> node.node.loop().execute(() -> node.onViewChange(now, next)));
     }
   }
 
@@ -132,17 +133,17 @@ final class LockRig {
   static final class RigNode implements Standing, LockspaceListener {
     final SimulatedNode node;
     final SimulatedStoreClient store;
-    final List<String> told = new ArrayList<>();
+    final List<String> notifications = new ArrayList<>();
     Lockspace lockspace;
-    boolean leaseIsOver;
-    boolean overturned;
+    boolean leaseExpired;
+    boolean revoked;
 
     private final LockRig rig;
     private long incarnation;
     private final int number;
     private Set<Long> view = Set.of();
     private long nextIncarnation;
-    private long newsAt;
+    private long notifyAtNanos;
 
     RigNode(LockRig rig, int number) {
       this.rig = rig;
@@ -176,7 +177,7 @@ final class LockRig {
           listener);
     }
 
-    private void sees(Set<Long> now, long next) {
+    private void onViewChange(Set<Long> now, long next) {
       view = now;
       nextIncarnation = next;
       if (lockspace != null) {
@@ -185,7 +186,7 @@ final class LockRig {
     }
 
     /** Ejects this node. Its commits fail from the moment the returned future completes. */
-    CompletableFuture<CommitResult> poison() {
+    CompletableFuture<CommitResult> eject() {
       return rig.membership.commit(List.of(new StoreOp.Put(path(), Bytes.utf8("poison"), 0)));
     }
 
@@ -228,7 +229,7 @@ final class LockRig {
 
     @Override
     public boolean hasLease() {
-      return !leaseIsOver;
+      return !leaseExpired;
     }
 
     @Override
@@ -238,44 +239,44 @@ final class LockRig {
 
     @Override
     public void membershipRevoked(String found) {
-      boolean stands = rig.servers.peek(path()).filter(entry -> entry.version() == 0).isPresent();
-      Invariant.check(!stands, "%s is not ejected, but told it is over: %s", this, found);
-      overturned = true;
+      boolean isMember = rig.servers.peek(path()).filter(entry -> entry.version() == 0).isPresent();
+      Invariant.check(!isMember, "%s is not ejected, but told it is over: %s", this, found);
+      revoked = true;
     }
 
     @Override
     public void prep(long generation) {
-      told.add("prep " + generation);
+      notifications.add("prep " + generation);
     }
 
     @Override
     public void slot(int slot, int which, long generation) {
-      told.add("slot " + slot + " " + generation);
+      notifications.add("slot " + slot + " " + generation);
     }
 
     @Override
     public void done(long generation) {
-      told.add("done " + generation);
+      notifications.add("done " + generation);
     }
 
     @Override
     public void joined(int slot, int which, long generation) {
-      told.add("joined " + slot + " " + generation);
+      notifications.add("joined " + slot + " " + generation);
     }
 
     @Override
     public void left(int slot, int which, boolean needsTakeover, long generation) {
-      told.add((needsTakeover ? "left with work " : "left ") + slot + " " + generation);
+      notifications.add((needsTakeover ? "left with work " : "left ") + slot + " " + generation);
     }
 
     @Override
     public void freed(int slot, long generation) {
-      told.add("freed " + slot + " " + generation);
+      notifications.add("freed " + slot + " " + generation);
     }
 
     @Override
     public void halted(String reason) {
-      told.add("halted");
+      notifications.add("halted");
     }
 
     @Override

@@ -52,23 +52,24 @@ class LockScalingTest {
 
   @ParameterizedTest
   @CsvSource({"2, 1", "4, 10", "8, 100", "16, 100", "2, 1000"})
-  void watchesAreOneForTheViewAndOnePerLockThatWantsToBeTold(int nodeCount, int resources) {
+  void aNodeHasOneWatchForTheViewAndOnePerLockWithAListener(int nodeCount, int resources) {
     rig.storeWrapper = this::counting;
     List<RigNode> nodes = new ArrayList<>();
     for (int i = 0; i < nodeCount; i++) {
       nodes.add(rig.member());
     }
-    int told = Math.max(1, resources / 10);
+    int watchedLocks = Math.max(1, resources / 10);
     for (RigNode node : nodes) {
       List<CompletableFuture<LockOutcome>> grants = new ArrayList<>();
       for (int i = 0; i < resources; i++) {
-        Lock lock = i < told ? node.lockspace.lock("r" + i, _ -> {}) : node.lockspace.lock("r" + i);
+        Lock lock =
+            i < watchedLocks ? node.lockspace.lock("r" + i, _ -> {}) : node.lockspace.lock("r" + i);
         grants.add(lock.convert(LockMode.CR));
       }
       grants.forEach(rig::await);
     }
     rig.settle();
-    assertThat(stores).hasSize(nodeCount).allMatch(store -> store.watches == 1 + told);
+    assertThat(stores).hasSize(nodeCount).allMatch(store -> store.watches == 1 + watchedLocks);
     StoreCounts before = rig.servers.counts();
     rig.simulation.run(Duration.ofMinutes(10));
     assertThat(rig.servers.counts()).as("traffic of idle nodes").isEqualTo(before);
@@ -79,7 +80,7 @@ class LockScalingTest {
   }
 
   @Test
-  void aWatchOfALockThatWaitedGoesWhenNobodyCanWaitForItAlone() {
+  void theWatchOfAContendedLockIsRemovedAfterADowngradeToASharedMode() {
     rig.storeWrapper = this::counting;
     RigNode a = rig.member();
     RigNode b = rig.member();
@@ -98,7 +99,7 @@ class LockScalingTest {
 
   @Tag("slow")
   @Test
-  void aLockTakesAFewKilobytesWithAllThatIsKnownOfIt() {
+  void aLockUsesOnlyAFewKilobytesOfHeap() {
     RigNode a = rig.member();
     int count = 5000;
     long before = usedHeap();

@@ -35,12 +35,12 @@ final class LockSimulation {
   private final SplittableRandom random;
   private final History history = new History();
   private final List<LockWorker> workers = new ArrayList<>();
-  private final Map<LockWorker, RigNode> places = new HashMap<>();
+  private final Map<LockWorker, RigNode> workerNodes = new HashMap<>();
 
-  LockSimulation(long seed, UnaryOperator<Store> between) {
+  LockSimulation(long seed, UnaryOperator<Store> storeWrapper) {
     this.seed = seed;
     rig = new LockRig(seed);
-    rig.storeWrapper = between;
+    rig.storeWrapper = storeWrapper;
     rig.session = Duration.ofSeconds(3);
     rig.maxNotificationDelay = Duration.ofMillis(200);
     random = rig.simulation.random();
@@ -50,37 +50,37 @@ final class LockSimulation {
   List<String> run() {
     int nodes = random.nextInt(2, 5);
     for (int i = 0; i < nodes; i++) {
-      begin();
+      startWorker();
     }
     int faults = random.nextInt(8);
     for (int i = 0; i < faults; i++) {
-      rig.simulation.after(within(BUSY_TIME), this::fault);
+      rig.simulation.after(randomDelay(BUSY_TIME), this::injectFault);
     }
-    watch();
+    detectDeaths();
     rig.simulation.run(BUSY_TIME);
-    calm();
-    List<String> complaints = new ArrayList<>(quiet());
-    complaints.addAll(HistoryChecker.check(history.events()));
-    return complaints;
+    stopFaults();
+    List<String> violations = new ArrayList<>(checkLiveness());
+    violations.addAll(HistoryChecker.check(history.events()));
+    return violations;
   }
 
-  private Duration within(Duration most) {
-    return Duration.ofMillis(random.nextLong(most.toMillis()));
+  private Duration randomDelay(Duration max) {
+    return Duration.ofMillis(random.nextLong(max.toMillis()));
   }
 
-  private void begin() {
-    Place place = new Place(rig.node());
-    LockWorker worker = new LockWorker(place, place::record, random.split());
-    places.put(worker, place.node());
+  private void startWorker() {
+    WorkerHost host = new WorkerHost(rig.node());
+    LockWorker worker = new LockWorker(host, host::record, random.split());
+    workerNodes.put(worker, host.node());
     workers.add(worker);
     worker.join();
   }
 
   /** A simulated node that hosts a worker. */
-  private final class Place implements LockWorker.Home {
+  private final class WorkerHost implements LockWorker.Host {
     private final RigNode node;
 
-    Place(RigNode node) {
+    WorkerHost(RigNode node) {
       this.node = node;
     }
 
@@ -88,7 +88,7 @@ final class LockSimulation {
       return node;
     }
 
-    void record(History.What what) {
+    void record(History.Detail what) {
       history.add(rig.simulation.nanos(), name(), what);
     }
 
@@ -119,12 +119,12 @@ final class LockSimulation {
 
     @Override
     public void left() {
-      rig.gone(node);
+      rig.declareDead(node);
     }
   }
 
   private RigNode node(LockWorker worker) {
-    return places.get(worker);
+    return workerNodes.get(worker);
   }
 
   private List<LockWorker> alive() {
@@ -135,27 +135,27 @@ final class LockSimulation {
    * Simulates the membership service: a node that has lost its session is declared dead some time
    * later.
    */
-  private void watch() {
+  private void detectDeaths() {
     for (LockWorker worker : alive()) {
       RigNode node = node(worker);
       if (node.node.isKilled() || !rig.servers.isAlive(node.store.sessionId())) {
-        rig.simulation.after(within(Duration.ofSeconds(1)), () -> gone(worker));
+        rig.simulation.after(randomDelay(Duration.ofSeconds(1)), () -> declareDead(worker));
       }
     }
-    rig.simulation.after(Duration.ofMillis(200), this::watch);
+    rig.simulation.after(Duration.ofMillis(200), this::detectDeaths);
   }
 
-  private void gone(LockWorker worker) {
+  private void declareDead(LockWorker worker) {
     if (!rig.isGone(node(worker))) {
-      worker.over();
-      rig.gone(node(worker));
+      worker.recordTermination();
+      rig.declareDead(node(worker));
     }
   }
 
-  private void fault() {
+  private void injectFault() {
     List<LockWorker> alive = alive();
     if (alive.isEmpty()) {
-      begin();
+      startWorker();
       return;
     }
     LockWorker worker = alive.get(random.nextInt(alive.size()));
@@ -164,36 +164,38 @@ final class LockSimulation {
     switch (random.nextInt(9)) {
       case 0 -> store.dropConnection();
       case 1, 2 -> {
-        SimulatedStoreClient.Fate[] fates = SimulatedStoreClient.Fate.values();
-        store.loseAnswer(random.nextInt(1, 6), fates[random.nextInt(fates.length)]);
+        SimulatedStoreClient.CommitOutcome[] fates = SimulatedStoreClient.CommitOutcome.values();
+        store.dropResponse(random.nextInt(1, 6), fates[random.nextInt(fates.length)]);
       }
       case 3 -> {
         node.cut();
-        rig.simulation.after(within(Duration.ofSeconds(6)), node::restore);
+        rig.simulation.after(randomDelay(Duration.ofSeconds(6)), node::restore);
       }
       case 4 -> {
         node.pause();
-        rig.simulation.after(within(Duration.ofSeconds(6)), node::resume);
+        rig.simulation.after(randomDelay(Duration.ofSeconds(6)), node::resume);
       }
       case 5 -> {
-        worker.over();
+        worker.recordTermination();
         node.kill();
       }
       case 6 -> {
-        Duration lease = within(Duration.ofSeconds(4));
+        Duration lease = randomDelay(Duration.ofSeconds(4));
         var _ =
-            node(worker).poison().thenRun(() -> rig.simulation.after(lease, () -> gone(worker)));
+            node(worker)
+                .eject()
+                .thenRun(() -> rig.simulation.after(lease, () -> declareDead(worker)));
       }
       case 7 -> rig.servers.expire(store.sessionId());
       default -> {
         if (alive.size() < MAX_NODES) {
-          begin();
+          startWorker();
         }
       }
     }
   }
 
-  private void calm() {
+  private void stopFaults() {
     for (LockWorker worker : workers) {
       node(worker).node.restore();
       node(worker).node.resume();
@@ -202,19 +204,19 @@ final class LockSimulation {
   }
 
   /** Waits until all workers are idle, and then checks that each can acquire its locks. */
-  private List<String> quiet() {
+  private List<String> checkLiveness() {
     if (alive().isEmpty()) {
-      begin();
+      startWorker();
       workers.getLast().stopWorking();
     }
-    if (!rig.simulation.runUntil(() -> alive().stream().allMatch(LockWorker::isQuiet), LONG)) {
-      return List.of("I9: not quiet: " + alive().stream().filter(w -> !w.isQuiet()).toList());
+    if (!rig.simulation.runUntil(() -> alive().stream().allMatch(LockWorker::isIdle), LONG)) {
+      return List.of("I9: not quiet: " + alive().stream().filter(w -> !w.isIdle()).toList());
     }
     for (LockWorker worker : alive()) {
-      worker.takeEverythingOnce();
+      worker.acquireEachLockOnce();
       if (random.nextInt(3) == 0) {
         SimulatedNode node = node(worker).node;
-        rig.simulation.after(within(Duration.ofMillis(100)), node::cut);
+        rig.simulation.after(randomDelay(Duration.ofMillis(100)), node::cut);
         rig.simulation.after(Duration.ofMillis(300), node::restore);
       }
     }
@@ -225,7 +227,7 @@ final class LockSimulation {
   }
 
   /** Returns a log of the run, for diagnosing a failure. */
-  String story() {
+  String trace() {
     return history.events().stream().map(History.Event::toString).collect(Collectors.joining("\n"));
   }
 

@@ -15,11 +15,11 @@ public final class LockSimulationRun implements BiFunction<String, Long, String>
   @Override
   public String apply(String kind, Long seed) {
     try {
-      List<String> complaints =
+      List<String> violations =
           kind.equals(LONG)
               ? new LockChurnSimulation(seed, UnaryOperator.identity()).run(40)
               : new LockSimulation(seed, UnaryOperator.identity()).run();
-      return complaints.isEmpty() ? null : complaints.getFirst();
+      return violations.isEmpty() ? null : violations.getFirst();
     } catch (AssertionError e) {
       return String.valueOf(e.getMessage());
     }

@@ -31,50 +31,51 @@ import org.junit.jupiter.params.provider.EnumSource;
  * grant that is read early.
  */
 class LockSimulationTest {
-  private static final Optional<Long> ONE =
+  private static final Optional<Long> REPLAY_SEED =
       Optional.ofNullable(Long.getLong("mirrorctl.lock.seed"));
 
-  private static List<String> complaints(long seed, UnaryOperator<Store> between) {
+  private static List<String> violations(long seed, UnaryOperator<Store> storeWrapper) {
     try {
-      LockSimulation simulation = new LockSimulation(seed, between);
-      List<String> complaints = simulation.run();
-      if (ONE.isPresent()) {
-        System.out.println(simulation.story());
+      LockSimulation simulation = new LockSimulation(seed, storeWrapper);
+      List<String> violations = simulation.run();
+      if (REPLAY_SEED.isPresent()) {
+        System.out.println(simulation.trace());
       }
-      return complaints;
+      return violations;
     } catch (AssertionError e) {
       throw new AssertionError("seed " + seed + ": " + e.getMessage(), e);
     }
   }
 
-  private static void all(LongStream seeds) {
-    ONE.map(LongStream::of)
+  private static void runSeeds(LongStream seeds) {
+    REPLAY_SEED
+        .map(LongStream::of)
         .orElseGet(seeds::parallel)
         .forEach(seed ->
-            assertThat(complaints(seed, UnaryOperator.identity())).as("seed %d", seed).isEmpty());
+            assertThat(violations(seed, UnaryOperator.identity())).as("seed %d", seed).isEmpty());
   }
 
   /** R12. */
   @Test
-  void everyPromiseIsKept() {
-    all(Seeds.of(1_500));
+  void everyGuaranteeHolds() {
+    runSeeds(Seeds.of(1_500));
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void aBugThatIsPlantedIsFound(SafeguardRemovingStore.Bug bug) {
+  void aPlantedBugIsDetected(SafeguardRemovingStore.Bug bug) {
     long found =
         LongStream.range(0, 1000)
-            .filter(seed -> isWrong(seed, store -> new SafeguardRemovingStore(store, bug)))
+            .filter(seed -> findsViolation(seed, store -> new SafeguardRemovingStore(store, bug)))
             .findFirst()
             .orElse(-1);
     assertThat(found).as("a seed that finds %s", bug).isNotNegative();
   }
 
-  private static boolean isWrong(long seed, UnaryOperator<Store> between) {
+  private static boolean findsViolation(long seed, UnaryOperator<Store> storeWrapper) {
     try {
-      return !new LockSimulation(seed, between).run().isEmpty();
+      return !new LockSimulation(seed, storeWrapper).run().isEmpty();
     } catch (AssertionError _) {
       return true;
     }
@@ -83,6 +84,6 @@ class LockSimulationTest {
   @Tag("nightly")
   @Test
   void everyGuaranteeHoldsInAHundredThousandRuns() {
-    all(LongStream.range(1_500, 100_000));
+    runSeeds(LongStream.range(1_500, 100_000));
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.lock.History.What;
+import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -27,7 +27,7 @@ final class LockWorker implements LockspaceListener {
   private static final Duration TIMEOUT = Duration.ofSeconds(2);
 
   /** The node incarnation on which a worker runs. */
-  interface Home {
+  interface Host {
     /** Returns the name of the incarnation. */
     String name();
 
@@ -45,8 +45,8 @@ final class LockWorker implements LockspaceListener {
     void left();
   }
 
-  private final Home home;
-  private final Consumer<What> history;
+  private final Host host;
+  private final Consumer<Detail> history;
   private final SplittableRandom random;
   private final Map<String, Lock> locks = new LinkedHashMap<>();
   private final Set<String> busy = new HashSet<>();
@@ -57,24 +57,24 @@ final class LockWorker implements LockspaceListener {
   private Lockspace lockspace;
   private boolean joining;
   private boolean working = true;
-  private boolean over;
+  private boolean terminationRecorded;
   private boolean leaving;
   private boolean ended;
   private boolean serving;
   private int unserved;
   private long written;
 
-  LockWorker(Home home, Consumer<What> history, SplittableRandom random) {
-    this.home = home;
+  LockWorker(Host host, Consumer<Detail> history, SplittableRandom random) {
+    this.host = host;
     this.history = history;
     this.random = random;
   }
 
   void join() {
     joining = true;
-    home.loop()
+    host.loop()
         .execute(() -> {
-          var _ = home.join(this).thenAccept(this::joined);
+          var _ = host.join(this).thenAccept(this::joined);
         });
   }
 
@@ -85,7 +85,7 @@ final class LockWorker implements LockspaceListener {
       return;
     }
     lockspace = ours;
-    home.entered(ours);
+    host.entered(ours);
     ours.keepLocks();
     List<SlotState> slots = ours.view().slots();
     for (int slot = 0; slot < slots.size(); slot++) {
@@ -108,15 +108,15 @@ final class LockWorker implements LockspaceListener {
   }
 
   private void blocking(String resource) {
-    history.accept(new What.Blocking(resource));
+    history.accept(new Detail.Blocking(resource));
     if (random.nextBoolean()) {
       later(Duration.ofMillis(20), () -> release(resource));
     }
   }
 
-  private void later(Duration most, Runnable task) {
-    long millis = random.nextLong(most.toMillis() + 1);
-    home.loop()
+  private void later(Duration maxDelay, Runnable task) {
+    long millis = random.nextLong(maxDelay.toMillis() + 1);
+    host.loop()
         .after(
             Duration.ofMillis(millis),
             () -> {
@@ -128,7 +128,7 @@ final class LockWorker implements LockspaceListener {
 
   private void work() {
     if (!working) {
-      rest();
+      releaseAll();
       return;
     }
     act();
@@ -147,13 +147,13 @@ final class LockWorker implements LockspaceListener {
     } else if (what < 15) {
       unlock(pick(idle));
     } else if (what < 30) {
-      several(idle);
+      acquireSeveral(idle);
     } else if (what < 50) {
       String resource = pick(idle);
       bursts.put(resource, random.nextInt(5, 30));
-      again(resource);
+      continueBurst(resource);
     } else {
-      ask(List.of(new Wish(pick(idle), MODES[random.nextInt(MODES.length)], false)));
+      submit(List.of(new PlannedRequest(pick(idle), MODES[random.nextInt(MODES.length)], false)));
     }
   }
 
@@ -162,7 +162,7 @@ final class LockWorker implements LockspaceListener {
   }
 
   /** Acquires or releases the lock while its burst lasts. */
-  private boolean again(String resource) {
+  private boolean continueBurst(String resource) {
     int left = bursts.getOrDefault(resource, 0);
     if (left == 0 || !working || busy.contains(resource)) {
       bursts.remove(resource);
@@ -170,48 +170,50 @@ final class LockWorker implements LockspaceListener {
     }
     bursts.put(resource, left - 1);
     boolean holds = locks.get(resource).granted().filter(LockMode.EX::equals).isPresent();
-    ask(List.of(new Wish(resource, holds ? LockMode.NL : LockMode.EX, false)));
+    submit(List.of(new PlannedRequest(resource, holds ? LockMode.NL : LockMode.EX, false)));
     return true;
   }
 
   /**
    * Acquires several locks in resource order, as is required for all locks that are held together.
    */
-  private void several(List<String> idle) {
-    List<Wish> wishes = new ArrayList<>();
+  private void acquireSeveral(List<String> idle) {
+    List<PlannedRequest> plan = new ArrayList<>();
     for (String name : idle) {
-      wishes.add(new Wish(name, MODES[random.nextInt(MODES.length)], false));
+      plan.add(new PlannedRequest(name, MODES[random.nextInt(MODES.length)], false));
       if (random.nextBoolean()) {
-        wishes.add(new Wish(name, MODES[random.nextInt(MODES.length)], false));
+        plan.add(new PlannedRequest(name, MODES[random.nextInt(MODES.length)], false));
       }
     }
-    ask(wishes);
+    submit(plan);
   }
 
-  private record Wish(String resource, LockMode mode, boolean must) {}
+  private record PlannedRequest(String resource, LockMode mode, boolean mandatory) {}
 
-  private void ask(List<Wish> wishes) {
+  private void submit(List<PlannedRequest> plan) {
     Map<String, Set<LockMode>> modes = new LinkedHashMap<>();
     Map<String, Long> values = new LinkedHashMap<>();
     Map<String, Optional<LockMode>> held = new LinkedHashMap<>();
     List<Step> steps = new ArrayList<>();
     List<Long> stepValues = new ArrayList<>();
-    for (Wish wish : wishes) {
-      Lock lock = locks.get(wish.resource());
-      Optional<LockMode> before = held.getOrDefault(wish.resource(), lock.granted());
-      held.put(wish.resource(), Optional.of(wish.mode()));
-      modes.computeIfAbsent(wish.resource(), _ -> EnumSet.noneOf(LockMode.class)).add(wish.mode());
-      LockRequest request = LockRequest.to(wish.mode());
+    for (PlannedRequest planned : plan) {
+      Lock lock = locks.get(planned.resource());
+      Optional<LockMode> before = held.getOrDefault(planned.resource(), lock.granted());
+      held.put(planned.resource(), Optional.of(planned.mode()));
+      modes
+          .computeIfAbsent(planned.resource(), _ -> EnumSet.noneOf(LockMode.class))
+          .add(planned.mode());
+      LockRequest request = LockRequest.to(planned.mode());
       long value = 0;
-      if (before.filter(mode -> LockGrantRules.writes(mode, wish.mode())).isPresent()
-          && !values.containsKey(wish.resource())
-          && !wish.resource().equals(LockSimulation.WITHOUT_VALUE)
-          && random.nextInt(4) > (bursts.containsKey(wish.resource()) ? 2 : 0)) {
-        value = home.number() * 1_000_000L + ++written;
-        values.put(wish.resource(), value);
+      if (before.filter(mode -> LockGrantRules.writesValueBlock(mode, planned.mode())).isPresent()
+          && !values.containsKey(planned.resource())
+          && !planned.resource().equals(LockSimulation.WITHOUT_VALUE)
+          && random.nextInt(4) > (bursts.containsKey(planned.resource()) ? 2 : 0)) {
+        value = host.number() * 1_000_000L + ++written;
+        values.put(planned.resource(), value);
         request = request.writing(block(value));
       }
-      if (!wish.must() && random.nextInt(6) == 0) {
+      if (!planned.mandatory() && random.nextInt(6) == 0) {
         request = request.orBusy();
       }
       stepValues.add(value);
@@ -219,14 +221,14 @@ final class LockWorker implements LockspaceListener {
     }
     modes.forEach((resource, set) -> {
       busy.add(resource);
-      history.accept(new What.Asked(resource, set, values.getOrDefault(resource, 0L)));
+      history.accept(new Detail.Requested(resource, set, values.getOrDefault(resource, 0L)));
     });
     CompletableFuture<RunOutcome> run =
         steps.size() > 1 ? lockspace.run(steps) : convert(steps.getFirst());
-    var _ = run.thenAccept(outcome -> told(wishes, stepValues, modes.keySet(), outcome));
-    if (wishes.stream().noneMatch(Wish::must)) {
+    var _ = run.thenAccept(outcome -> onOutcome(plan, stepValues, modes.keySet(), outcome));
+    if (plan.stream().noneMatch(PlannedRequest::mandatory)) {
       Lock any = steps.getFirst().lock();
-      home.loop()
+      host.loop()
           .after(
               TIMEOUT,
               () -> {
@@ -247,19 +249,19 @@ final class LockWorker implements LockspaceListener {
                 outcome));
   }
 
-  private void told(
-      List<Wish> wishes, List<Long> values, Set<String> resources, RunOutcome outcome) {
+  private void onOutcome(
+      List<PlannedRequest> plan, List<Long> values, Set<String> resources, RunOutcome outcome) {
     if (outcome.last() instanceof LockOutcome.Halted
         || outcome.last() instanceof LockOutcome.Left) {
       ended = true;
-      over();
+      recordTermination();
       return;
     }
     for (int i = 0; i < outcome.grants().size(); i++) {
       Grant grant = outcome.grants().get(i);
       history.accept(
-          new What.Granted(
-              wishes.get(i).resource(),
+          new Detail.Granted(
+              plan.get(i).resource(),
               grant.mode(),
               number(grant.value().content()),
               grant.value().valid(),
@@ -268,25 +270,24 @@ final class LockWorker implements LockspaceListener {
               values.get(i) != 0));
     }
     for (String resource : resources) {
-      history.accept(new What.Settled(resource));
+      history.accept(new Detail.Settled(resource));
       busy.remove(resource);
     }
     if (serving) {
       if (outcome.complete()) {
-        wishes.forEach(wish -> served(wish.resource(), wish.mode()));
+        plan.forEach(planned -> served(planned.resource(), planned.mode()));
       }
     } else if (working) {
-      boolean bursts =
-          resources.size() == 1 && this.bursts.containsKey(wishes.getFirst().resource());
+      boolean bursts = resources.size() == 1 && this.bursts.containsKey(plan.getFirst().resource());
       later(
           Duration.ofMillis(bursts ? 10 : 800),
           () -> {
-            if (!bursts || !again(wishes.getFirst().resource())) {
+            if (!bursts || !continueBurst(plan.getFirst().resource())) {
               resources.forEach(this::release);
             }
           });
     } else {
-      rest();
+      releaseAll();
     }
   }
 
@@ -295,28 +296,28 @@ final class LockWorker implements LockspaceListener {
     if (!serving
         && !busy.contains(resource)
         && lock.granted().filter(mode -> mode != LockMode.NL).isPresent()) {
-      ask(List.of(new Wish(resource, LockMode.NL, true)));
+      submit(List.of(new PlannedRequest(resource, LockMode.NL, true)));
     }
   }
 
   private void unlock(String resource) {
     busy.add(resource);
-    history.accept(new What.Asked(resource, EnumSet.of(LockMode.NL), 0));
+    history.accept(new Detail.Requested(resource, EnumSet.of(LockMode.NL), 0));
     var _ =
         locks
             .get(resource)
             .unlock()
             .thenAccept(outcome -> {
               if (outcome instanceof LockOutcome.Released) {
-                history.accept(new What.Released(resource));
+                history.accept(new Detail.Released(resource));
                 busy.remove(resource);
                 open(resource);
                 if (!working) {
-                  rest();
+                  releaseAll();
                 }
               } else {
                 ended = true;
-                over();
+                recordTermination();
               }
             });
   }
@@ -325,15 +326,16 @@ final class LockWorker implements LockspaceListener {
     // The worker may release its locks before it dies while leaving.
     locks.keySet().stream()
         .filter(resource -> !busy.contains(resource))
-        .forEach(resource -> history.accept(new What.Asked(resource, EnumSet.of(LockMode.NL), 0)));
+        .forEach(
+            resource -> history.accept(new Detail.Requested(resource, EnumSet.of(LockMode.NL), 0)));
     leaving = true;
     ended = true;
-    over();
+    recordTermination();
     var _ =
         lockspace
             .leave(
                 random.nextBoolean() ? Lockspace.Leaving.CLEAN : Lockspace.Leaving.NEEDS_TAKEOVER)
-            .thenAccept(_ -> home.left());
+            .thenAccept(_ -> host.left());
   }
 
   private static Bytes block(long value) {
@@ -357,31 +359,31 @@ final class LockWorker implements LockspaceListener {
   }
 
   /** Records that the locks of this node are no longer valid. */
-  void over() {
-    if (!over) {
-      over = true;
-      history.accept(new What.Over());
+  void recordTermination() {
+    if (!terminationRecorded) {
+      terminationRecorded = true;
+      history.accept(new Detail.Terminated());
     }
   }
 
   void stopWorking() {
     working = false;
-    home.loop()
+    host.loop()
         .execute(() -> {
           if (!ended && lockspace != null) {
             List.copyOf(busy).forEach(name -> locks.get(name).cancel());
-            rest();
+            releaseAll();
           }
         });
   }
 
-  private void rest() {
+  private void releaseAll() {
     if (!serving && !ended) {
       locks.keySet().forEach(this::release);
     }
   }
 
-  boolean isQuiet() {
+  boolean isIdle() {
     return ended
         || (!joining
             && busy.isEmpty()
@@ -389,20 +391,24 @@ final class LockWorker implements LockspaceListener {
                 .allMatch(lock -> lock.granted().orElse(LockMode.NL) == LockMode.NL));
   }
 
-  void takeEverythingOnce() {
+  void acquireEachLockOnce() {
     serving = true;
     unserved = locks.size();
-    home.loop()
+    host.loop()
         .execute(() -> {
           if (!ended) {
-            locks.keySet().forEach(name -> ask(List.of(new Wish(name, LockMode.EX, true))));
+            locks
+                .keySet()
+                .forEach(name -> submit(List.of(new PlannedRequest(name, LockMode.EX, true))));
           }
         });
   }
 
   private void served(String resource, LockMode mode) {
     if (mode == LockMode.EX) {
-      later(Duration.ofMillis(100), () -> ask(List.of(new Wish(resource, LockMode.NL, true))));
+      later(
+          Duration.ofMillis(100),
+          () -> submit(List.of(new PlannedRequest(resource, LockMode.NL, true))));
     } else {
       unserved--;
     }
@@ -414,7 +420,7 @@ final class LockWorker implements LockspaceListener {
 
   @Override
   public String toString() {
-    return "%s joining %s busy %s unserved %d".formatted(home.name(), joining, busy, unserved);
+    return "%s joining %s busy %s unserved %d".formatted(host.name(), joining, busy, unserved);
   }
 
   boolean isServing() {
@@ -438,7 +444,7 @@ final class LockWorker implements LockspaceListener {
   }
 
   private void callback(String text, long generation) {
-    history.accept(new What.Callback(text, generation));
+    history.accept(new Detail.Callback(text, generation));
   }
 
   @Override
@@ -478,6 +484,6 @@ final class LockWorker implements LockspaceListener {
   @Override
   public void halted(String reason) {
     ended = true;
-    over();
+    recordTermination();
   }
 }

@@ -36,7 +36,7 @@ class LockspaceTest {
   private final LockRig rig = new LockRig(7);
 
   @Test
-  void theLowestFreeSlotIsGivenOut() {
+  void theLowestFreeSlotIsAssigned() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     RigNode c = rig.member();
@@ -46,29 +46,30 @@ class LockspaceTest {
         .isInstanceOf(LeaveOutcome.Done.class);
     assertThat(rig.member().lockspace.slot()).isEqualTo(1);
     rig.settle();
-    assertThat(a.told).containsExactly("joined 1 2", "joined 2 3", "left 1 4", "joined 1 5");
-    assertThat(c.told).containsExactly("left 1 4", "joined 1 5");
+    assertThat(a.notifications)
+        .containsExactly("joined 1 2", "joined 2 3", "left 1 4", "joined 1 5");
+    assertThat(c.notifications).containsExactly("left 1 4", "joined 1 5");
   }
 
   @Test
-  void nothingIsHeldWhileTheLeaseIsOver() {
+  void noLockIsHeldWhileTheLeaseIsExpired() {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     a.grant(lock, EX);
     assertThat(lock.granted()).contains(EX);
-    a.leaseIsOver = true;
+    a.leaseExpired = true;
     assertThat(lock.granted()).isEmpty();
-    a.leaseIsOver = false;
+    a.leaseExpired = false;
     assertThat(lock.granted()).contains(EX);
-    a.leaseIsOver = true;
+    a.leaseExpired = true;
     assertThat(a.grant(lock, LockRequest.to(NL).writing(filled(1))).value().content())
         .as("what it asks for stands by its record, not by its lease")
         .isEqualTo(filled(1));
   }
 
   @Test
-  void nothingIsHeldAnyMoreWhenAnotherNodeMayHaveIt() {
-    List<Lock> given = new ArrayList<>();
+  void aLockIsNoLongerHeldOnceAnotherNodeCanAcquireIt() {
+    List<Lock> released = new ArrayList<>();
     rig.storeWrapper =
         store ->
             new ForwardingStore(store) {
@@ -76,7 +77,7 @@ class LockspaceTest {
               public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
                 return super.commit(ops)
                     .thenApply(result -> {
-                      assertThat(given).allMatch(lock -> lock.granted().orElse(NL) == NL);
+                      assertThat(released).allMatch(lock -> lock.granted().orElse(NL) == NL);
                       return result;
                     });
               }
@@ -90,17 +91,17 @@ class LockspaceTest {
     Lock lowered = a.lockspace.lock("lowered");
     a.grant(lowered, EX);
 
-    given.add(lowered);
+    released.add(lowered);
     a.grant(lowered, NL);
-    given.add(unlocked);
+    released.add(unlocked);
     assertThat(rig.await(unlocked.unlock())).isInstanceOf(LockOutcome.Released.class);
-    given.add(left);
+    released.add(left);
     assertThat(rig.await(a.lockspace.leave(Lockspace.Leaving.CLEAN)))
         .isInstanceOf(LeaveOutcome.Done.class);
   }
 
   @Test
-  void aRequestAfterTheEndCompletesWithoutTheLoop() {
+  void aRequestAfterLeavingCompletesWithoutTheLoop() {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     a.grant(lock, EX);
@@ -117,8 +118,8 @@ class LockspaceTest {
   }
 
   /** Returns a switch that, once set, stops change notifications to the nodes. */
-  private AtomicBoolean deaf() {
-    AtomicBoolean deaf = new AtomicBoolean();
+  private AtomicBoolean notificationSwitch() {
+    AtomicBoolean dropNotifications = new AtomicBoolean();
     rig.storeWrapper =
         store ->
             new ForwardingStore(store) {
@@ -129,47 +130,47 @@ class LockspaceTest {
                     path,
                     depth,
                     change -> {
-                      if (!deaf.get()) {
+                      if (!dropNotifications.get()) {
                         onChange.accept(change);
                       }
                     });
               }
             };
-    return deaf;
+    return dropNotifications;
   }
 
   @Test
-  void aMemberThatHasLeftHindersNoAgreementBeforeItsLeavingIsHeardOf() {
-    AtomicBoolean deaf = deaf();
+  void aDepartedMemberInAStaleViewDoesNotBlockAnAgreement() {
+    AtomicBoolean dropNotifications = notificationSwitch();
     RigNode a = rig.member();
     RigNode b = rig.member();
     rig.settle();
     assertThat(rig.await(a.lockspace.agree("parameter", Optional.of("text")))).isFalse();
-    deaf.set(true);
+    dropNotifications.set(true);
     rig.await(b.lockspace.leave(Lockspace.Leaving.CLEAN));
     assertThat(rig.await(a.lockspace.agree("parameter", Optional.of("text")))).isTrue();
   }
 
   @Test
   void aNodeThatCatchesUpSeesJoinsAndLeavesBeforeItIsNotified() {
-    AtomicBoolean deaf = deaf();
+    AtomicBoolean dropNotifications = notificationSwitch();
     RigNode a = rig.member();
     RigNode b = rig.member();
     rig.settle();
-    deaf.set(true);
+    dropNotifications.set(true);
     rig.await(b.lockspace.leave(Lockspace.Leaving.CLEAN));
     rig.settle();
     assertThat(a.lockspace.view().slots().get(1)).isInstanceOf(SlotState.Member.class);
     rig.await(a.lockspace.catchUp());
     assertThat(a.lockspace.view().slots().get(1)).isEqualTo(new SlotState.Free());
-    assertThat(a.told).last().isEqualTo("left 1 3");
+    assertThat(a.notifications).last().isEqualTo("left 1 3");
     rig.await(a.lockspace.leave(Lockspace.Leaving.CLEAN));
     assertThat(a.lockspace.catchUp()).isCompleted();
   }
 
   @ParameterizedTest
   @ValueSource(ints = {1, 2})
-  void aMemberThatHasLeftHindersNoJoinBeforeItsLeavingIsSeen(int slots) {
+  void aDepartedMemberInAStaleViewDoesNotBlockAJoin(int slots) {
     RigNode a = rig.node();
     assertThat(rig.await(a.join(new LockspaceSettings(1, Map.of()))))
         .isInstanceOfSatisfying(
@@ -210,7 +211,7 @@ class LockspaceTest {
   }
 
   @Test
-  void aLockspaceWithoutAFreeSlotSaysSo() {
+  void aJoinReportsThatTheLockspaceIsFull() {
     LockspaceSettings two = new LockspaceSettings(2, Map.of());
     RigNode a = rig.node();
     RigNode b = rig.node();
@@ -221,21 +222,22 @@ class LockspaceTest {
   }
 
   @Test
-  void whereNobodyTakesSlotsOverTheOneThatWaitedLongestIsGivenOutWhenNoneIsFree() {
+  void withoutTakeoversTheOldestDeadSlotIsReusedWhenNoneIsFree() {
     LockspaceSettings three = new LockspaceSettings(3, Map.of());
     RigNode a = rig.node();
     a.lockspace = joined(a.join(three));
     List<Integer> slots = new ArrayList<>();
-    for (int life = 0; life < 100; life++) {
-      RigNode mortal = rig.node();
-      mortal.lockspace = joined(mortal.join(three, new LockspaceListener() {}));
-      mortal.grant(mortal.lockspace.lock("r"), EX);
-      slots.add(mortal.lockspace.slot());
-      rig.kill(mortal);
+    for (int round = 0; round < 100; round++) {
+      RigNode victim = rig.node();
+      victim.lockspace = joined(victim.join(three, new LockspaceListener() {}));
+      victim.grant(victim.lockspace.lock("r"), EX);
+      slots.add(victim.lockspace.slot());
+      rig.kill(victim);
     }
     assertThat(slots.subList(0, 6)).containsExactly(1, 2, 1, 2, 1, 2);
     rig.settle();
-    assertThat(a.told).containsSubsequence("slot 1 3", "slot 2 5", "freed 1 6", "joined 1 7");
+    assertThat(a.notifications)
+        .containsSubsequence("slot 1 3", "slot 2 5", "freed 1 6", "joined 1 7");
     assertThat(a.grant(a.lockspace.lock("r"), PR).value().valid()).isFalse();
     assertThat(rig.await(rig.node().join(three)))
         .as("for who takes slots over they are work")
@@ -398,17 +400,17 @@ class LockspaceTest {
     Lock waiter = c.lockspace.lock("r");
     var waiting = waiter.convert(PR);
     rig.settle();
-    List<String> order = a.told;
+    List<String> order = a.notifications;
     order.clear();
-    c.told.clear();
-    var _ = waiting.thenRun(() -> c.told.add("granted"));
+    c.notifications.clear();
+    var _ = waiting.thenRun(() -> c.notifications.add("granted"));
     rig.kill(b);
     Grant grant = ((LockOutcome.Granted) rig.await(waiting)).grant();
     assertThat(grant.value()).isEqualTo(new ValueBlock(filled(5), false));
     assertThat(grant.generation()).isEqualTo(4);
     rig.settle();
-    assertThat(c.told).containsExactly("prep 4", "slot 1 4", "done 4", "granted");
-    assertThat(a.told).containsExactly("prep 4", "slot 1 4", "done 4");
+    assertThat(c.notifications).containsExactly("prep 4", "slot 1 4", "done 4", "granted");
+    assertThat(a.notifications).containsExactly("prep 4", "slot 1 4", "done 4");
     assertThat(rig.member().lockspace.slot()).as("slot 1 waits for a takeover").isEqualTo(3);
     assertThat(rig.await(a.lockspace.takenOver(1, 4, Set.of("r"))))
         .isEqualTo(new LeaveOutcome.Done(6));
@@ -449,12 +451,12 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aLeaveRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
+  void aLeaveDetectsSuccessDespiteALostResponse(SimulatedStoreClient.CommitOutcome fate) {
     rig.member();
     for (int commit = 1; commit <= 2; commit++) {
       RigNode b = rig.member();
       b.grant(b.lockspace.lock("r"), EX);
-      b.store.loseAnswer(commit, fate);
+      b.store.dropResponse(commit, fate);
       assertThat(rig.await(b.lockspace.leave(Lockspace.Leaving.CLEAN)))
           .isInstanceOf(LeaveOutcome.Done.class);
     }
@@ -462,18 +464,18 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aJoinRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
+  void aJoinDetectsSuccessDespiteALostResponse(SimulatedStoreClient.CommitOutcome fate) {
     for (int slot = 0; slot < 4; slot++) {
       RigNode node = rig.node();
-      node.store.loseAnswer(1, fate);
-      node.store.loseAnswer(2, fate);
+      node.store.dropResponse(1, fate);
+      node.store.dropResponse(2, fate);
       JoinOutcome.Joined joined = (JoinOutcome.Joined) rig.await(node.join(LockRig.SETTINGS));
       assertThat(joined.lockspace().slot()).isEqualTo(slot);
     }
   }
 
   @Test
-  void anUnlockedLockDoesNothingToTheNextOne() {
+  void aStaleHandleCannotUnlockANewLockOnTheSameResource() {
     RigNode a = rig.member();
     Lock first = a.lockspace.lock("r");
     a.grant(first, EX);
@@ -503,14 +505,14 @@ class LockspaceTest {
             outcome instanceof LockOutcome.Left || outcome instanceof LockOutcome.Granted);
     Grant grant = ((LockOutcome.Granted) rig.await(waiting)).grant();
     assertThat(grant.value().valid()).isTrue();
-    rig.gone(b);
+    rig.declareDead(b);
     rig.settle();
-    assertThat(a.told).containsExactly("joined 1 2", "left with work 1 3");
+    assertThat(a.notifications).containsExactly("joined 1 2", "left with work 1 3");
     assertThat(rig.await(theirs.convert(NL))).isEqualTo(new LockOutcome.Left());
   }
 
   @Test
-  void aJoinerPurgesThoseWhoDiedWhileNobodyWasThere() {
+  void aJoinerPurgesNodesThatDiedWithoutASurvivor() {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     a.grant(lock, EX);
@@ -522,13 +524,13 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aRequestRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
+  void aRequestDetectsSuccessDespiteALostResponse(SimulatedStoreClient.CommitOutcome fate) {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     Lock other = a.lockspace.lock("s");
     a.grant(lock, NL);
     for (int round = 1; round < 10; round++) {
-      a.store.loseAnswer(1, fate);
+      a.store.dropResponse(1, fate);
       RunOutcome outcome =
           rig.await(
               a.lockspace.run(
@@ -538,7 +540,7 @@ class LockspaceTest {
                       new Step(other, LockRequest.to(PW).writing(filled(round))))));
       assertThat(outcome.complete()).isTrue();
       assertThat(outcome.grants().get(1).value().content()).isEqualTo(filled(round - 1));
-      a.store.loseAnswer(1, fate);
+      a.store.dropResponse(1, fate);
       assertThat(a.grant(lock, LockRequest.to(NL).writing(filled(round))).mode()).isEqualTo(NL);
     }
   }
@@ -572,14 +574,14 @@ class LockspaceTest {
     rig.settle();
     rig.servers.expire(b.store.sessionId());
     assertThat(rig.await(waiting)).isInstanceOf(LockOutcome.Halted.class);
-    assertThat(b.told).contains("halted");
+    assertThat(b.notifications).contains("halted");
     assertThat(rig.await(theirs.unlock())).isInstanceOf(LockOutcome.Halted.class);
     assertThat(rig.await(b.lockspace.leave(Lockspace.Leaving.CLEAN)))
         .isInstanceOf(LeaveOutcome.Halted.class);
   }
 
   @Test
-  void aReadOfAValueShowsWhatOthersWroteOrEndsWithTheSession() {
+  void aValueReadSeesOtherNodesWritesOrFailsWhenTheSessionEnds() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock ours = a.lockspace.lock("r");
@@ -604,9 +606,9 @@ class LockspaceTest {
     RigNode b = rig.member();
     Lock theirs = b.lockspace.lock("r");
     b.grant(theirs, NL);
-    rig.await(b.poison());
+    rig.await(b.eject());
     assertThat(b.convert(theirs, LockRequest.to(EX))).isInstanceOf(LockOutcome.Halted.class);
-    assertThat(b.overturned).isTrue();
+    assertThat(b.revoked).isTrue();
   }
 
   @Test
@@ -649,6 +651,6 @@ class LockspaceTest {
     a.grant(lock, PR);
 
     Throwable refusal = rig.await(lock.unlock(filled(1)).handle((_, failure) -> failure));
- assertThat(refusal).hasMessageContaining("held in mode PR,");
+    assertThat(refusal).hasMessageContaining("held in mode PR,");
   }
 }

@@ -45,7 +45,7 @@ class LockspaceViewCodecTest {
   }
 
   @Test
-  void theVectorIsTheView() throws MalformedRecordException {
+  void theViewMatchesItsGoldenVector() throws MalformedRecordException {
     assertThat(LockspaceViewCodec.encode(VIEW)).isEqualTo(Bytes.of(vector()));
     assertThat(LockspaceViewCodec.decode(Bytes.of(vector()))).isEqualTo(VIEW);
   }
@@ -66,7 +66,7 @@ class LockspaceViewCodecTest {
     "143, 255, name of a parameter should be UTF-8",
     "145, 2, parameter should be 2 bytes",
   })
-  void whatCannotBeIsNamed(int at, int value, String message) {
+  void aMalformedRecordIsRejectedWithTheReason(int at, int value, String message) {
     byte[] bytes = vector();
     bytes[at] = (byte) value;
     assertThatThrownBy(() -> LockspaceViewCodec.decode(Bytes.of(bytes)))
@@ -75,11 +75,11 @@ class LockspaceViewCodecTest {
   }
 
   @Test
-  void theLogKeepsTheLastGenerationsWhole() {
+  void theLogRetainsTheMostRecentGenerations() {
     LockspaceMembershipRecord view =
-        LockspaceMembershipRecord.first(new LockspaceSettings(4, Map.of()));
+        LockspaceMembershipRecord.initial(new LockspaceSettings(4, Map.of()));
     for (int round = 1; round <= 100; round++) {
-      view = view.joined(0, 1, round).left(0, Lockspace.Leaving.CLEAN);
+      view = view.afterJoin(0, 1, round).afterLeave(0, Lockspace.Leaving.CLEAN);
     }
     long oldest = view.log().getFirst().generation();
     assertThat(view.generation()).isEqualTo(200);

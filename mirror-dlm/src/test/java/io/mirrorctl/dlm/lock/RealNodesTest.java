@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
-import io.mirrorctl.dlm.lock.History.What;
 import io.mirrorctl.dlm.zookeeper.ChildJvm;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperEnsemble;
 import java.io.BufferedReader;
@@ -41,13 +41,13 @@ class RealNodesTest {
   @TempDir private Path directory;
 
   @Test
-  void everyPromiseIsKeptByRealNodes() throws InterruptedException {
+  void everyGuaranteeHoldsOnRealNodes() throws InterruptedException {
     run(Duration.ofSeconds(Long.getLong("mirrorctl.lock.seconds", 20)));
   }
 
   @Tag("nightly")
   @Test
-  void everyPromiseIsKeptByRealNodesForAnHour() throws InterruptedException {
+  void everyGuaranteeHoldsOnRealNodesForAnHour() throws InterruptedException {
     run(Duration.ofSeconds(Long.getLong("mirrorctl.lock.seconds", 3600)));
   }
 
@@ -62,7 +62,7 @@ class RealNodesTest {
       }
       while (System.nanoTime() < end) {
         TimeUnit.MILLISECONDS.sleep(random.nextInt(500, 3000));
-        fault(random, ensemble, children);
+        injectFault(random, ensemble, children);
       }
       List<Event> events = new ArrayList<>();
       for (Child child : children) {
@@ -70,8 +70,8 @@ class RealNodesTest {
         events.addAll(child.events);
       }
       History history = new History();
-      events.forEach(event -> history.add(event.time(), event.node(), event.what()));
-      long grants = events.stream().filter(e -> e.what() instanceof What.Granted).count();
+      events.forEach(event -> history.add(event.time(), event.node(), event.detail()));
+      long grants = events.stream().filter(e -> e.detail() instanceof Detail.Granted).count();
       assertThat(HistoryChecker.check(history.events())).as("seed %d", seed).isEmpty();
       assertThat(grants).as("grants in %s", time).isGreaterThan(10);
       System.out.printf(
@@ -85,10 +85,11 @@ class RealNodesTest {
   }
 
   private static boolean isDeath(Event event) {
-    return event.what() instanceof What.Callback(String text, long _) && text.startsWith("slot");
+    return event.detail() instanceof Detail.Callback(String text, long _)
+        && text.startsWith("slot");
   }
 
-  private static void fault(
+  private static void injectFault(
       SplittableRandom random, ZooKeeperEnsemble ensemble, List<Child> children)
       throws InterruptedException {
     int server = random.nextInt(3);
@@ -125,18 +126,18 @@ class RealNodesTest {
   /** A child process, which is replaced by a new one after it is killed. */
   private static final class Child {
     private final String servers;
-    private final int place;
+    private final int index;
     private final long end;
     private final SplittableRandom random;
     private final List<Event> events = new ArrayList<>();
     private final Set<String> last = new HashSet<>();
     private ChildJvm process;
     private CompletableFuture<Optional<String>> reading;
-    private final Queue<String> words = new ConcurrentLinkedQueue<>();
+    private final Queue<String> otherOutput = new ConcurrentLinkedQueue<>();
 
-    Child(String servers, int place, long end, SplittableRandom random) {
+    Child(String servers, int index, long end, SplittableRandom random) {
       this.servers = servers;
-      this.place = place;
+      this.index = index;
       this.end = end;
       this.random = random.split();
       begin();
@@ -144,11 +145,11 @@ class RealNodesTest {
 
     private void begin() {
       last.clear();
-      words.clear();
+      otherOutput.clear();
       List<String> arguments =
           new ArrayList<>(List.of(servers, Long.toString(end), Long.toString(random.nextLong())));
       for (int i = 0; i < NODES_EACH; i++) {
-        arguments.add(Integer.toString(1 + place * NODES_EACH + i));
+        arguments.add(Integer.toString(1 + index * NODES_EACH + i));
       }
       process =
           ChildJvm.start(LockChild.class, List.of("-Xmx96m"), arguments.toArray(String[]::new));
@@ -172,13 +173,13 @@ class RealNodesTest {
             events.add(event);
             last.add(event.node());
           } else {
-            words.add(line);
+            otherOutput.add(line);
           }
         }
       } catch (IOException | IllegalArgumentException | IndexOutOfBoundsException e) {
-        words.add(e.toString());
+        otherOutput.add(e.toString());
       }
-      done.complete(Optional.of(String.join("\n", words)));
+      done.complete(Optional.of(String.join("\n", otherOutput)));
     }
 
     void pause(int millis) throws InterruptedException {
@@ -192,9 +193,9 @@ class RealNodesTest {
       boolean wasAlive = process.isAlive();
       process.kill();
       var _ = reading.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
-      assertThat(wasAlive).as("a child ended by itself: %s", words).isTrue();
+      assertThat(wasAlive).as("a child ended by itself: %s", otherOutput).isTrue();
       long now = System.nanoTime();
-      last.forEach(node -> events.add(new Event(now, node, new What.Over())));
+      last.forEach(node -> events.add(new Event(now, node, new Detail.Terminated())));
       begin();
     }
 
@@ -205,7 +206,9 @@ class RealNodesTest {
                 .completeOnTimeout(
                     Optional.of("takes too long"), TIMEOUT.toSeconds(), TimeUnit.SECONDS)
                 .join();
-        assertThat(end).as("end of a child that said%n%s", String.join("\n", words)).isEmpty();
+        assertThat(end)
+            .as("end of a child that said%n%s", String.join("\n", otherOutput))
+            .isEmpty();
       } finally {
         process.close();
       }

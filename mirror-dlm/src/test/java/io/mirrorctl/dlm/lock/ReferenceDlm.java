@@ -70,9 +70,9 @@ final class ReferenceDlm {
     return VALUE_TABLE[number(from.name())].charAt(number(to.name())) == 'W';
   }
 
-  private static boolean conflict(List<Lkb> queue, Lkb asking) {
+  private static boolean conflict(List<Lkb> queue, Lkb requester) {
     for (Lkb other : queue) {
-      if (other != asking && !compatible(other.granted, asking.requested)) {
+      if (other != requester && !compatible(other.granted, requester.requested)) {
         return true;
       }
     }
@@ -137,7 +137,7 @@ final class ReferenceDlm {
     return granted != null ? granted : converting != null ? converting : find(waitQueue, owner);
   }
 
-  String ask(int owner, long id, LockMode mode, boolean noQueue, Bytes written) {
+  String request(int owner, long id, LockMode mode, boolean noQueue, Bytes written) {
     Lkb lkb = find(owner);
     if (lkb != null && lkb.lastId == id) {
       return lkb.requested == null ? "GRANTED" : "QUEUED";

@@ -48,14 +48,14 @@ final class SafeguardRemovingStore extends ForwardingStore {
     for (StoreOp op : ops) {
       boolean isView = op.path().endsWith("/view");
       switch (op) {
-        case StoreOp.Check _ when bug == Bug.NO_VIEW_CHECK && isView -> left.add(nothing());
-        case StoreOp.Check _ when bug == Bug.NO_STANDING_CHECK && !isView -> left.add(nothing());
+        case StoreOp.Check _ when bug == Bug.NO_VIEW_CHECK && isView -> left.add(noOp());
+        case StoreOp.Check _ when bug == Bug.NO_STANDING_CHECK && !isView -> left.add(noOp());
         case StoreOp.Put put when bug == Bug.VALUES_STAY_VALID && !isView -> left.add(valid(put));
         default -> left.add(op);
       }
     }
     if (bug == Bug.NO_COMPARE) {
-      return blindly(ops);
+      return commitIgnoringVersions(ops);
     }
     return super.commit(left);
   }
@@ -63,8 +63,8 @@ final class SafeguardRemovingStore extends ForwardingStore {
   /**
    * Returns an operation that always succeeds, so that the other operations keep their positions.
    */
-  private static StoreOp nothing() {
-    return new StoreOp.Check(LockRig.ALWAYS, 0);
+  private static StoreOp noOp() {
+    return new StoreOp.Check(LockRig.UNCHANGING_PATH, 0);
   }
 
   private static StoreOp valid(StoreOp.Put put) {
@@ -80,12 +80,12 @@ final class SafeguardRemovingStore extends ForwardingStore {
     }
   }
 
-  private CompletableFuture<CommitResult> blindly(List<StoreOp> ops) {
-    CompletableFuture<List<StoreOp>> asked = CompletableFuture.completedFuture(List.of());
+  private CompletableFuture<CommitResult> commitIgnoringVersions(List<StoreOp> ops) {
+    CompletableFuture<List<StoreOp>> rewritten = CompletableFuture.completedFuture(List.of());
     for (StoreOp op : ops) {
       boolean isRecord = op.path().contains("/locks/");
-      asked =
-          asked.thenCombine(
+      rewritten =
+          rewritten.thenCombine(
               isRecord && op instanceof StoreOp.Put
                   ? read(op.path())
                   : CompletableFuture.completedFuture(Optional.<StoreEntry>empty()),
@@ -98,7 +98,7 @@ final class SafeguardRemovingStore extends ForwardingStore {
                 return more;
               });
     }
-    return asked.thenCompose(super::commit);
+    return rewritten.thenCompose(super::commit);
   }
 
   @Override

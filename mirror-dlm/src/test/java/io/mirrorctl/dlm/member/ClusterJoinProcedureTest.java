@@ -23,7 +23,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
     assertThat(joined.self()).isEqualTo(new Incarnation(1, 1));
     assertThat(joined.sessionTimeout()).isEqualTo(Duration.ofSeconds(9));
     assertThat(numbers(joined.cluster())).containsExactly(1);
-    assertThat(one.heard())
+    assertThat(one.notifications())
         .containsExactly(
             "hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 1", "resume", "up 1");
     assertThat(one.mayWrite()).isTrue();
@@ -31,14 +31,14 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void everyMemberHearsOfANewOneAndHoldsItsIoMeanwhile() {
+  void everyMemberIsNotifiedOfAJoinAndPausesItsIo() {
     SimulatedMember one = member(1).joinNow();
-    one.heard().clear();
+    one.notifications().clear();
     SimulatedMember two = member(2).joinNow();
-    assertThat(one.heard())
+    assertThat(one.notifications())
         .containsExactly(
             "hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 2", "resume", "up 2");
-    assertThat(two.heard()).isEqualTo(one.heard());
+    assertThat(two.notifications()).isEqualTo(one.notifications());
     assertThat(numbers(info(one))).containsExactly(1, 2);
     simulation.run(Duration.ofSeconds(1));
     assertThat(info(two)).isEqualTo(info(one));
@@ -46,9 +46,9 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void joiningTwiceIsAnsweredWithAlready() {
+  void aSecondJoinReturnsAlready() {
     SimulatedMember one = member(1).joinNow();
-    assertThat(one.answer(one.membership().join(LONG))).isInstanceOf(JoinResult.Already.class);
+    assertThat(one.awaitResult(one.membership().join(LONG))).isInstanceOf(JoinResult.Already.class);
   }
 
   @Test
@@ -63,7 +63,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
                 "node 2 cannot join: array: this node has \"b\", the cluster has \"a\";"
                     + " policy: this node has \"first\", the cluster has none;"
                     + " sector: this node has none, the cluster has \"512\""));
-    assertThat(two.heard()).hasSize(1).first().asString().startsWith("join failed: ");
+    assertThat(two.notifications()).hasSize(1).first().asString().startsWith("join failed: ");
   }
 
   @Test
@@ -90,7 +90,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void theHeartbeatOfTheFirstIsInheritedAndTheSessionFollowsFromIt() {
+  void theFirstNodesHeartbeatIsInheritedAndDeterminesTheSessionTimeout() {
     member(MemberSettings.of(1).with(new Heartbeat(200, 5, 4))).joinNow();
     SimulatedMember two = member(2).joinNow();
     assertThat(two.requested()).containsExactly(Duration.ofSeconds(9), Duration.ofSeconds(4));
@@ -101,7 +101,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   @Test
   void anEmptyClusterAdoptsTheSettingsOfTheFirstNode() {
     SimulatedMember one = member(MemberSettings.of(1).with(Map.of("array", "a"))).joinNow();
-    one.answer(one.membership().leave());
+    one.awaitResult(one.membership().leave());
     MemberSettings others =
         MemberSettings.of(2).with(Map.of("array", "b")).with(new Heartbeat(100, 5, 10));
     SimulatedMember two = member(others).joinNow();
@@ -110,7 +110,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aNumberThatIsUpIsRefused() {
+  void theNumberOfALiveNodeIsRefused() {
     member(1).joinNow();
     SimulatedMember twin = member(1).join();
     assertThat(simulation.runUntil(() -> twin.joined().isPresent(), Duration.ofSeconds(5)))
@@ -123,7 +123,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aNodeThatCameBackWaitsForTheLeaseOfItsDeadIncarnation() {
+  void aRestartedNodeWaitsForTheLeaseOfItsDeadIncarnation() {
     SimulatedMember other = member(2).joinNow();
     SimulatedMember first = member(1).joinNow();
     simulation.run(Duration.ofSeconds(20));
@@ -132,11 +132,13 @@ class ClusterJoinProcedureTest extends MemberSetup {
     SimulatedMember again = member(1).joinNow();
     assertThat(simulation.time().minus(killed)).isGreaterThan(Duration.ofMillis(5_500));
     assertThat(again.id()).isEqualTo(new Incarnation(1, 3));
-    assertThat(other.heard()).endsWith("up 1").containsSubsequence("died 1", "down [1]", "up 1");
+    assertThat(other.notifications())
+        .endsWith("up 1")
+        .containsSubsequence("died 1", "down [1]", "up 1");
   }
 
   @Test
-  void aNodeComesBackThoughItsLastIncarnationHaltedAndItsIoHangs() {
+  void aNodeRejoinsEvenIfItsLastIncarnationHaltedWithHungIo() {
     SimulatedMember first = member(1).joinNow();
     first.hangAt("halted");
     first.membership().halt("test");
@@ -158,7 +160,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aNodeThatCameBackAloneBuriesItsDeadIncarnationItself() {
+  void aNodeThatRejoinsAloneRemovesItsDeadIncarnation() {
     member(1).joinNow().node().kill();
     Duration killed = simulation.time();
     SimulatedMember again = member(1).joinNow();
@@ -168,7 +170,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aJoinThatTakesTooLongSaysWhatItWaitedForAndLeavesNothing() {
+  void aTimedOutJoinReportsWhatItWaitedForAndLeavesNoState() {
     member(1).joinNow().node().kill();
     SimulatedMember again = member(1).join(Duration.ofSeconds(3));
     simulation.runUntil(() -> again.joined().isPresent(), LONG);
@@ -180,7 +182,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aJoinThatCannotPassARegroupInTimeWithdrawsIt() {
+  void aJoinIsWithdrawnIfItsRegroupTimesOut() {
     SimulatedMember one = member(1).joinNow();
     one.hangAt("settle");
     SimulatedMember two = member(2).join(Duration.ofSeconds(3));
@@ -194,7 +196,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aJoinThatADeadNodeHoldsUpNamesThatNode() {
+  void aJoinBlockedByADeadNodeNamesThatNode() {
     neverFencing(1).joinNow();
     neverFencing(3).joinNow().node().kill();
     SimulatedMember two = neverFencing(2).join(Duration.ofSeconds(40));
@@ -204,7 +206,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
   }
 
   @Test
-  void aJoinWhoseLastTryIsRefusedAfterItsTimeWaitsForNothingMore() {
+  void aJoinFailsIfItsLastAttemptIsRejectedAfterTheDeadline() {
     SimulatedMember one = neverFencing(1).joinNow();
     SimulatedMember dead = neverFencing(3).joinNow();
     var slow = new CompletableFuture<Void>();
@@ -218,13 +220,13 @@ class ClusterJoinProcedureTest extends MemberSetup {
                     ports.loop(),
                     ports.env(),
                     timeout ->
-                        ports.connector().connect(timeout).thenApply(s -> entersAfter(slow, s)),
+                        ports.connector().connect(timeout).thenApply(s -> delayJoinUntil(slow, s)),
                     ports.listener(),
                     ports.arbiter(),
                     NEVER));
     two.join(Duration.ofSeconds(3));
     simulation.run(Duration.ofSeconds(1));
-    one.answer(one.membership().forceRegroup("test"));
+    one.awaitResult(one.membership().forceRegroup("test"));
     dead.node().kill();
     simulation.run(Duration.ofSeconds(20));
     slow.complete(null);
@@ -237,7 +239,7 @@ class ClusterJoinProcedureTest extends MemberSetup {
    * Returns a store that delays the commits by which nodes enter the view until {@code slow}
    * completes.
    */
-  private static Store entersAfter(CompletableFuture<Void> slow, Store store) {
+  private static Store delayJoinUntil(CompletableFuture<Void> slow, Store store) {
     return new ForwardingStore(store) {
       @Override
       public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
@@ -256,17 +258,17 @@ class ClusterJoinProcedureTest extends MemberSetup {
         SimulatedMember one = member(1).join();
         simulation.run(Duration.ofSeconds(50));
         assertThat(one.joined()).as(kind.name()).isEmpty();
-        assertThat(one.answer(one.membership().diagnostics()).text()).contains(kind.name());
+        assertThat(one.awaitResult(one.membership().diagnostics()).text()).contains(kind.name());
         servers.refuse(Optional.empty());
         simulation.run(Duration.ofSeconds(5));
         assertThat(one.joined().orElseThrow()).isInstanceOf(JoinResult.Joined.class);
-        one.answer(one.membership().leave());
+        one.awaitResult(one.membership().leave());
       }
     }
   }
 
   @Test
-  void aJoinThatFindsNoServersInItsTimeIsTransientAndSaysWhy() {
+  void aJoinThatReachesNoServerInTimeReportsATransientErrorWithTheReason() {
     servers.stop();
     SimulatedMember one = member(1).join();
     simulation.run(Duration.ofSeconds(59));

@@ -17,7 +17,7 @@ class ClusterViewTransitionRulesTest {
 
   private static ClusterView join(ClusterView view, int node) {
     var id = new Incarnation(node, view.nextIncarnation());
-    return ClusterViewTransitionRules.begin(
+    return ClusterViewTransitionRules.beginRegroup(
         view,
         Set.of(),
         Optional.of(MembershipViewEntry.joining(id, id.number(), TIMEOUT)),
@@ -27,15 +27,15 @@ class ClusterViewTransitionRulesTest {
   /** Makes all participants pass the current stage. */
   private static ClusterView pass(ClusterView view, Vote vote) {
     ClusterView now = view;
-    for (Incarnation id : view.ids(MembershipViewEntry::takesPart)) {
-      now = ClusterViewTransitionRules.passed(now, id, view.epoch(), view.stage(), vote);
+    for (Incarnation id : view.ids(MembershipViewEntry::isParticipating)) {
+      now = ClusterViewTransitionRules.completeStage(now, id, view.epoch(), view.stage(), vote);
     }
     return now;
   }
 
   private static ClusterView finish(ClusterView view) {
     ClusterView now = view;
-    while (!now.stable()) {
+    while (!now.isStable()) {
       now = pass(now, Vote.NONE);
     }
     return now;
@@ -62,31 +62,36 @@ class ClusterViewTransitionRulesTest {
         List.of(dead).stream()
             .map(ClusterViewTransitionRulesTest::id)
             .collect(Collectors.toUnmodifiableSet());
-    return ClusterViewTransitionRules.begin(view, gone, Optional.empty(), "gone");
+    return ClusterViewTransitionRules.beginRegroup(view, gone, Optional.empty(), "gone");
   }
 
   @Test
-  void aStageIsPassedByTheLastOne() {
+  void aStageCompletesWhenTheLastMemberPassesIt() {
     ClusterView view = join(of(2), 3);
     assertThat(view.stage()).isEqualTo(Stage.HOLD);
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.NONE);
-    view = ClusterViewTransitionRules.passed(view, id(3), view.epoch(), Stage.HOLD, Vote.NONE);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.NONE);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(3), view.epoch(), Stage.HOLD, Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.HOLD);
-    view = ClusterViewTransitionRules.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.NONE);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(2), view.epoch(), Stage.HOLD, Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
   }
 
   @Test
-  void whatBelongsToAnEarlierStageOrEpochChangesNothing() {
+  void aReportForAnotherStageOrEpochIsIgnored() {
     ClusterView view = join(of(2), 3);
     assertThat(
-            ClusterViewTransitionRules.passed(view, id(1), view.epoch() - 1, Stage.HOLD, Vote.NONE))
+            ClusterViewTransitionRules.completeStage(
+                view, id(1), view.epoch() - 1, Stage.HOLD, Vote.NONE))
         .isEqualTo(view);
     assertThat(
-            ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.NEW_VIEW, Vote.NONE))
+            ClusterViewTransitionRules.completeStage(
+                view, id(1), view.epoch(), Stage.NEW_VIEW, Vote.NONE))
         .isEqualTo(view);
     assertThat(
-            ClusterViewTransitionRules.passed(
+            ClusterViewTransitionRules.completeStage(
                 view, new Incarnation(9, 9), view.epoch(), Stage.HOLD, Vote.NONE))
         .isEqualTo(view);
   }
@@ -99,59 +104,63 @@ class ClusterViewTransitionRulesTest {
   }
 
   @Test
-  void aDeathInARegroupStartsItAgainAndKeepsTheNews() {
+  void aDeathRestartsARegroupAndKeepsItsEvents() {
     ClusterView view = pass(pass(join(of(3), 4), Vote.NONE), Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_1);
     ClusterView again = without(view, 2);
     assertThat(again.stage()).isEqualTo(Stage.HOLD);
     assertThat(again.epoch()).isEqualTo(view.epoch() + 1);
-    assertThat(again.members()).allMatch(m -> m.passed().isEmpty());
-    assertThat(again.news())
+    assertThat(again.members()).allMatch(m -> m.completedStage().isEmpty());
+    assertThat(again.events())
         .containsExactly(
             new MemberEvent(4, MemberEvent.Kind.UP, id(4)),
             new MemberEvent(5, MemberEvent.Kind.DIED, id(2)));
-    assertThat(without(finish(again), 3).news())
+    assertThat(without(finish(again), 3).events())
         .containsExactly(new MemberEvent(6, MemberEvent.Kind.DIED, id(3)));
   }
 
   @Test
-  void aMemberThatLeavesIsNotWaitedForAndGoesWithTheNextRegroup() {
+  void aLeavingMemberIsNotAwaitedAndIsRemovedByTheNextRegroup() {
     ClusterView view =
-        ClusterViewTransitionRules.begin(of(2), Set.of(), Optional.empty(), "forced");
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.NONE);
-    view = ClusterViewTransitionRules.out(view, id(2), State.LEFT);
+        ClusterViewTransitionRules.beginRegroup(of(2), Set.of(), Optional.empty(), "forced");
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.NONE);
+    view = ClusterViewTransitionRules.markDeparted(view, id(2), State.LEFT);
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
-    view = ClusterViewTransitionRules.begin(finish(view), Set.of(), Optional.empty(), "left");
+    view =
+        ClusterViewTransitionRules.beginRegroup(finish(view), Set.of(), Optional.empty(), "left");
     assertThat(view.active()).containsExactly(id(1));
-    assertThat(view.news()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
+    assertThat(view.events()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
     assertThat(view.arbitrate()).isFalse();
   }
 
   @Test
-  void whatWasReachedSinceIoRanLastIsKept() {
+  void theFurthestStageIsRememberedUntilIoResumes() {
     ClusterView view =
-        ClusterViewTransitionRules.begin(of(3), Set.of(), Optional.empty(), "forced");
-    assertThat(view.reached()).isEqualTo(Stage.HOLD);
+        ClusterViewTransitionRules.beginRegroup(of(3), Set.of(), Optional.empty(), "forced");
+    assertThat(view.furthestStage()).isEqualTo(Stage.HOLD);
     view = pass(pass(pass(view, Vote.NONE), Vote.NONE), Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_2);
     view = ClusterViewTransitionRules.restart(view, Set.of(), Set.of(id(3)), "again");
-    assertThat(view.reached()).isEqualTo(Stage.CLEAN_UP_2);
+    assertThat(view.furthestStage()).isEqualTo(Stage.CLEAN_UP_2);
     view = pass(view, Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
     view = ClusterViewTransitionRules.restart(view, Set.of(), Set.of(), "again");
-    assertThat(view.reached()).isEqualTo(Stage.CLEAN_UP_2);
+    assertThat(view.furthestStage()).isEqualTo(Stage.CLEAN_UP_2);
     assertThat(
-            ClusterViewTransitionRules.begin(finish(view), Set.of(), Optional.empty(), "forced")
-                .reached())
+            ClusterViewTransitionRules.beginRegroup(
+                    finish(view), Set.of(), Optional.empty(), "forced")
+                .furthestStage())
         .isEqualTo(Stage.HOLD);
   }
 
   @Test
   void aNodeThatPausedItsIoAndWasNotResumedIsQuiet() {
     ClusterView hold =
-        ClusterViewTransitionRules.begin(of(3), Set.of(), Optional.empty(), "forced");
+        ClusterViewTransitionRules.beginRegroup(of(3), Set.of(), Optional.empty(), "forced");
     assertThat(isQuiet(hold, 2)).isFalse();
-    hold = ClusterViewTransitionRules.passed(hold, id(2), hold.epoch(), Stage.HOLD, Vote.NONE);
+    hold =
+        ClusterViewTransitionRules.completeStage(hold, id(2), hold.epoch(), Stage.HOLD, Vote.NONE);
     assertThat(isQuiet(hold, 2)).isTrue();
     assertThat(isQuiet(hold, 3)).isFalse();
     ClusterView view = pass(hold, Vote.NONE);
@@ -167,7 +176,8 @@ class ClusterViewTransitionRulesTest {
                 ClusterViewTransitionRules.restart(settle, Set.of(), Set.of(id(2)), "again"), 3))
         .isFalse();
     settle =
-        ClusterViewTransitionRules.passed(settle, id(3), settle.epoch(), Stage.SETTLE, Vote.NONE);
+        ClusterViewTransitionRules.completeStage(
+            settle, id(3), settle.epoch(), Stage.SETTLE, Vote.NONE);
     assertThat(isQuiet(settle, 3)).isTrue();
     ClusterView resume = pass(settle, Vote.NONE);
     assertThat(resume.stage()).isEqualTo(Stage.RESUME);
@@ -181,8 +191,8 @@ class ClusterViewTransitionRulesTest {
   @Test
   void aQuietNodeIsNotWaitedForAndCountsAsMissingForTheArbiters() {
     ClusterView view =
-        ClusterViewTransitionRules.begin(
-            of(2).ownedBy(Optional.of(id(2))), Set.of(), Optional.empty(), "f");
+        ClusterViewTransitionRules.beginRegroup(
+            of(2).withQuorumOwner(Optional.of(id(2))), Set.of(), Optional.empty(), "f");
     view =
         ClusterViewTransitionRules.restart(
             pass(view, Vote.NONE), Set.of(), Set.of(id(2)), "without it");
@@ -191,7 +201,7 @@ class ClusterViewTransitionRulesTest {
     view = finish(view);
     assertThat(view.active()).containsExactly(id(1), id(2));
     assertThat(view.winner()).contains(id(1));
-    assertThat(without(view, 2).news())
+    assertThat(without(view, 2).events())
         .containsExactly(new MemberEvent(5, MemberEvent.Kind.DIED, id(2)));
   }
 
@@ -205,27 +215,28 @@ class ClusterViewTransitionRulesTest {
   }
 
   @Test
-  void aMemberThatHaltedIsNewsOfADeath() {
-    ClusterView view = ClusterViewTransitionRules.out(of(3), id(2), State.HALTED);
-    view = ClusterViewTransitionRules.begin(view, Set.of(), Optional.empty(), "halted");
+  void aHaltedMemberIsReportedAsDead() {
+    ClusterView view = ClusterViewTransitionRules.markDeparted(of(3), id(2), State.HALTED);
+    view = ClusterViewTransitionRules.beginRegroup(view, Set.of(), Optional.empty(), "halted");
     assertThat(view.dead()).containsExactly(id(2));
   }
 
   @Test
   void theLastOneToLeaveLeavesAStableEmptyView() {
-    ClusterView view = ClusterViewTransitionRules.out(of(1), id(1), State.LEFT);
-    assertThat(view.stable()).isTrue();
+    ClusterView view = ClusterViewTransitionRules.markDeparted(of(1), id(1), State.LEFT);
+    assertThat(view.isStable()).isTrue();
     assertThat(view.members()).isEmpty();
     assertThat(view.nextIncarnation()).isEqualTo(2);
   }
 
   @Test
-  void aStoppingMemberIsNotWaitedForAndItsEndIsALeave() {
-    ClusterView view = ClusterViewTransitionRules.stopping(of(2), id(2));
-    view = finish(ClusterViewTransitionRules.begin(view, Set.of(), Optional.empty(), "forced"));
+  void aStoppingMemberIsNotAwaitedAndItsExitCountsAsALeave() {
+    ClusterView view = ClusterViewTransitionRules.markStopping(of(2), id(2));
+    view =
+        finish(ClusterViewTransitionRules.beginRegroup(view, Set.of(), Optional.empty(), "forced"));
     assertThat(view.active()).containsExactly(id(1), id(2));
     ClusterView gone = without(view, 2);
-    assertThat(gone.news()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
+    assertThat(gone.events()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
     assertThat(gone.arbitrate()).isFalse();
   }
 
@@ -248,8 +259,10 @@ class ClusterViewTransitionRulesTest {
   @Test
   void theFirstToWinIsTheWinner() {
     ClusterView view = without(of(4), 3, 4);
-    view = ClusterViewTransitionRules.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.WON);
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(2), view.epoch(), Stage.HOLD, Vote.WON);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
     assertThat(view.winner()).contains(id(2));
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
   }
@@ -258,73 +271,79 @@ class ClusterViewTransitionRulesTest {
   void ifAllLoseTheRegroupStaysInHold() {
     ClusterView view = pass(without(of(4), 3, 4), Vote.LOST);
     assertThat(view.stage()).isEqualTo(Stage.HOLD);
-    assertThat(ClusterViewTransitionRules.lostByAll(view)).isTrue();
+    assertThat(ClusterViewTransitionRules.allLostArbitration(view)).isTrue();
   }
 
   @Test
   void aLoserThatTheWinnerAccusesHasLost() {
-    ClusterView view = ClusterViewTransitionRules.accused(of(2), id(1), id(2));
+    ClusterView view = ClusterViewTransitionRules.reportUnreachable(of(2), id(1), id(2));
     assertThat(view.arbitrate()).isTrue();
-    view = ClusterViewTransitionRules.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
-    assertThat(ClusterViewTransitionRules.lostBy(view, id(2))).isFalse();
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
-    assertThat(ClusterViewTransitionRules.lostBy(view, id(2))).isTrue();
-    assertThat(ClusterViewTransitionRules.lostBy(view, id(1))).isFalse();
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
+    assertThat(ClusterViewTransitionRules.hasLostArbitration(view, id(2))).isFalse();
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
+    assertThat(ClusterViewTransitionRules.hasLostArbitration(view, id(2))).isTrue();
+    assertThat(ClusterViewTransitionRules.hasLostArbitration(view, id(1))).isFalse();
   }
 
   @Test
   void aLoserThatAccusesTheWinnerHasLostToo() {
-    ClusterView view = ClusterViewTransitionRules.accused(of(2), id(2), id(1));
-    view = ClusterViewTransitionRules.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
-    assertThat(ClusterViewTransitionRules.lostBy(view, id(2))).isTrue();
-    assertThat(ClusterViewTransitionRules.lostBy(view, id(1))).isFalse();
+    ClusterView view = ClusterViewTransitionRules.reportUnreachable(of(2), id(2), id(1));
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
+    assertThat(ClusterViewTransitionRules.hasLostArbitration(view, id(2))).isTrue();
+    assertThat(ClusterViewTransitionRules.hasLostArbitration(view, id(1))).isFalse();
   }
 
   @Test
   void aLosersDepartureCausesNoSecondArbitration() {
-    ClusterView view = ClusterViewTransitionRules.accused(of(2), id(1), id(2));
-    view = ClusterViewTransitionRules.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
-    view = ClusterViewTransitionRules.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
-    ClusterView halted = ClusterViewTransitionRules.out(view, id(2), State.HALTED);
+    ClusterView view = ClusterViewTransitionRules.reportUnreachable(of(2), id(1), id(2));
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
+    view =
+        ClusterViewTransitionRules.completeStage(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
+    ClusterView halted = ClusterViewTransitionRules.markDeparted(view, id(2), State.HALTED);
     assertThat(halted.epoch()).isEqualTo(view.epoch() + 1);
-    assertThat(halted.isWonBefore()).isTrue();
+    assertThat(halted.hasCarriedOverWinner()).isTrue();
     assertThat(finish(halted).arbitrationWinner()).contains(id(1));
     ClusterView killed = without(finish(view), 2);
-    assertThat(killed.isWonBefore()).isTrue();
+    assertThat(killed.hasCarriedOverWinner()).isTrue();
     assertThat(finish(killed).arbitrationWinner()).contains(id(1));
     ClusterView other =
-        ClusterViewTransitionRules.passed(
-            ClusterViewTransitionRules.accused(of(4), id(1), id(2)),
+        ClusterViewTransitionRules.completeStage(
+            ClusterViewTransitionRules.reportUnreachable(of(4), id(1), id(2)),
             id(1),
             5,
             Stage.HOLD,
             Vote.NONE);
-    assertThat(without(other, 3, 4).isWonBefore()).isFalse();
+    assertThat(without(other, 3, 4).hasCarriedOverWinner()).isFalse();
   }
 
   @Test
-  void aReportOfOneAmongThreeNeedsNoArbiter() {
-    ClusterView view = ClusterViewTransitionRules.accused(of(3), id(1), id(2));
+  void oneUnreachableNodeOfThreeNeedsNoArbiter() {
+    ClusterView view = ClusterViewTransitionRules.reportUnreachable(of(3), id(1), id(2));
     assertThat(view.stage()).isEqualTo(Stage.HOLD);
     assertThat(view.arbitrate()).isFalse();
-    assertThat(ClusterViewTransitionRules.accused(view, id(1), id(2))).isEqualTo(view);
-    assertThat(ClusterViewTransitionRules.accused(view, id(3), id(2)).epoch())
+    assertThat(ClusterViewTransitionRules.reportUnreachable(view, id(1), id(2))).isEqualTo(view);
+    assertThat(ClusterViewTransitionRules.reportUnreachable(view, id(3), id(2)).epoch())
         .isEqualTo(view.epoch() + 1);
   }
 
   @Test
-  void withoutArbitrationTheOwnerWinsElseTheLowest() {
+  void withoutArbitrationTheQuorumOwnerOrElseTheLowestNodeWins() {
     ClusterView view = of(3);
     assertThat(finish(without(view, 1)).winner()).contains(id(2));
-    ClusterView owned = view.ownedBy(Optional.of(id(3)));
+    ClusterView owned = view.withQuorumOwner(Optional.of(id(3)));
     assertThat(finish(without(owned, 1)).winner()).contains(id(3));
     assertThat(finish(without(owned, 3)).owner()).isEmpty();
   }
 
   @Test
   void aCauseIsOneShortLine() {
-    assertThat(ClusterViewTransitionRules.shortened(" a\nb" + "c".repeat(500)))
+    assertThat(ClusterViewTransitionRules.sanitizeCause(" a\nb" + "c".repeat(500)))
         .hasSize(200)
         .startsWith("a bc");
   }

@@ -37,7 +37,7 @@ class LeaseRenewerTest {
   }
 
   @Test
-  void whyTheServersRefuseARenewalIsLoggedOnce() {
+  void theReasonForARejectedRenewalIsLoggedOnce() {
     var simulation = new Simulation(3);
     var servers = new SimulatedZooKeeper(simulation);
     SimulatedNode node = simulation.node("n1");
@@ -45,7 +45,7 @@ class LeaseRenewerTest {
     CoordinationStoreConnector connector =
         timeout ->
             servers
-                .begin(node, timeout)
+                .connectAsync(node, timeout)
                 .thenApply(store ->
                     new ForwardingStore(store) {
                       @Override

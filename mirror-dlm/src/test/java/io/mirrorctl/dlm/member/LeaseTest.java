@@ -33,63 +33,63 @@ class LeaseTest {
               new ScheduledThreadPoolExecutor(0)));
 
   @BeforeEach
-  void fix() {
+  void setLeaseLength() {
     lease.setLength(LENGTH);
   }
 
-  private void pass(Duration time) {
+  private void advance(Duration time) {
     nanos.addAndGet(time.toNanos());
     wallMillis.addAndGet(time.toMillis());
   }
 
   @Test
-  void nothingIsAllowedBeforeTheFirstRenewalIsAnswered() {
+  void theLeaseIsInvalidUntilTheFirstRenewalSucceeds() {
     assertThat(lease.isValid()).isFalse();
     assertThat(lease.remaining()).isZero();
   }
 
   @Test
-  void itCountsFromTheMomentTheRenewalWasSentNotAnswered() {
+  void theLeaseStartsWhenTheRenewalIsSent() {
     DualClockTimestamp sent = lease.now();
-    pass(Duration.ofSeconds(4));
-    lease.renewed(sent);
+    advance(Duration.ofSeconds(4));
+    lease.recordRenewal(sent);
     assertThat(lease.remaining()).isEqualTo(Duration.ofSeconds(2));
-    pass(Duration.ofMillis(1_999));
+    advance(Duration.ofMillis(1_999));
     assertThat(lease.isValid()).isTrue();
-    pass(Duration.ofMillis(1));
+    advance(Duration.ofMillis(1));
     assertThat(lease.isValid()).isFalse();
   }
 
   /** R18. */
   @Test
-  void theMonotonicClockAloneEndsIt() {
-    lease.renewed(lease.now());
+  void theMonotonicClockAloneExpiresTheLease() {
+    lease.recordRenewal(lease.now());
     nanos.addAndGet(LENGTH.toNanos());
     assertThat(lease.isValid()).isFalse();
   }
 
   /** R18: the lease's clock stops with the machine. */
   @Test
-  void aWallClockThatJumpsAheadEndsItUntilTheNextRenewal() {
-    lease.renewed(lease.now());
+  void aForwardWallClockJumpInvalidatesTheLeaseUntilTheNextRenewal() {
+    lease.recordRenewal(lease.now());
     wallMillis.addAndGet(LENGTH.toMillis());
     assertThat(lease.isValid()).isFalse();
-    lease.renewed(lease.now());
+    lease.recordRenewal(lease.now());
     assertThat(lease.isValid()).isTrue();
   }
 
   @Test
-  void aWallClockThatWasSetBackEndsItUntilTheNextRenewal() {
-    lease.renewed(lease.now());
+  void aBackwardWallClockJumpInvalidatesTheLeaseUntilTheNextRenewal() {
+    lease.recordRenewal(lease.now());
     wallMillis.addAndGet(-1);
     assertThat(lease.isValid()).isFalse();
-    lease.renewed(lease.now());
+    lease.recordRenewal(lease.now());
     assertThat(lease.isValid()).isTrue();
   }
 
   @Test
-  void aWallClockThatWasSetBackDoesNotMakeItLonger() {
-    lease.renewed(lease.now());
+  void aBackwardWallClockJumpDoesNotExtendTheLease() {
+    lease.recordRenewal(lease.now());
     nanos.addAndGet(LENGTH.toNanos());
     wallMillis.addAndGet(10);
     assertThat(lease.isValid()).isFalse();
@@ -97,9 +97,9 @@ class LeaseTest {
 
   @Test
   void aRenewalHasNoEffectAfterTheLeaseHasEndedPermanently() {
-    lease.renewed(lease.now());
+    lease.recordRenewal(lease.now());
     lease.end();
-    lease.renewed(lease.now());
+    lease.recordRenewal(lease.now());
     assertThat(lease.isValid()).isFalse();
   }
 }

@@ -24,7 +24,7 @@ class LeaseVersionTrackerTest {
   private final Simulation simulation = new Simulation(1);
   private final SimulatedNode node = simulation.node("survivor");
   private final Store store =
-      new SimulatedZooKeeper(simulation).patient().connect(node, Duration.ofMinutes(1));
+      new SimulatedZooKeeper(simulation).waitFullTimeout().connect(node, Duration.ofMinutes(1));
   private final LeaseVersionTracker versions =
       new LeaseVersionTracker(
           store, new FailStopEventLoop(node.loop(), _ -> {}), node.env().ticker(), () -> {});
@@ -37,7 +37,7 @@ class LeaseVersionTrackerTest {
     commit(new StoreOp.Create(LEASE, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
     versions.read(PEER);
     commit(new StoreOp.Put(LEASE, Bytes.EMPTY, 0));
-    versions.renewed(PEER);
+    versions.onRenewed(PEER);
     simulation.run(OUTAGE);
   }
 
@@ -48,7 +48,7 @@ class LeaseVersionTrackerTest {
   }
 
   private Duration ageAfterReconnecting() {
-    versions.reconnected();
+    versions.onReconnected();
     versions.read(PEER);
     simulation.run(STEP);
     return versions.unchangedFor(PEER);

@@ -21,7 +21,7 @@ class MemberCapabilitiesTest {
     parameter mirrorctl.arbiter no
     %sparameter mirrorctl.fence-agent no
     """
-        .formatted(MembershipRecordFormat.word(id), parameter);
+        .formatted(MembershipRecordFormat.formatIncarnation(id), parameter);
   }
 
   private final MemoryPeers peers = new MemoryPeers();
@@ -46,14 +46,14 @@ class MemberCapabilitiesTest {
   }
 
   @Test
-  void onlyAMemberThatAnnouncesItKnowsCut() {
+  void aMemberSupportsSessionTerminationOnlyIfItAnnouncesIt() {
     create(MembershipZnodes.CLUSTER, "");
     create(MembershipZnodes.NODES, "");
     Incarnation current = member(1, "parameter mirrorctl.cut yes\n");
     Incarnation released = member(2, "");
 
-    assertThat(done(ClusterRoster.knowsCut(store, current))).isTrue();
-    assertThat(done(ClusterRoster.knowsCut(store, released))).isFalse();
-    assertThat(done(ClusterRoster.knowsCut(store, new Incarnation(3, 7)))).isFalse();
+    assertThat(done(ClusterRoster.supportsCut(store, current))).isTrue();
+    assertThat(done(ClusterRoster.supportsCut(store, released))).isFalse();
+    assertThat(done(ClusterRoster.supportsCut(store, new Incarnation(3, 7)))).isFalse();
   }
 }

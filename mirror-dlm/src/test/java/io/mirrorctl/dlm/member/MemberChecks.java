@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.dlm.member.ClusterView.Accusation;
+import io.mirrorctl.dlm.member.ClusterView.UnreachableReport;
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
@@ -48,8 +48,9 @@ final class MemberChecks {
   private final SimulatedZooKeeper servers;
   private final List<MembershipSimulationNode> members;
   private final Map<Incarnation, Long> sessions = new HashMap<>();
-  private final List<ClusterView.MemberEvent> news = new ArrayList<>();
-  private final Map<MembershipSimulationNode, List<ClusterView.MemberEvent>> told = new HashMap<>();
+  private final List<ClusterView.MemberEvent> memberEvents = new ArrayList<>();
+  private final Map<MembershipSimulationNode, List<ClusterView.MemberEvent>> notified =
+      new HashMap<>();
   private final Map<Long, Set<Incarnation>> dead = new HashMap<>();
   private final Map<MembershipSimulationNode, Set<String>> passed = new HashMap<>();
   private ClusterView view = ClusterView.EMPTY;
@@ -60,7 +61,7 @@ final class MemberChecks {
   private final Set<Incarnation> fenced = new HashSet<>();
   private final Set<Integer> vouched = new HashSet<>();
   private boolean fencingRequired;
-  private final Set<Accusation> accusations = new HashSet<>();
+  private final Set<UnreachableReport> accusations = new HashSet<>();
   private final Set<Incarnation> losers = new HashSet<>();
 
   MemberChecks(
@@ -90,14 +91,14 @@ final class MemberChecks {
 
   // Commits
 
-  private void committed(SimulatedZooKeeper.Done done) {
+  private void committed(SimulatedZooKeeper.Commit done) {
     for (StoreOp op : done.ops()) {
       if (op.path().equals(MembershipZnodes.FENCING)) {
         fencingRequired = isFencingRequired();
       }
       switch (op) {
         case StoreOp.Create create ->
-            MembershipZnodes.below(MembershipZnodes.NODES, create.path())
+            MembershipZnodes.parseIncarnation(MembershipZnodes.NODES, create.path())
                 .ifPresent(id -> {
                   check(
                       sessions.put(id, done.session()) == null,
@@ -105,15 +106,15 @@ final class MemberChecks {
                   slowness.renewed(id);
                 });
         case StoreOp.Put put -> {
-          MembershipZnodes.below(MembershipZnodes.LEASES, put.path())
+          MembershipZnodes.parseIncarnation(MembershipZnodes.LEASES, put.path())
               .ifPresent(id -> {
                 check(sessions.get(id) == done.session(), "renewed by another process: " + id);
                 slowness.renewed(id);
               });
-          MembershipZnodes.below(MembershipZnodes.NODES, put.path())
+          MembershipZnodes.parseIncarnation(MembershipZnodes.NODES, put.path())
               .ifPresent(id -> ejected(id, put));
           if (!put.path().equals(MembershipZnodes.CLUSTER)) {
-            stands(done);
+            checkCommitIsGuarded(done);
           }
           if (put.path().equals(MembershipZnodes.VIEW)) {
             changed(read(servers.peek(MembershipZnodes.VIEW).orElseThrow()), done.session());
@@ -136,7 +137,9 @@ final class MemberChecks {
   private void ejected(Incarnation victim, StoreOp.Put poisoned) {
     try {
       String why =
-          MemberRecord.decode(poisoned.path(), poisoned.data()).poison().orElse("no reason");
+          MemberRecord.decode(poisoned.path(), poisoned.data())
+              .ejectionReason()
+              .orElse("no reason");
       check(slowness.justifies(why, victim), "%s kept up: %s".formatted(victim, why));
     } catch (UnreadableRecordException e) {
       throw new AssertionError(simulation + ": " + e.getMessage(), e);
@@ -148,25 +151,25 @@ final class MemberChecks {
    * member entry. A node that is about to join may commit only the marks stating that another node
    * can no longer write.
    */
-  private void stands(SimulatedZooKeeper.Done done) {
+  private void checkCommitIsGuarded(SimulatedZooKeeper.Commit done) {
     check(
         onlyMarks(done)
             || done.ops().stream()
                 .anyMatch(op ->
-                    MembershipZnodes.below(MembershipZnodes.NODES, op.path())
+                    MembershipZnodes.parseIncarnation(MembershipZnodes.NODES, op.path())
                         .filter(id -> sessions.getOrDefault(id, 0L) == done.session())
                         .isPresent()),
         "a commit that does not depend on its own member entry: " + done.ops());
   }
 
-  private boolean onlyMarks(SimulatedZooKeeper.Done done) {
+  private boolean onlyMarks(SimulatedZooKeeper.Commit done) {
     if (done.ops().size() != 1 || !done.ops().getFirst().path().equals(MembershipZnodes.VIEW)) {
       return false;
     }
     ClusterView next = read(servers.peek(MembershipZnodes.VIEW).orElseThrow());
     ClusterView marked = view;
-    for (Incarnation id : next.ids(MembershipViewEntry::vouched)) {
-      marked = ClusterViewTransitionRules.fenceConfirmed(marked, id);
+    for (Incarnation id : next.ids(MembershipViewEntry::fenceConfirmed)) {
+      marked = ClusterViewTransitionRules.confirmFence(marked, id);
     }
     return next.equals(marked);
   }
@@ -181,17 +184,17 @@ final class MemberChecks {
 
   private void changed(ClusterView next, long session) {
     if (next.epoch() == view.epoch()) {
-      boolean nobodyLeft = next.members().stream().noneMatch(MembershipViewEntry::takesPart);
+      boolean nobodyLeft = next.members().stream().noneMatch(MembershipViewEntry::isParticipating);
       check(
           next.stage() == view.stage()
               || next.stage() == view.stage().next()
-              || (nobodyLeft && next.stable()),
+              || (nobodyLeft && next.isStable()),
           "from %s to %s in epoch %d".formatted(view.stage(), next.stage(), next.epoch()));
       if (next.stage() != view.stage()) {
-        next.active().forEach(id -> isHeld(id, next));
+        next.active().forEach(id -> checkIoPaused(id, next));
         next.members().stream()
-            .filter(MembershipViewEntry::takesPart)
-            .forEach(m -> hasPassed(m, next));
+            .filter(MembershipViewEntry::isParticipating)
+            .forEach(m -> checkPassedStage(m, next));
       }
     } else {
       check(next.epoch() == view.epoch() + 1, "epoch " + next.epoch());
@@ -199,27 +202,27 @@ final class MemberChecks {
       check(
           next.stage() == Stage.HOLD
               || (next.stage() == Stage.PUT_OFF && view.stage() == Stage.HOLD)
-              || next.members().stream().noneMatch(MembershipViewEntry::takesPart),
+              || next.members().stream().noneMatch(MembershipViewEntry::isParticipating),
           "from %s to %s".formatted(view.stage(), next.stage()));
       check(
           next.stage() != Stage.PUT_OFF || !newViewSince,
           "I/O runs again though some go by a new view");
       next.ids(m -> m.state() == MembershipViewEntry.State.QUIET)
-          .forEach(id -> check(isAway(id), id + " is quiet but not away"));
+          .forEach(id -> check(isExpiredOrEjected(id), id + " is quiet but not away"));
     }
     switch (next.stage()) {
       case NEW_VIEW -> newViewSince = true;
       case RESUME, STABLE -> newViewSince = false;
       default -> {}
     }
-    next.members().stream().filter(MembershipViewEntry::isOut).forEach(m -> left.add(m.id()));
-    next.news().stream().filter(item -> !news.contains(item)).forEach(news::add);
+    next.members().stream().filter(MembershipViewEntry::hasDeparted).forEach(m -> left.add(m.id()));
+    next.events().stream().filter(item -> !memberEvents.contains(item)).forEach(memberEvents::add);
     Set<Incarnation> gone = new HashSet<>(view.active());
     next.active().forEach(gone::remove);
-    gone.forEach(id -> leaseIsOver(id, "the view of epoch " + next.epoch()));
-    gone.stream().filter(id -> sessions.get(id) != session).forEach(id -> isFenced(id, next));
+    gone.forEach(id -> checkLeaseExpired(id, "the view of epoch " + next.epoch()));
+    gone.stream().filter(id -> sessions.get(id) != session).forEach(id -> checkFenced(id, next));
     next.members().stream()
-        .filter(MembershipViewEntry::vouched)
+        .filter(MembershipViewEntry::fenceConfirmed)
         .forEach(m ->
             check(
                 fenced.contains(m.id()) || vouched.contains(m.id().node()) || hasEnded(m.id()),
@@ -234,21 +237,22 @@ final class MemberChecks {
    * it.
    */
   private boolean isMutual(ClusterView next) {
-    return !view.stable()
+    return !view.isStable()
         && view.arbitrate()
-        && next.accusations().stream()
-            .filter(report -> !view.accusations().contains(report))
-            .anyMatch(
-                report -> view.accusations().contains(new Accusation(report.of(), report.by())));
+        && next.unreachableReports().stream()
+            .filter(report -> !view.unreachableReports().contains(report))
+            .anyMatch(report ->
+                view.unreachableReports()
+                    .contains(new UnreachableReport(report.target(), report.reporter())));
   }
 
   private void arbitrated(ClusterView next) {
-    accusations.addAll(next.accusations());
-    if (next.stable() && next.arbitrate() && next.winner().isPresent()) {
+    accusations.addAll(next.unreachableReports());
+    if (next.isStable() && next.arbitrate() && next.winner().isPresent()) {
       Incarnation winner = next.winner().get();
-      next.accusations().stream()
-          .filter(report -> report.by().equals(winner) || report.of().equals(winner))
-          .flatMap(report -> Stream.of(report.by(), report.of()))
+      next.unreachableReports().stream()
+          .filter(report -> report.reporter().equals(winner) || report.target().equals(winner))
+          .flatMap(report -> Stream.of(report.reporter(), report.target()))
           .flatMap(id -> next.member(id).stream())
           .filter(member -> member.vote() == MembershipViewEntry.Vote.LOST)
           .forEach(member -> losers.add(member.id()));
@@ -262,7 +266,7 @@ final class MemberChecks {
     check(
         !taken
             || accusations.stream()
-                .anyMatch(report -> report.by().node() == by && report.of().node() == of),
+                .anyMatch(report -> report.reporter().node() == by && report.target().node() == of),
         "the report that node %d cannot reach node %d is lost".formatted(by, of));
   }
 
@@ -279,12 +283,12 @@ final class MemberChecks {
     vouched.add(node);
   }
 
-  private void isFenced(Incarnation id, ClusterView next) {
+  private void checkFenced(Incarnation id, ClusterView next) {
     MembershipViewEntry before = view.member(id).orElseThrow();
     check(
         !fencingRequired
             || before.state() == MembershipViewEntry.State.STOPPING
-            || before.vouched()
+            || before.fenceConfirmed()
             || fenced.contains(id),
         "%s is gone with epoch %d, and not fenced".formatted(id, next.epoch()));
   }
@@ -294,7 +298,7 @@ final class MemberChecks {
     return process(id).filter(MembershipSimulationNode::hasEnded).isPresent();
   }
 
-  private boolean isAway(Incarnation id) {
+  private boolean isExpiredOrEjected(Incarnation id) {
     return servers.peek(MembershipZnodes.lease(id)).isEmpty()
         || servers.peek(MembershipZnodes.node(id)).filter(entry -> entry.version() == 0).isEmpty();
   }
@@ -303,7 +307,7 @@ final class MemberChecks {
    * Checks that the incarnation's I/O is paused, even if it no longer takes part and regardless of
    * its lease.
    */
-  private void isHeld(Incarnation id, ClusterView next) {
+  private void checkIoPaused(Incarnation id, ClusterView next) {
     boolean held =
         switch (next.stage()) {
           case NEW_VIEW, CLEAN_UP_1, CLEAN_UP_2, SETTLE -> true;
@@ -318,43 +322,45 @@ final class MemberChecks {
   }
 
   /** Checks that the member has completed the work of the previous stage. */
-  private void hasPassed(MembershipViewEntry member, ClusterView next) {
+  private void checkPassedStage(MembershipViewEntry member, ClusterView next) {
     process(member.id())
         .ifPresent(process -> {
-          Set<String> did = passed.getOrDefault(process, Set.of());
+          Set<String> completed = passed.getOrDefault(process, Set.of());
           String what = "epoch %d, %s without %s".formatted(next.epoch(), next.stage(), process);
           switch (next.stage()) {
             case NEW_VIEW, CLEAN_UP_1, SETTLE -> check(!process.ioRuns(), what);
-            case CLEAN_UP_2 -> check(did.contains("clean-up 1 of " + next.epoch()), what);
+            case CLEAN_UP_2 -> check(completed.contains("clean-up 1 of " + next.epoch()), what);
             case RESUME -> {
-              check(did.contains("clean-up 2 of " + next.epoch()), what);
-              check(did.contains("settle of " + next.epoch()), what);
+              check(completed.contains("clean-up 2 of " + next.epoch()), what);
+              check(completed.contains("settle of " + next.epoch()), what);
             }
             case TELL -> {}
             case STABLE ->
                 check(
-                    isAway(member.id())
-                        || told.getOrDefault(process, List.of()).containsAll(ownNews(member, next)),
+                    isExpiredOrEjected(member.id())
+                        || notified
+                            .getOrDefault(process, List.of())
+                            .containsAll(eventsFor(member, next)),
                     what);
             case PUT_OFF, HOLD -> check(false, what);
           }
         });
   }
 
-  private static List<ClusterView.MemberEvent> ownNews(
+  private static List<ClusterView.MemberEvent> eventsFor(
       MembershipViewEntry member, ClusterView next) {
     boolean joined =
-        next.news().stream()
+        next.events().stream()
             .anyMatch(
                 n -> n.kind() == ClusterView.MemberEvent.Kind.UP && n.id().equals(member.id()));
-    return next.news().stream()
+    return next.events().stream()
         .dropWhile(item -> joined && !item.id().equals(member.id()))
         .toList();
   }
 
   // Notifications to the nodes
 
-  private void leaseIsOver(Incarnation id, String where) {
+  private void checkLeaseExpired(Incarnation id, String where) {
     process(id)
         .ifPresent(process ->
             check(
@@ -363,46 +369,46 @@ final class MemberChecks {
                     .formatted(id, where, process.membership().lease().remaining())));
   }
 
-  void viewChanged(MembershipSimulationNode who, Set<Long> incarnations) {
+  void viewChanged(MembershipSimulationNode node, Set<Long> incarnations) {
     for (Incarnation id : List.copyOf(sessions.keySet())) {
-      if (id.number() < who.membership().standing().nextIncarnation()
+      if (id.number() < node.membership().standing().nextIncarnation()
           && !incarnations.contains(id.number())) {
-        leaseIsOver(id, who.toString());
+        checkLeaseExpired(id, node.toString());
       }
     }
   }
 
-  void told(MembershipSimulationNode who, ClusterView.MemberEvent item) {
+  void onNotified(MembershipSimulationNode node, ClusterView.MemberEvent item) {
     if (item.kind() != ClusterView.MemberEvent.Kind.UP) {
-      leaseIsOver(item.id(), who.toString());
+      checkLeaseExpired(item.id(), node.toString());
     }
-    told.computeIfAbsent(who, _ -> new ArrayList<>()).add(item);
+    notified.computeIfAbsent(node, _ -> new ArrayList<>()).add(item);
   }
 
-  void cleanedUp(MembershipSimulationNode who, int phase, Set<Incarnation> gone, long epoch) {
-    gone.forEach(id -> leaseIsOver(id, who.toString()));
+  void cleanedUp(MembershipSimulationNode node, int phase, Set<Incarnation> gone, long epoch) {
+    gone.forEach(id -> checkLeaseExpired(id, node.toString()));
     Set<Incarnation> before = dead.putIfAbsent(epoch, gone);
-    check(before == null || before.equals(gone), "other dead in epoch " + epoch + " for " + who);
-    passed.computeIfAbsent(who, _ -> new HashSet<>()).add("clean-up " + phase + " of " + epoch);
+    check(before == null || before.equals(gone), "other dead in epoch " + epoch + " for " + node);
+    passed.computeIfAbsent(node, _ -> new HashSet<>()).add("clean-up " + phase + " of " + epoch);
   }
 
-  void settled(MembershipSimulationNode who, ClusterInfo cluster) {
-    passed.computeIfAbsent(who, _ -> new HashSet<>()).add("settle of " + cluster.epoch());
+  void settled(MembershipSimulationNode node, ClusterInfo cluster) {
+    passed.computeIfAbsent(node, _ -> new HashSet<>()).add("settle of " + cluster.epoch());
     List<Incarnation> before = settling.putIfAbsent(cluster.epoch(), cluster.active());
     check(
         before == null || before.equals(cluster.active()),
-        "%s settles by %s, others by %s".formatted(who, cluster, before));
+        "%s settles by %s, others by %s".formatted(node, cluster, before));
   }
 
-  void resumed(MembershipSimulationNode who) {
+  void resumed(MembershipSimulationNode node) {
     for (MembershipSimulationNode other : members) {
       check(
-          other.equals(who) || other.number() != who.number() || !other.mayWrite(),
-          "%s and %s may write".formatted(who, other));
-      if (who.mayWrite() && other.mayWrite()) {
+          other.equals(node) || other.number() != node.number() || !other.mayWrite(),
+          "%s and %s may write".formatted(node, other));
+      if (node.mayWrite() && other.mayWrite()) {
         check(
-            viewOf(who).equals(viewOf(other)),
-            "%s writes by %s, %s by %s".formatted(who, viewOf(who), other, viewOf(other)));
+            viewOf(node).equals(viewOf(other)),
+            "%s writes by %s, %s by %s".formatted(node, viewOf(node), other, viewOf(other)));
       }
     }
   }
@@ -411,36 +417,36 @@ final class MemberChecks {
    * Returns the incarnations in the view that a member uses. Some members may already have seen
    * that others have left.
    */
-  private Set<Long> viewOf(MembershipSimulationNode who) {
-    Set<Long> incarnations = new TreeSet<>(who.membership().standing().view());
+  private Set<Long> viewOf(MembershipSimulationNode node) {
+    Set<Long> incarnations = new TreeSet<>(node.membership().standing().view());
     left.forEach(id -> incarnations.remove(id.number()));
     return incarnations;
   }
 
-  void halted(MembershipSimulationNode who, HaltCode code, String text) {
-    check(code != HaltCode.BUG && code != HaltCode.UNREADABLE, who + " " + code + ": " + text);
-    check(code != HaltCode.CALLBACK_FAILED, who + " " + code + ": " + text);
-    check(!who.membership().lease().isValid(), who + " halts with a lease");
+  void halted(MembershipSimulationNode node, HaltCode code, String text) {
+    check(code != HaltCode.BUG && code != HaltCode.UNREADABLE, node + " " + code + ": " + text);
+    check(code != HaltCode.CALLBACK_FAILED, node + " " + code + ": " + text);
+    check(!node.membership().lease().isValid(), node + " halts with a lease");
   }
 
   /** Returns whether I/O is running on all live nodes, except where a pause is unavoidable. */
   boolean isIoRunning() {
-    boolean settling = view.stage() == Stage.SETTLE || view.reached() == Stage.SETTLE;
-    return (settling && !view.stable())
+    boolean settling = view.stage() == Stage.SETTLE || view.furthestStage() == Stage.SETTLE;
+    return (settling && !view.isStable())
         || members.stream()
             .filter(MembershipSimulationNode::isUp)
             .filter(m ->
                 view.member(m.id().orElseThrow())
-                    .filter(MembershipViewEntry::takesPart)
+                    .filter(MembershipViewEntry::isParticipating)
                     .isPresent())
             .allMatch(MembershipSimulationNode::ioRuns);
   }
 
   // Final checks
 
-  void end(int nodes) {
-    members.forEach(m -> check(m.atRest(), m + " waits for an answer; view: " + view));
-    check(view.stable(), "the regroup does not end: " + view);
+  void checkFinalState(int nodes) {
+    members.forEach(m -> check(m.isIdle(), m + " waits for an answer; view: " + view));
+    check(view.isStable(), "the regroup does not end: " + view);
     Set<Integer> up = new TreeSet<>();
     for (MembershipSimulationNode member : members) {
       if (member.isUp()) {
@@ -456,15 +462,16 @@ final class MemberChecks {
             .collect(Collectors.toCollection(TreeSet::new));
     check(up.equals(inView), "up are %s, in the view %s".formatted(up, inView));
     check(up.size() == nodes, "up are " + up + " of " + nodes);
-    told.forEach(this::sameOrder);
+    notified.forEach(this::checkSameOrder);
   }
 
-  private void sameOrder(MembershipSimulationNode who, List<ClusterView.MemberEvent> heard) {
-    int start = news.indexOf(heard.getFirst());
+  private void checkSameOrder(
+      MembershipSimulationNode node, List<ClusterView.MemberEvent> received) {
+    int start = memberEvents.indexOf(received.getFirst());
     check(
         start >= 0
-            && start + heard.size() <= news.size()
-            && news.subList(start, start + heard.size()).equals(heard),
-        "%s heard %s of %s".formatted(who, heard, news));
+            && start + received.size() <= memberEvents.size()
+            && memberEvents.subList(start, start + received.size()).equals(received),
+        "%s heard %s of %s".formatted(node, received, memberEvents));
   }
 }

@@ -29,20 +29,20 @@ public final class MemberProcess {
             arguments[1],
             Integer.parseInt(arguments[2]),
             heartbeat,
-            MemberProcess::say);
+            MemberProcess::print);
     JoinResult result = member.join();
-    say("join " + result.status() + " " + result.text());
+    print("join " + result.status() + " " + result.text());
     Thread.ofPlatform().daemon(true).start(() -> write(member));
     Thread.ofPlatform().daemon(true).start(() -> watchRenewals(member.membership().lease()));
     var commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.US_ASCII));
     for (String command = commands.readLine(); command != null; command = commands.readLine()) {
       if (command.equals("leave")) {
-        say("answer " + RealMember.answer(member.membership().leave()).status());
+        print("answer " + RealMember.awaitResult(member.membership().leave()).status());
       }
     }
   }
 
-  private static synchronized void say(String what) {
+  private static synchronized void print(String what) {
     System.out.println("> " + what);
   }
 
@@ -55,11 +55,11 @@ public final class MemberProcess {
       // A lease cannot protect against a pause between the check and the write.
       if (may && after - before < GAP_MILLIS / 2) {
         if (after - last > GAP_MILLIS) {
-          say("wrote after a gap of " + (after - last));
+          print("wrote after a gap of " + (after - last));
         }
         last = after;
       }
-      nap();
+      sleepBriefly();
     }
   }
 
@@ -70,13 +70,13 @@ public final class MemberProcess {
       long sent = System.currentTimeMillis() + left.toMillis() - lease.length().toMillis();
       if (left.isPositive() && sent - known > 100) {
         known = sent;
-        say("renewed " + sent);
+        print("renewed " + sent);
       }
-      nap();
+      sleepBriefly();
     }
   }
 
-  private static void nap() {
+  private static void sleepBriefly() {
     try {
       Thread.sleep(1);
     } catch (InterruptedException e) {

@@ -27,7 +27,7 @@ abstract class MemberSetup {
   }
 
   ClusterInfo info(SimulatedMember member) {
-    return member.answer(member.membership().clusterInfo());
+    return member.awaitResult(member.membership().clusterInfo());
   }
 
   static List<Integer> numbers(ClusterInfo info) {

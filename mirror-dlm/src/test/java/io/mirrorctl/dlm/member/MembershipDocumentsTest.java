@@ -37,7 +37,7 @@ class MembershipDocumentsTest {
   }
 
   @Test
-  void theExampleOfAViewMeansWhatItSays() throws Exception {
+  void theExampleViewDecodesToTheDocumentedValues() throws Exception {
     ClusterView view = ClusterViewCodec.decode("v", example("view"));
     assertThat(view.epoch()).isEqualTo(12);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_1);
@@ -50,8 +50,8 @@ class MembershipDocumentsTest {
     assertThat(three.state()).isEqualTo(MembershipViewEntry.State.JOINING);
     assertThat(three.session()).isEqualTo(-144115188075855872L);
     assertThat(three.leaseLength().toMillis()).isEqualTo(6_000);
-    assertThat(three.passed()).contains(Stage.CLEAN_UP_1);
-    assertThat(three.vouched()).isTrue();
+    assertThat(three.completedStage()).contains(Stage.CLEAN_UP_1);
+    assertThat(three.fenceConfirmed()).isTrue();
   }
 
   @ParameterizedTest

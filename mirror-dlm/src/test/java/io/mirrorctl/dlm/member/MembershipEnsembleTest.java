@@ -55,7 +55,7 @@ class MembershipEnsembleTest {
   }
 
   @BeforeEach
-  void allServe() {
+  void awaitServers() {
     ensemble.awaitAll();
   }
 
@@ -68,7 +68,7 @@ class MembershipEnsembleTest {
   /** A member in a separate process. */
   private static final class Child {
     private final ChildJvm process;
-    private final List<String> said = new CopyOnWriteArrayList<>();
+    private final List<String> output = new CopyOnWriteArrayList<>();
 
     Child(String servers, String root, int node, Heartbeat heartbeat) {
       process =
@@ -81,20 +81,20 @@ class MembershipEnsembleTest {
               Integer.toString(heartbeat.clockPeriodMillis()),
               Integer.toString(heartbeat.sendMultiple()),
               Integer.toString(heartbeat.receiveMultiple()));
-      Thread.ofPlatform().daemon(true).start(() -> process.output().lines().forEach(said::add));
+      Thread.ofPlatform().daemon(true).start(() -> process.output().lines().forEach(output::add));
     }
 
-    void awaitSaid(String start) {
+    void awaitOutput(String start) {
       await().atMost(TIMEOUT).until(() -> has(start));
     }
 
     boolean has(String start) {
-      return said.stream().anyMatch(line -> line.startsWith("> " + start));
+      return output.stream().anyMatch(line -> line.startsWith("> " + start));
     }
 
     /** Returns the time at which the last renewal was sent. */
     long renewed() {
-      return said.stream()
+      return output.stream()
           .filter(line -> line.startsWith("> renewed "))
           .mapToLong(line -> Long.parseLong(line.substring("> renewed ".length())))
           .max()
@@ -141,8 +141,8 @@ class MembershipEnsembleTest {
   private Child child(String servers, int node, Heartbeat heartbeat) {
     var child = new Child(servers, root, node, heartbeat);
     children.add(child);
-    child.awaitSaid("join ");
-    assertThat(child.said).anyMatch(line -> line.startsWith("> join JOINED"));
+    child.awaitOutput("join ");
+    assertThat(child.output).anyMatch(line -> line.startsWith("> join JOINED"));
     return child;
   }
 
@@ -151,44 +151,44 @@ class MembershipEnsembleTest {
   }
 
   @Test
-  void aProcessStoppedBeyondItsSessionFindsItsLeaseOverBeforeItDoesAnythingElse() {
+  void aProcessPausedBeyondItsSessionSeesItsLeaseExpiredAsSoonAsItResumes() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     Child two = child(ensemble.connectString(), 2, FAST);
     two.awaitRenewal();
     two.process.pause();
-    until(() -> one.hasHeard("died 2"));
+    until(() -> one.hasReceived("died 2"));
     two.process.resume();
-    two.awaitSaid("halted ");
-    assertThat(two.said)
+    two.awaitOutput("halted ");
+    assertThat(two.output)
         .noneMatch(line -> line.startsWith("> wrote after a gap"))
         .noneMatch(line -> line.startsWith("> bug"));
     until(one::mayWrite);
   }
 
   @Test
-  void aNodeThatIsEjectedHaltsAndIsTakenOut() {
+  void anEjectedNodeHaltsAndIsRemoved() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     Child two = child(ensemble.connectString(), 2, FAST);
-    assertThat(RealMember.answer(one.membership().eject(2, Vouch.NO, "test")))
+    assertThat(RealMember.awaitResult(one.membership().eject(2, Vouch.NO, "test")))
         .isInstanceOf(ServiceResult.Done.class);
-    two.awaitSaid("halted EJECTED");
-    until(() -> one.hasHeard("died 2"));
-    assertThat(two.said).anyMatch(line -> line.contains("node 1: test"));
+    two.awaitOutput("halted EJECTED");
+    until(() -> one.hasReceived("died 2"));
+    assertThat(two.output).anyMatch(line -> line.contains("node 1: test"));
   }
 
   @Test
-  void aStoppedNodeThatIsEjectedIsTakenOutWhenItsLeaseIsOver() {
+  void aPausedNodeThatIsEjectedIsRemovedWhenItsLeaseExpires() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     Child two = child(ensemble.connectString(), 2, FAST);
     long sent = two.awaitRenewal();
     two.process.pause();
     long before = System.currentTimeMillis();
-    var _ = RealMember.answer(one.membership().eject(2, Vouch.FENCED, "test"));
-    until(() -> one.hasHeard("died 2"));
-    assertThat(one.when("hold REGROUP", before)).isGreaterThan(sent + lease(one));
+    var _ = RealMember.awaitResult(one.membership().eject(2, Vouch.FENCED, "test"));
+    until(() -> one.hasReceived("died 2"));
+    assertThat(one.firstReceivedAt("hold REGROUP", before)).isGreaterThan(sent + lease(one));
     two.process.resume();
-    two.awaitSaid("halted ");
-    assertThat(two.said).noneMatch(line -> line.startsWith("> wrote after a gap"));
+    two.awaitOutput("halted ");
+    assertThat(two.output).noneMatch(line -> line.startsWith("> wrote after a gap"));
   }
 
   private static long lease(RealMember member) {
@@ -196,28 +196,28 @@ class MembershipEnsembleTest {
   }
 
   @Test
-  void aNodeThatLeavesIsGoneCleanly() {
+  void aLeavingNodeIsRemovedCleanly() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     Child two = child(ensemble.connectString(), 2, FAST);
     two.command("leave");
-    two.awaitSaid("answer DONE");
-    until(() -> one.hasHeard("left 2"));
+    two.awaitOutput("answer DONE");
+    until(() -> one.hasReceived("left 2"));
     assertThat(two.has("halted")).isFalse();
-    assertThat(RealMember.answer(one.membership().clusterInfo()).active()).hasSize(1);
+    assertThat(RealMember.awaitResult(one.membership().clusterInfo()).active()).hasSize(1);
   }
 
   @Test
-  void aKilledNodeComesBackWithAnotherIncarnation() {
+  void aKilledNodeRejoinsAsANewIncarnation() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     child(ensemble.connectString(), 2, FAST).process.kill();
     child(ensemble.connectString(), 2, FAST);
-    until(() -> one.hasHeard("died 2"));
-    assertThat(RealMember.answer(one.membership().clusterInfo()).active())
+    until(() -> one.hasReceived("died 2"));
+    assertThat(RealMember.awaitResult(one.membership().clusterInfo()).active())
         .containsExactly(new Incarnation(1, 1), new Incarnation(2, 3));
   }
 
   @Test
-  void aSecondNodeOfOneNumberIsRefused() {
+  void aSecondNodeWithTheSameNumberIsRefused() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     RealMember twin = member(1, FAST);
     assertThat(twin.join().text()).contains("is up: two nodes cannot have the same number");
@@ -225,7 +225,7 @@ class MembershipEnsembleTest {
   }
 
   @Test
-  void theHeartbeatOfTheFirstIsInheritedByRealSessionsToo() {
+  void realSessionsInheritTheFirstNodesHeartbeat() {
     joined(ensemble.connectString(), 1, FAST);
     RealMember two = member(2, new Heartbeat(500, 3, 6));
     assertThat(two.join())
@@ -240,7 +240,7 @@ class MembershipEnsembleTest {
    * after responding. The client's session then ends before its lease does.
    */
   @Test
-  void nobodyActsOnADeathBeforeTheLeaseIsOverThoughTheSessionEndsEarlier() {
+  void aNodeIsNotDeclaredDeadBeforeItsLeaseExpiresEvenIfItsSessionHasEnded() {
     var heartbeat = new Heartbeat(500, 4, 5);
     boolean early = false;
     for (int attempt = 0; attempt < 3 && !early; attempt++) {
@@ -256,13 +256,13 @@ class MembershipEnsembleTest {
     int number = 2 + 2 * attempt;
     Child two = child(ensemble.connectString(follower), number, heartbeat);
     Incarnation id =
-        RealMember.answer(one.membership().clusterInfo()).active().stream()
+        RealMember.awaitResult(one.membership().clusterInfo()).active().stream()
             .filter(active -> active.node() == number)
             .findFirst()
             .orElseThrow();
     var gone = new AtomicLong();
     var _ =
-        RealMember.answer(
+        RealMember.awaitResult(
             one.membership()
                 .store()
                 .watch(
@@ -282,11 +282,11 @@ class MembershipEnsembleTest {
       return false;
     }
     ensemble.kill(follower);
-    until(() -> one.hasHeard("died " + number));
-    long acted = one.when("hold REGROUP", sent);
+    until(() -> one.hasReceived("died " + number));
+    long acted = one.firstReceivedAt("hold REGROUP", sent);
     assertThat(acted).isGreaterThanOrEqualTo(sent + lease(one));
-    until(() -> one.hasHeard("clean-up 1 [" + number));
- assertThat(one.when("clean-up 1 [" + number, sent)).isGreaterThan(sent + lease(one));
+    until(() -> one.hasReceived("clean-up 1 [" + number));
+    assertThat(one.firstReceivedAt("clean-up 1 [" + number, sent)).isGreaterThan(sent + lease(one));
     ensemble.start(follower);
     two.process.kill();
     return gone.get() < sent + lease(one);

@@ -31,11 +31,11 @@ class MembershipOperationsTest {
   }
 
   private ClusterInfo info(SimulatedMember member) {
-    return member.answer(member.membership().clusterInfo());
+    return member.awaitResult(member.membership().clusterInfo());
   }
 
   private Diagnostics diagnostics(SimulatedMember member) {
-    return member.answer(member.membership().diagnostics());
+    return member.awaitResult(member.membership().diagnostics());
   }
 
   private void run(int seconds) {
@@ -59,13 +59,13 @@ class MembershipOperationsTest {
   @Test
   void aNodeIsUpFromItsJoinUntilItShowsNoSignOfLife() {
     SimulatedMember one = member(1).joinNow();
-    assertThat(one.answer(one.membership().isNodeUp(2))).isFalse();
+    assertThat(one.awaitResult(one.membership().isNodeUp(2))).isFalse();
     SimulatedMember two = member(2).joinNow();
-    assertThat(one.answer(one.membership().isNodeUp(1))).isTrue();
-    assertThat(one.answer(one.membership().isNodeUp(2))).isTrue();
+    assertThat(one.awaitResult(one.membership().isNodeUp(1))).isTrue();
+    assertThat(one.awaitResult(one.membership().isNodeUp(2))).isTrue();
     servers.expire(two.store().sessionId());
     run(1);
-    assertThat(one.answer(one.membership().isNodeUp(2))).isFalse();
+    assertThat(one.awaitResult(one.membership().isNodeUp(2))).isFalse();
     assertThat(info(one).active()).hasSize(2);
   }
 
@@ -106,7 +106,7 @@ class MembershipOperationsTest {
 
   /** R26. */
   @Test
-  void anOperatorVouchesInsteadOfTheFenceAgentButTheLeaseIsWaitedFor() {
+  void anOperatorCanConfirmAFenceButTheLeaseMustStillExpire() {
     FenceAgent never =
         _ -> CompletableFuture.completedFuture(new FenceAgent.Answer.NotYet("never"));
     SimulatedMember one = member(1, ports -> ports.fencedBy(never)).joinNow();
@@ -114,9 +114,9 @@ class MembershipOperationsTest {
     run(10);
     two.node().kill();
     Duration killed = simulation.time();
-    assertThat(one.answer(one.membership().eject(2, Vouch.FENCED, "it lies on the floor")))
+    assertThat(one.awaitResult(one.membership().eject(2, Vouch.FENCED, "it lies on the floor")))
         .isInstanceOf(ServiceResult.Done.class);
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(simulation.time().minus(killed)).isGreaterThan(Duration.ofMillis(5_500));
   }
 
@@ -134,7 +134,7 @@ class MembershipOperationsTest {
         };
     SimulatedMember one = member(1, ports -> ports.fencedBy(third)).joinNow();
     member(2).joinNow().node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(asked).hasSize(3);
     assertThat(asked.get(1).minus(asked.get(0))).isGreaterThan(Duration.ofSeconds(4));
   }
@@ -170,40 +170,40 @@ class MembershipOperationsTest {
   // Regroups on demand
 
   @Test
-  void aForcedRegroupTakesEverybodyThroughTheStages() {
+  void aForcedRegroupTakesAllNodesThroughTheStages() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    two.heard().clear();
-    assertThat(one.answer(one.membership().forceRegroup("test")))
+    two.notifications().clear();
+    assertThat(one.awaitResult(one.membership().forceRegroup("test")))
         .isEqualTo(new ServiceResult.Done(3, "the regroup has finished"));
     run(1);
-    assertThat(two.heard())
+    assertThat(two.notifications())
         .containsExactly("hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 3", "resume");
     assertThat(diagnostics(two).text()).contains("epoch 3, STABLE, by: forced: test");
   }
 
   @Test
-  void aRegroupIsNotForcedWhileADeathIsNotSure() {
+  void aRegroupCannotBeForcedWhileADeathIsUnconfirmed() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(5);
     servers.expire(two.store().sessionId());
     two.node().kill();
     run(1);
-    ServiceResult result = one.answer(one.membership().forceRegroup("test"));
+    ServiceResult result = one.awaitResult(one.membership().forceRegroup("test"));
     assertThat(result.status()).isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(result.text()).contains("node 2 (incarnation 2) is unreachable");
     assertThat(one.ioRuns()).isTrue();
   }
 
   @Test
-  void aReportedNodeThatKeepsUpStays() {
+  void aNodeReportedAsUnreachableStaysIfItResponds() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     member(3).joinNow();
     run(1);
-    assertThat(one.answer(one.membership().nodeUnreachable(2)))
+    assertThat(one.awaitResult(one.membership().nodeUnreachable(2)))
         .isInstanceOf(ServiceResult.Done.class);
     run(5);
     assertThat(info(two).epoch()).isEqualTo(4);
@@ -213,29 +213,29 @@ class MembershipOperationsTest {
   }
 
   @Test
-  void aReportedNodeThatDoesNotKeepUpIsEjected() {
+  void aNodeReportedAsUnreachableIsEjectedIfItDoesNotRespond() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     member(3).joinNow();
     two.hangAt("clean-up 1");
-    one.answer(one.membership().nodeUnreachable(2));
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    one.awaitResult(one.membership().nodeUnreachable(2));
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(two.halted()).contains(HaltCode.EJECTED);
   }
 
   @Test
-  void withoutServersServicesAnswerTransient() {
+  void operationsReturnTransientWithoutZooKeeper() {
     SimulatedMember one = member(1).joinNow();
     member(2).joinNow();
     one.node().cut();
     run(6);
-    assertThat(one.answer(one.membership().eject(2, Vouch.NO, "test")).status())
+    assertThat(one.awaitResult(one.membership().eject(2, Vouch.NO, "test")).status())
         .isEqualTo(MembershipResultCode.TRANSIENT);
-    assertThat(one.answer(one.membership().forceRegroup("test")).status())
+    assertThat(one.awaitResult(one.membership().forceRegroup("test")).status())
         .isEqualTo(MembershipResultCode.TRANSIENT);
-    assertThat(one.answer(one.membership().nodeUnreachable(2)).status())
+    assertThat(one.awaitResult(one.membership().nodeUnreachable(2)).status())
         .isEqualTo(MembershipResultCode.TRANSIENT);
-    assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.NO)).status())
+    assertThat(one.awaitResult(one.membership().setQuorumOwner(1, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(diagnostics(one).text()).contains("the ZooKeeper servers are not responding");
   }
@@ -247,28 +247,28 @@ class MembershipOperationsTest {
    * in the view.
    */
   @Test
-  void nobodyIsRefusedForANodeThatHasLeft() {
+  void aDepartedNodeInAStaleViewDoesNotBlockARegroup() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    one.misses(MembershipZnodes.VIEW);
-    two.answer(two.membership().leave());
+    one.dropNotifications(MembershipZnodes.VIEW);
+    two.awaitResult(two.membership().leave());
     run(1);
     assertThat(info(one).active()).hasSize(2);
-    assertThat(one.answer(one.membership().forceRegroup("test")).status())
+    assertThat(one.awaitResult(one.membership().forceRegroup("test")).status())
         .isEqualTo(MembershipResultCode.DONE);
     assertThat(info(one).active()).containsExactly(one.id());
   }
 
   @Test
-  void nobodyIsRefusedForWhatAnotherNodeHasChanged() {
+  void aStaleViewDoesNotPreventReleasingTheQuorum() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    two.misses(MembershipZnodes.VIEW);
-    one.answer(one.membership().setQuorumOwner(2, Wait.NO));
+    two.dropNotifications(MembershipZnodes.VIEW);
+    one.awaitResult(one.membership().setQuorumOwner(2, Wait.NO));
     assertThat(info(two).quorumOwner()).isEmpty();
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().giveUpQuorum(Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
   }
 
@@ -289,7 +289,7 @@ class MembershipOperationsTest {
     SimulatedMember two = member(2).joinNow();
     assertThat(asked).isEmpty();
     two.node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(asked).hasSize(1);
     assertThat(asked.getFirst().survivors()).containsExactly(one.id());
     assertThat(asked.getFirst().dead()).containsExactly(new Incarnation(2, 2));
@@ -301,7 +301,7 @@ class MembershipOperationsTest {
     List<Arbiter.Question> asked = new ArrayList<>();
     SimulatedMember one = member(1, arbiter(false, asked)).joinNow();
     SimulatedMember two = member(2).joinNow();
-    two.answer(two.membership().leave());
+    two.awaitResult(two.membership().leave());
     run(5);
     assertThat(asked).isEmpty();
     assertThat(one.halted()).isEmpty();
@@ -313,7 +313,7 @@ class MembershipOperationsTest {
     member(2).joinNow().node().kill();
     run(60);
     assertThat(one.halted()).contains(HaltCode.ARBITRATION_LOST);
-    assertThat(one.heard()).doesNotContain("died 2", "clean-up 1 [2]");
+    assertThat(one.notifications()).doesNotContain("died 2", "clean-up 1 [2]");
   }
 
   @Test
@@ -322,12 +322,12 @@ class MembershipOperationsTest {
     SimulatedMember one = member(1, arbiter(false, asked)).joinNow();
     member(2, arbiter(false, asked)).joinNow();
     member(3).joinNow().node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 3"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 3"), LONG)).isTrue();
     assertThat(asked).isEmpty();
   }
 
   @Test
-  void anArbiterThatDoesNotAnswerInTimeHasSaidNo() {
+  void anArbiterTimeoutCountsAsARefusal() {
     SimulatedMember one =
         member(1, ports -> ports.decidedBy(_ -> new CompletableFuture<>())).joinNow();
     member(2).joinNow().node().kill();
@@ -338,12 +338,12 @@ class MembershipOperationsTest {
   }
 
   @Test
-  void ofTwoThatFaceEachOtherTheOneThatLosesHalts() {
+  void theLoserOfATwoNodeArbitrationHalts() {
     List<Arbiter.Question> asked = new ArrayList<>();
     SimulatedMember one = member(1, arbiter(true, asked)).joinNow();
     SimulatedMember two = member(2, arbiter(false, new ArrayList<>())).joinNow();
-    one.answer(one.membership().nodeUnreachable(2));
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    one.awaitResult(one.membership().nodeUnreachable(2));
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(asked).hasSize(1);
     assertThat(two.halted()).contains(HaltCode.ARBITRATION_LOST);
     run(5);
@@ -358,9 +358,9 @@ class MembershipOperationsTest {
     both[0] = member(1, arbiter(true, new ArrayList<>())).joinNow();
     both[1] = member(2, arbiter(ownerWins, new ArrayList<>())).joinNow();
     run(1);
-    both[0].answer(both[0].membership().setQuorumOwner(2, Wait.NO));
+    both[0].awaitResult(both[0].membership().setQuorumOwner(2, Wait.NO));
     Duration asked = simulation.time();
-    both[0].answer(both[0].membership().nodeUnreachable(2));
+    both[0].awaitResult(both[0].membership().nodeUnreachable(2));
     return asked;
   }
 
@@ -374,27 +374,27 @@ class MembershipOperationsTest {
     three.join();
     run(1);
     assertThat(three.joined()).isEmpty();
-    one.answer(one.membership().nodeUnreachable(2));
+    one.awaitResult(one.membership().nodeUnreachable(2));
     assertThat(simulation.runUntil(() -> three.joined().isPresent(), LONG)).isTrue();
     assertThat(three.joined().orElseThrow()).isInstanceOf(JoinResult.Transient.class);
     assertThat(three.membership().haltCode()).contains(HaltCode.ARBITRATION_LOST);
   }
 
   @Test
-  void whereBothCouldWinTheOwnerDoesAndNobodyWaitsLonger() {
+  void theQuorumOwnerWinsWithoutDelayIfBothNodesAreApproved() {
     var both = new SimulatedMember[2];
     Duration asked = accusedByOne(true, both);
-    assertThat(both[0].answer(both[0].membership().arbitrationWinner(Wait.FOR_REGROUP)))
+    assertThat(both[0].awaitResult(both[0].membership().arbitrationWinner(Wait.FOR_REGROUP)))
         .isEqualTo(new QuorumResult.Chosen(Optional.of(both[1].id()), 3));
     assertThat(simulation.time().minus(asked)).isLessThan(Duration.ofSeconds(2));
   }
 
   @Test
-  void theOthersWaitForTheEqualiserOnceThoughTheOwnerAccusesThemToo() {
+  void theArbitrationDelayDoesNotRestartWhenTheOwnerAlsoReportsItsPeer() {
     var both = new SimulatedMember[2];
     Duration asked = accusedByOne(false, both);
     run(3);
-    both[1].answer(both[1].membership().nodeUnreachable(1));
+    both[1].awaitResult(both[1].membership().nodeUnreachable(1));
     assertThat(both[0].halted()).isEmpty();
     assertThat(simulation.runUntil(() -> both[1].halted().isPresent(), LONG)).isTrue();
     assertThat(both[1].halted()).contains(HaltCode.ARBITRATION_LOST);
@@ -409,9 +409,9 @@ class MembershipOperationsTest {
     SimulatedMember one = member(1, arbiter(false, new ArrayList<>())).joinNow();
     SimulatedMember two = member(2, ports -> ports.decidedBy(_ -> decision)).joinNow();
     run(1);
-    one.answer(one.membership().nodeUnreachable(2));
+    one.awaitResult(one.membership().nodeUnreachable(2));
     run(1);
-    two.answer(two.membership().nodeUnreachable(1));
+    two.awaitResult(two.membership().nodeUnreachable(1));
     run(1);
     assertThat(info(two).epoch()).as("the arbiters are asked once").isEqualTo(3);
     decision.complete(true);
@@ -421,7 +421,7 @@ class MembershipOperationsTest {
   }
 
   @Test
-  void aQuestionEndsWhenMoreIsLostMeanwhile() {
+  void aPendingArbitrationRestartsWhenANodeDies() {
     List<Arbiter.Question> asked = new ArrayList<>();
     SimulatedMember one =
         member(
@@ -436,10 +436,10 @@ class MembershipOperationsTest {
             .joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    one.answer(one.membership().nodeUnreachable(2));
+    one.awaitResult(one.membership().nodeUnreachable(2));
     run(1);
     two.node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(one.halted()).isEmpty();
     assertThat(asked).hasSizeGreaterThan(1);
   }
@@ -447,14 +447,14 @@ class MembershipOperationsTest {
   // The quorum
 
   @Test
-  void theWinnerCanBeAskedForWithAndWithoutWaiting() {
+  void theWinnerCanBeQueriedWithAndWithoutWaiting() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
     two.hangAt("hold");
     var forced = one.membership().forceRegroup("test");
     run(1);
-    assertThat(one.answer(one.membership().arbitrationWinner(Wait.NO)))
+    assertThat(one.awaitResult(one.membership().arbitrationWinner(Wait.NO)))
         .isInstanceOfSatisfying(
             QuorumResult.Otherwise.class,
             undecided -> {
@@ -464,8 +464,8 @@ class MembershipOperationsTest {
     var waiting = one.membership().arbitrationWinner(Wait.FOR_REGROUP);
     run(1);
     assertThat(waiting).isNotDone();
-    assertThat(one.answer(waiting).status()).isEqualTo(MembershipResultCode.DONE);
-    assertThat(one.answer(forced).status()).isEqualTo(MembershipResultCode.DONE);
+    assertThat(one.awaitResult(waiting).status()).isEqualTo(MembershipResultCode.DONE);
+    assertThat(one.awaitResult(forced).status()).isEqualTo(MembershipResultCode.DONE);
   }
 
   @Test
@@ -474,13 +474,13 @@ class MembershipOperationsTest {
     SimulatedMember two = member(2).joinNow();
     run(1);
     assertThat(info(two).winner()).isEmpty();
-    assertThat(two.answer(two.membership().arbitrationWinner(Wait.FOR_REGROUP)))
+    assertThat(two.awaitResult(two.membership().arbitrationWinner(Wait.FOR_REGROUP)))
         .isEqualTo(new QuorumResult.Chosen(Optional.empty(), 2));
     two.node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     run(1);
     assertThat(info(one).winner()).contains(one.id());
-    one.answer(one.membership().forceRegroup("test"));
+    one.awaitResult(one.membership().forceRegroup("test"));
     assertThat(info(one).winner()).isEmpty();
   }
 
@@ -489,27 +489,27 @@ class MembershipOperationsTest {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().setQuorumOwner(2, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().giveUpQuorum(Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
-    assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.NO)).status())
+    assertThat(one.awaitResult(one.membership().setQuorumOwner(1, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
-    assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().setQuorumOwner(2, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.OTHERWISE);
-    assertThat(one.answer(one.membership().setQuorumOwner(2, Wait.NO)).status())
+    assertThat(one.awaitResult(one.membership().setQuorumOwner(2, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(info(one).quorumOwner()).contains(two.id());
-    assertThat(one.answer(one.membership().giveUpQuorum(Wait.NO)))
+    assertThat(one.awaitResult(one.membership().giveUpQuorum(Wait.NO)))
         .isInstanceOfSatisfying(
             QuorumResult.Otherwise.class,
             refused -> assertThat(refused.chosen()).contains(two.id()));
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().giveUpQuorum(Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(info(one).quorumOwner()).isEmpty();
-    assertThat(one.answer(one.membership().setQuorumOwner(9, Wait.NO)).status())
+    assertThat(one.awaitResult(one.membership().setQuorumOwner(9, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.NOT_MEMBER);
   }
 
@@ -518,18 +518,18 @@ class MembershipOperationsTest {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     run(1);
-    one.answer(one.membership().setQuorumOwner(1, Wait.NO));
+    one.awaitResult(one.membership().setQuorumOwner(1, Wait.NO));
     run(1);
     var forced = one.membership().forceRegroup("test");
     simulation.run(Duration.ofMillis(2));
-    assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().setQuorumOwner(2, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.OTHERWISE);
-    assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.FOR_REGROUP)))
+    assertThat(two.awaitResult(two.membership().setQuorumOwner(2, Wait.FOR_REGROUP)))
         .isInstanceOfSatisfying(
             QuorumResult.Otherwise.class,
             refused -> assertThat(refused.chosen()).contains(one.id()));
-    assertThat(one.answer(forced).status()).isEqualTo(MembershipResultCode.DONE);
-    assertThat(one.answer(one.membership().giveUpQuorum(Wait.FOR_REGROUP)).status())
+    assertThat(one.awaitResult(forced).status()).isEqualTo(MembershipResultCode.DONE);
+    assertThat(one.awaitResult(one.membership().giveUpQuorum(Wait.FOR_REGROUP)).status())
         .isEqualTo(MembershipResultCode.DONE);
   }
 
@@ -539,29 +539,29 @@ class MembershipOperationsTest {
     SimulatedMember two = member(2).joinNow();
     SimulatedMember three = member(3).joinNow();
     run(1);
-    one.answer(one.membership().setQuorumOwner(1, Wait.NO));
+    one.awaitResult(one.membership().setQuorumOwner(1, Wait.NO));
     one.node().kill();
-    assertThat(simulation.runUntil(() -> two.heard().contains("died 1"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> two.notifications().contains("died 1"), LONG)).isTrue();
     run(1);
     assertThat(info(three).quorumOwner()).isEmpty();
-    assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
+    assertThat(two.awaitResult(two.membership().setQuorumOwner(2, Wait.NO)).status())
         .isEqualTo(MembershipResultCode.DONE);
   }
 
   // Lockspaces
 
   @Test
-  void theLockspacesAreToldWhenTheViewChanged() {
+  void lockspacesAreNotifiedOfViewChanges() {
     SimulatedMember one = member(1).joinNow();
-    List<String> told = new ArrayList<>();
+    List<String> views = new ArrayList<>();
     one.membership()
         .onViewChange(
-            () -> told.add(one.membership().standing().view().stream().sorted().toList() + ""));
+            () -> views.add(one.membership().standing().view().stream().sorted().toList() + ""));
     SimulatedMember two = member(2).joinNow();
     assertThat(one.membership().standing().isGone(2)).isFalse();
     two.node().kill();
-    simulation.runUntil(() -> one.heard().contains("died 2"), LONG);
-    assertThat(told).containsExactly("[1, 2]", "[1]");
+    simulation.runUntil(() -> one.notifications().contains("died 2"), LONG);
+    assertThat(views).containsExactly("[1, 2]", "[1]");
     assertThat(one.membership().standing().isGone(2)).isTrue();
     assertThat(one.membership().standing().isGone(3)).isFalse();
     assertThat(one.membership().standing().check().path()).isEqualTo("/cluster/nodes/1-1");
@@ -588,14 +588,15 @@ class MembershipOperationsTest {
       all.add(member(node).joinNow());
     }
     run(2);
-    all.forEach(each -> each.heard().clear());
+    all.forEach(each -> each.notifications().clear());
     long before = servers.counts().commits();
-    assertThat(all.getFirst().answer(all.getFirst().membership().forceRegroup("test")).status())
+    assertThat(
+            all.getFirst().awaitResult(all.getFirst().membership().forceRegroup("test")).status())
         .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(all)
         .allSatisfy(each ->
-            assertThat(each.heard())
+            assertThat(each.notifications())
                 .containsExactly(
                     "hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 17", "resume"));
     // There are seven stages, and retries caused by other members' commits grow at most

@@ -20,8 +20,8 @@ import java.util.SplittableRandom;
  */
 final class MembershipSimulation {
   private static final int MAX_NODES = 4;
-  private static final Duration TROUBLE = Duration.ofSeconds(60);
-  private static final Duration PEACE = Duration.ofMinutes(5);
+  private static final Duration FAULT_PHASE = Duration.ofSeconds(60);
+  private static final Duration RECOVERY_TIMEOUT = Duration.ofMinutes(5);
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -30,9 +30,9 @@ final class MembershipSimulation {
   private final List<MembershipSimulationNode> members = new ArrayList<>();
   private final int nodes;
   private final Duration ioMargin;
-  private final boolean stubborn;
-  private final int mostAmbushes;
-  private int ambushes;
+  private final boolean fencingFails;
+  private final int maxRegroupFaults;
+  private int regroupFaults;
   private Stage seen = Stage.STABLE;
   private boolean healed;
   private Optional<MembershipSimulationNode> stallsNext = Optional.empty();
@@ -44,7 +44,7 @@ final class MembershipSimulation {
    * The random source for runs in which nodes lose contact with each other. It is separate, so that
    * other runs are unaffected.
    */
-  private final Optional<SplittableRandom> apart;
+  private final Optional<SplittableRandom> partitions;
 
   MembershipSimulation(long seed) {
     this(seed, false);
@@ -53,10 +53,10 @@ final class MembershipSimulation {
   /**
    * Creates a run.
    *
-   * @param apart whether nodes lose contact with each other
+   * @param partitions whether nodes lose contact with each other
    */
-  MembershipSimulation(long seed, boolean apart) {
-    this.apart = apart ? Optional.of(new SplittableRandom(seed)) : Optional.empty();
+  MembershipSimulation(long seed, boolean partitions) {
+    this.partitions = partitions ? Optional.of(new SplittableRandom(seed)) : Optional.empty();
     simulation = new Simulation(seed);
     random = simulation.random();
     servers = new SimulatedZooKeeper(simulation);
@@ -64,10 +64,10 @@ final class MembershipSimulation {
     nodes = random.nextInt(2, MAX_NODES + 1);
     // A small margin cannot mask timing bugs.
     ioMargin = Duration.ofMillis(random.nextBoolean() ? 1_000 : 1);
-    stubborn = random.nextInt(3) == 0;
-    mostAmbushes = random.nextInt(3) == 0 ? 6 : 0;
+    fencingFails = random.nextInt(3) == 0;
+    maxRegroupFaults = random.nextInt(3) == 0 ? 6 : 0;
     agents = List.of(12, 12, 6, 2, 0).get(random.nextInt(5));
-    servers.onCommit(_ -> ambush());
+    servers.onCommit(_ -> scheduleRegroupFault());
     servers.onCommit(this::stallAtRenewal);
   }
 
@@ -75,42 +75,42 @@ final class MembershipSimulation {
   void run() {
     for (int number = 1; number <= nodes; number++) {
       int joining = number;
-      simulation.after(below(Duration.ofSeconds(5)), () -> start(joining));
+      simulation.after(randomDelay(Duration.ofSeconds(5)), () -> start(joining));
     }
-    int troubles = random.nextInt(2, 12);
-    for (int i = 0; i < troubles; i++) {
-      simulation.after(Duration.ofSeconds(3).plus(below(TROUBLE)), this::trouble);
+    int faults = random.nextInt(2, 12);
+    for (int i = 0; i < faults; i++) {
+      simulation.after(Duration.ofSeconds(3).plus(randomDelay(FAULT_PHASE)), this::injectFault);
     }
-    apart.ifPresent(this::partings);
-    simulation.run(TROUBLE.plusSeconds(5));
-    wake();
-    if (stubborn) {
+    partitions.ifPresent(this::schedulePartitions);
+    simulation.run(FAULT_PHASE.plusSeconds(5));
+    resumeAll();
+    if (fencingFails) {
       simulation.run(Duration.ofSeconds(60));
-      boolean goesOn = simulation.runUntil(checks::isIoRunning, PEACE);
+      boolean ioResumed = simulation.runUntil(checks::isIoRunning, RECOVERY_TIMEOUT);
       checks.check(
-          goesOn, "the survivors' I/O is held while a death is not sure: " + checks.view());
+          ioResumed, "the survivors' I/O is held while a death is not sure: " + checks.view());
     }
     heal();
     // The same must still hold several seconds later.
-    for (int calm = 0; calm < 2; calm++) {
-      simulation.runUntil(this::atRest, PEACE);
+    for (int round = 0; round < 2; round++) {
+      simulation.runUntil(this::isQuiescent, RECOVERY_TIMEOUT);
       simulation.run(Duration.ofSeconds(20));
     }
-    checks.end(nodes);
+    checks.checkFinalState(nodes);
   }
 
-  private void partings(SplittableRandom chance) {
+  private void schedulePartitions(SplittableRandom partitionRandom) {
     for (int i = 0; i < 4; i++) {
-      Duration at = Duration.ofSeconds(chance.nextInt(5, 60));
-      Duration later = Duration.ofMillis(chance.nextInt(9_000));
-      int one = chance.nextInt(1, nodes + 1);
+      Duration at = Duration.ofSeconds(partitionRandom.nextInt(5, 60));
+      Duration later = Duration.ofMillis(partitionRandom.nextInt(9_000));
+      int one = partitionRandom.nextInt(1, nodes + 1);
       int other = one % nodes + 1;
-      boolean owned = chance.nextBoolean();
+      boolean owned = partitionRandom.nextBoolean();
       simulation.after(
           at,
           () -> {
             if (owned) {
-              up(one).ifPresent(m -> m.ask(of -> of.setQuorumOwner(one, Wait.NO)));
+              up(one).ifPresent(m -> m.request(of -> of.setQuorumOwner(one, Wait.NO)));
             }
             up(one).ifPresent(m -> m.reportUnreachable(other));
           });
@@ -123,33 +123,33 @@ final class MembershipSimulation {
   }
 
   /** Injects faults during a regroup more often than they would occur at random. */
-  private void ambush() {
+  private void scheduleRegroupFault() {
     Stage stage = checks.view().stage();
     if (stage == seen) {
       return;
     }
     seen = stage;
-    if (stage != Stage.STABLE && ambushes < mostAmbushes && random.nextInt(4) == 0) {
-      ambushes++;
-      simulation.after(below(Duration.ofMillis(100)), this::strike);
+    if (stage != Stage.STABLE && regroupFaults < maxRegroupFaults && random.nextInt(4) == 0) {
+      regroupFaults++;
+      simulation.after(randomDelay(Duration.ofMillis(100)), this::injectRegroupFault);
     }
   }
 
-  private void strike() {
-    MembershipSimulationNode victim = any();
+  private void injectRegroupFault() {
+    MembershipSimulationNode victim = randomMember();
     switch (random.nextInt(4)) {
       case 0 -> victim.node().kill();
       case 1 -> victim.store().ifPresent(store -> servers.expire(store.sessionId()));
-      case 2 -> any().ask(m -> m.eject(victim.number(), Vouch.NO, "struck"));
+      case 2 -> randomMember().request(m -> m.eject(victim.number(), Vouch.NO, "struck"));
       default -> {
         victim.node().pause();
         victim.store().ifPresent(store -> servers.expire(store.sessionId()));
-        simulation.after(below(Duration.ofSeconds(20)), victim.node()::resume);
+        simulation.after(randomDelay(Duration.ofSeconds(20)), victim.node()::resume);
       }
     }
   }
 
-  private Duration below(Duration limit) {
+  private Duration randomDelay(Duration limit) {
     return Duration.ofNanos(random.nextLong(limit.toNanos()));
   }
 
@@ -166,13 +166,13 @@ final class MembershipSimulation {
             checks,
             number,
             ioMargin,
-            stubborn,
+            fencingFails,
             hasAgent,
             past(number),
-            apart.map(SplittableRandom::split));
+            partitions.map(SplittableRandom::split));
     members.add(member);
     if (healed) {
-      member.wake();
+      member.releaseHangs();
       member.heal();
     }
     member.start(timeout);
@@ -191,25 +191,25 @@ final class MembershipSimulation {
         .orElseGet(PastIncarnationIoTracker::new);
   }
 
-  private MembershipSimulationNode any() {
+  private MembershipSimulationNode randomMember() {
     return members.get(random.nextInt(members.size()));
   }
 
-  private void trouble() {
+  private void injectFault() {
     if (members.isEmpty()) {
       return;
     }
-    MembershipSimulationNode victim = any();
+    MembershipSimulationNode victim = randomMember();
     int other = random.nextInt(1, nodes + 1);
     switch (random.nextInt(17)) {
       case 0, 1, 2 -> {
         victim.node().pause();
-        simulation.after(below(Duration.ofSeconds(20)), victim.node()::resume);
+        simulation.after(randomDelay(Duration.ofSeconds(20)), victim.node()::resume);
       }
       case 3 -> victim.node().kill();
       case 4, 5 -> {
         victim.node().cut();
-        simulation.after(below(Duration.ofSeconds(15)), victim.node()::restore);
+        simulation.after(randomDelay(Duration.ofSeconds(15)), victim.node()::restore);
       }
       case 6 -> {
         if (random.nextBoolean()) {
@@ -220,14 +220,15 @@ final class MembershipSimulation {
       }
       case 7 -> {
         servers.stop();
-        simulation.after(below(Duration.ofSeconds(12)), servers::start);
+        simulation.after(randomDelay(Duration.ofSeconds(12)), servers::start);
       }
       case 8 ->
           victim
               .store()
               .ifPresent(store -> {
-                SimulatedStoreClient.Fate[] fates = SimulatedStoreClient.Fate.values();
-                store.loseAnswer(random.nextInt(1, 6), fates[random.nextInt(fates.length)]);
+                SimulatedStoreClient.CommitOutcome[] fates =
+                    SimulatedStoreClient.CommitOutcome.values();
+                store.dropResponse(random.nextInt(1, 6), fates[random.nextInt(fates.length)]);
               });
       case 9 -> victim.store().ifPresent(store -> servers.expire(store.sessionId()));
       case 10 -> {
@@ -235,33 +236,33 @@ final class MembershipSimulation {
         if (vouch == Vouch.FENCED) {
           checks.vouched(other);
         }
-        victim.ask(m -> m.eject(other, vouch, "by chance"));
+        victim.request(m -> m.eject(other, vouch, "by chance"));
       }
-      case 11 -> victim.ask(Membership::leave);
+      case 11 -> victim.request(Membership::leave);
       case 12 -> {
-        victim.ask(Membership::shutdown);
-        simulation.after(below(Duration.ofSeconds(5)), () -> victim.membership().close());
+        victim.request(Membership::shutdown);
+        simulation.after(randomDelay(Duration.ofSeconds(5)), () -> victim.membership().close());
       }
-      case 13 -> victim.ask(m -> m.forceRegroup("by chance"));
-      case 14 -> victim.ask(m -> m.nodeUnreachable(other));
-      case 15 -> victim.ask(m -> m.requireFencing(random.nextBoolean()));
-      default -> victim.node().jumpWallClock(below(Duration.ofSeconds(20)).minusSeconds(10));
+      case 13 -> victim.request(m -> m.forceRegroup("by chance"));
+      case 14 -> victim.request(m -> m.nodeUnreachable(other));
+      case 15 -> victim.request(m -> m.requireFencing(random.nextBoolean()));
+      default -> victim.node().jumpWallClock(randomDelay(Duration.ofSeconds(20)).minusSeconds(10));
     }
     if (random.nextInt(3) == 0) {
-      simulation.after(below(Duration.ofSeconds(10)), () -> start(other));
+      simulation.after(randomDelay(Duration.ofSeconds(10)), () -> start(other));
     }
   }
 
   private void stall(MembershipSimulationNode victim) {
     victim.node().stall();
-    simulation.after(below(Duration.ofSeconds(20)), victim.node()::unstall);
+    simulation.after(randomDelay(Duration.ofSeconds(20)), victim.node()::unstall);
   }
 
   /**
    * Stalls a node while the response to a renewal is in flight, so that the response is the first
    * thing it processes afterwards.
    */
-  private void stallAtRenewal(SimulatedZooKeeper.Done done) {
+  private void stallAtRenewal(SimulatedZooKeeper.Commit done) {
     boolean renewal =
         done.ops().stream()
             .anyMatch(
@@ -278,14 +279,14 @@ final class MembershipSimulation {
   }
 
   /** Resumes everything that was paused. */
-  private void wake() {
+  private void resumeAll() {
     stallsNext = Optional.empty();
     servers.start();
     for (MembershipSimulationNode member : List.copyOf(members)) {
       member.node().restore();
       member.node().unstall();
       member.node().resume();
-      member.wake();
+      member.releaseHangs();
     }
   }
 
@@ -293,22 +294,22 @@ final class MembershipSimulation {
   private void heal() {
     healed = true;
     members.forEach(MembershipSimulationNode::heal);
-    simulation.after(Duration.ofSeconds(15), this::bringBack);
+    simulation.after(Duration.ofSeconds(15), this::restartMissingNodes);
   }
 
-  private void bringBack() {
+  private void restartMissingNodes() {
     for (int number = 1; number <= nodes; number++) {
       int missing = number;
-      if (members.stream().noneMatch(m -> m.number() == missing && (m.isUp() || !m.atRest()))) {
+      if (members.stream().noneMatch(m -> m.number() == missing && (m.isUp() || !m.isIdle()))) {
         start(missing, Duration.ofSeconds(60));
       }
     }
-    simulation.after(Duration.ofSeconds(15), this::bringBack);
+    simulation.after(Duration.ofSeconds(15), this::restartMissingNodes);
   }
 
-  private boolean atRest() {
+  private boolean isQuiescent() {
     return members.stream().filter(MembershipSimulationNode::isUp).count() == nodes
-        && members.stream().allMatch(MembershipSimulationNode::atRest)
-        && checks.view().stable();
+        && members.stream().allMatch(MembershipSimulationNode::isIdle)
+        && checks.view().isStable();
   }
 }

@@ -28,18 +28,18 @@ final class MembershipSimulationNode implements MembershipListener {
   private final SimulatedNode node;
   private final SplittableRandom random;
   private final Membership membership;
-  private final List<CompletableFuture<?>> asked = new ArrayList<>();
+  private final List<CompletableFuture<?>> requests = new ArrayList<>();
   private final List<CompletableFuture<Void>> hanging = new ArrayList<>();
   private final boolean mayHang;
-  private final boolean stubborn;
+  private final boolean fencingFails;
   private final PastIncarnationIoTracker past;
   private Optional<SimulatedStoreClient> store = Optional.empty();
   private Optional<JoinResult> joined = Optional.empty();
-  private boolean over;
-  private boolean ended;
+  private boolean terminated;
+  private boolean ioDrained;
   private boolean ioRuns;
   private boolean settling;
-  private boolean awake;
+  private boolean hangsDisabled;
   private boolean healed;
 
   MembershipSimulationNode(
@@ -48,13 +48,13 @@ final class MembershipSimulationNode implements MembershipListener {
       MemberChecks checks,
       int number,
       Duration ioMargin,
-      boolean stubborn,
+      boolean fencingFails,
       boolean hasAgent,
       PastIncarnationIoTracker past,
       Optional<SplittableRandom> arbiter) {
     this.checks = checks;
     this.number = number;
-    this.stubborn = stubborn;
+    this.fencingFails = fencingFails;
     this.past = past;
     random = simulation.random().split();
     node = simulation.node("n" + number + "@" + simulation.time().toSeconds());
@@ -66,14 +66,14 @@ final class MembershipSimulationNode implements MembershipListener {
             .fencedBy(hasAgent ? this::fence : FenceAgent.none())
             .decidedBy(
                 arbiter
-                    .<Arbiter>map(chance -> _ -> decide(chance))
+                    .<Arbiter>map(arbiterRandom -> _ -> decide(arbiterRandom))
                     .orElseGet(Arbiter::zooKeeperMajority));
     membership = Membership.of(MemberSettings.of(number).withIoMargin(ioMargin), ports);
   }
 
   private CompletionStage<Store> connect(SimulatedZooKeeper servers, Duration timeout) {
     return servers
-        .begin(node, timeout)
+        .connectAsync(node, timeout)
         .thenApply(session -> {
           store = Optional.of((SimulatedStoreClient) session);
           return session;
@@ -81,37 +81,37 @@ final class MembershipSimulationNode implements MembershipListener {
   }
 
   private CompletionStage<FenceAgent.Answer> fence(Incarnation victim) {
-    if (healed || (!stubborn && random.nextInt(3) > 0)) {
+    if (healed || (!fencingFails && random.nextInt(3) > 0)) {
       checks.fenced(victim);
       return CompletableFuture.completedFuture(new FenceAgent.Answer.Fenced());
     }
     return CompletableFuture.completedFuture(new FenceAgent.Answer.NotYet("chance"));
   }
 
-  private CompletionStage<Boolean> decide(SplittableRandom chance) {
+  private CompletionStage<Boolean> decide(SplittableRandom arbiterRandom) {
     if (healed) {
       return CompletableFuture.completedFuture(true);
     }
     var answer = new CompletableFuture<Boolean>();
-    boolean wins = chance.nextInt(3) > 0;
-    node.loop().after(Duration.ofMillis(chance.nextInt(9_000)), () -> answer.complete(wins));
+    boolean wins = arbiterRandom.nextInt(3) > 0;
+    node.loop().after(Duration.ofMillis(arbiterRandom.nextInt(9_000)), () -> answer.complete(wins));
     return answer;
   }
 
   void start(Duration timeout) {
     var result = membership.join(timeout);
-    asked.add(result);
+    requests.add(result);
     var _ = result.thenAccept(answer -> joined = Optional.of(answer));
     membership.onViewChange(() -> checks.viewChanged(this, membership.standing().view()));
   }
 
-  void ask(Function<Membership, CompletableFuture<?>> service) {
-    asked.add(service.apply(membership));
+  void request(Function<Membership, CompletableFuture<?>> service) {
+    requests.add(service.apply(membership));
   }
 
   void reportUnreachable(int other) {
     var result = membership.nodeUnreachable(other);
-    asked.add(result);
+    requests.add(result);
     // A future would swallow a failed check.
     var _ =
         result.thenAccept(
@@ -159,7 +159,7 @@ final class MembershipSimulationNode implements MembershipListener {
 
   /** Returns whether this incarnation has ended and all its I/O has completed. */
   boolean hasEnded() {
-    return over && ended && !ioRuns && !settling && !membership.lease().isValid();
+    return terminated && ioDrained && !ioRuns && !settling && !membership.lease().isValid();
   }
 
   /** Returns whether this incarnation has joined and not yet ended. */
@@ -168,8 +168,8 @@ final class MembershipSimulationNode implements MembershipListener {
   }
 
   /** Returns whether every request to a live process has completed. */
-  boolean atRest() {
-    return node.isKilled() || asked.stream().allMatch(CompletableFuture::isDone);
+  boolean isIdle() {
+    return node.isKilled() || requests.stream().allMatch(CompletableFuture::isDone);
   }
 
   /** Makes this node's fence agent succeed. */
@@ -178,14 +178,14 @@ final class MembershipSimulationNode implements MembershipListener {
   }
 
   /** Releases everything that is hanging. */
-  void wake() {
-    awake = true;
+  void releaseHangs() {
+    hangsDisabled = true;
     hanging.forEach(callback -> callback.complete(null));
   }
 
-  private CompletionStage<Void> later() {
+  private CompletionStage<Void> delayedCompletion() {
     var done = new CompletableFuture<Void>();
-    if (!awake && mayHang && random.nextInt(20) == 0) {
+    if (!hangsDisabled && mayHang && random.nextInt(20) == 0) {
       hanging.add(done);
     } else if (random.nextInt(4) == 0) {
       node.loop().after(Duration.ofMillis(random.nextInt(1, 300)), () -> done.complete(null));
@@ -196,65 +196,66 @@ final class MembershipSimulationNode implements MembershipListener {
   }
 
   @Override
-  public void nodeUp(Incarnation who, long epoch) {
-    checks.told(this, new ClusterView.MemberEvent(epoch, ClusterView.MemberEvent.Kind.UP, who));
+  public void nodeUp(Incarnation incarnation, long epoch) {
+    checks.onNotified(
+        this, new ClusterView.MemberEvent(epoch, ClusterView.MemberEvent.Kind.UP, incarnation));
   }
 
   @Override
-  public void nodeDown(Incarnation who, boolean clean, long epoch) {
-    checks.told(
+  public void nodeDown(Incarnation incarnation, boolean clean, long epoch) {
+    checks.onNotified(
         this,
         new ClusterView.MemberEvent(
             epoch,
             clean ? ClusterView.MemberEvent.Kind.LEFT : ClusterView.MemberEvent.Kind.DIED,
-            who));
+            incarnation));
   }
 
   @Override
   public CompletionStage<Void> holdIo(HoldCause cause) {
     ioRuns = false;
-    return later().thenRun(() -> ended = true);
+    return delayedCompletion().thenRun(() -> ioDrained = true);
   }
 
   @Override
   public CompletionStage<Void> resumeIo() {
-    ioRuns = !over;
-    ended = false;
+    ioRuns = !terminated;
+    ioDrained = false;
     checks.resumed(this);
-    return later();
+    return delayedCompletion();
   }
 
   @Override
   public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long epoch) {
     checks.cleanedUp(this, 1, dead, epoch);
-    return later();
+    return delayedCompletion();
   }
 
   @Override
   public CompletionStage<Void> cleanUpSecond(Set<Incarnation> dead, long epoch) {
     checks.cleanedUp(this, 2, dead, epoch);
-    return later();
+    return delayedCompletion();
   }
 
   @Override
   public CompletionStage<Void> settle(ClusterInfo cluster) {
     checks.settled(this, cluster);
     settling = true;
-    return later().thenRun(() -> settling = false);
+    return delayedCompletion().thenRun(() -> settling = false);
   }
 
   @Override
   public CompletionStage<Void> halted(HaltCode code, String text) {
-    over = true;
+    terminated = true;
     ioRuns = false;
-    ended = false;
+    ioDrained = false;
     checks.halted(this, code, text);
-    return later().thenRun(() -> ended = true);
+    return delayedCompletion().thenRun(() -> ioDrained = true);
   }
 
   @Override
   public void joinFailed(JoinResult result) {
-    over = true;
+    terminated = true;
     ioRuns = false;
   }
 

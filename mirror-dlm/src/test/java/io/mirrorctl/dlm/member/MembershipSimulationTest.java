@@ -21,19 +21,19 @@ class MembershipSimulationTest {
   private static Level level;
 
   @BeforeAll
-  static void quiet() {
+  static void setLogLevel() {
     level = LOG.getLevel();
     LOG.setLevel(Long.getLong("membership.seed") == null ? Level.OFF : Level.DEBUG);
   }
 
   @AfterAll
-  static void asBefore() {
+  static void restoreLogLevel() {
     LOG.setLevel(level);
   }
 
   /** R1, R2. */
   @Test
-  void inEveryRunTheMembershipKeepsItsPromises() {
+  void invariantsHoldInEveryRun() {
     Long one = Long.getLong("membership.seed");
     if (one != null) {
       new MembershipSimulation(one).run();
@@ -43,24 +43,24 @@ class MembershipSimulationTest {
   }
 
   @Test
-  void alsoWhereNodesLoseEachOther() {
+  void invariantsHoldWhenNodesCannotReachEachOther() {
     Seeds.of(100).forEach(seed -> new MembershipSimulation(seed, true).run());
   }
 
   @Test
-  void nobodyWhoLivesIsFencedAfterAnOutageAndWhoDiedIs() {
+  void exactlyTheDeadNodesAreFencedAfterAnOutage() {
     Seeds.of(150).forEach(seed -> new OutageSimulation(seed).run());
   }
 
   @ParameterizedTest
   @ValueSource(longs = 1_020_786)
-  void alsoWhereOneWasBroken(long seed) {
+  void invariantsHoldForRegressionSeeds(long seed) {
     new MembershipSimulation(seed).run();
   }
 
   @Test
   @Tag("nightly")
-  void inManyMoreRunsToo() {
+  void invariantsHoldInManyMoreRuns() {
     LongStream.range(1_000_000, 1_100_000)
         .parallel()
         .forEach(seed -> new MembershipSimulation(seed).run());

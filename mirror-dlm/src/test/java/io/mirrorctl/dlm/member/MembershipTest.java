@@ -14,15 +14,15 @@ class MembershipTest extends MemberSetup {
   // Leaving
 
   @Test
-  void aNodeThatLeavesIsGoneAtOnceAndCleanly() {
+  void aLeavingNodeIsRemovedImmediatelyAndCleanly() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
-    one.heard().clear();
+    one.notifications().clear();
     Duration before = simulation.time();
-    assertThat(two.answer(two.membership().leave())).isInstanceOf(ServiceResult.Done.class);
-    assertThat(simulation.runUntil(() -> one.heard().contains("down [2]"), LONG)).isTrue();
+    assertThat(two.awaitResult(two.membership().leave())).isInstanceOf(ServiceResult.Done.class);
+    assertThat(simulation.runUntil(() -> one.notifications().contains("down [2]"), LONG)).isTrue();
     assertThat(simulation.time().minus(before)).isLessThan(Duration.ofSeconds(1));
-    assertThat(one.heard())
+    assertThat(one.notifications())
         .containsExactly(
             "hold REGROUP",
             "clean-up 1 []",
@@ -31,7 +31,7 @@ class MembershipTest extends MemberSetup {
             "resume",
             "left 2",
             "down [2]");
-    assertThat(two.heard()).endsWith("hold LEAVING");
+    assertThat(two.notifications()).endsWith("hold LEAVING");
     assertThat(two.mayWrite()).isFalse();
     assertThat(two.halted()).isEmpty();
   }
@@ -39,27 +39,28 @@ class MembershipTest extends MemberSetup {
   @Test
   void theLastOneLeavesAnEmptyView() {
     SimulatedMember one = member(1).joinNow();
-    one.answer(one.membership().leave());
+    one.awaitResult(one.membership().leave());
     simulation.run(Duration.ofSeconds(1));
     assertThat(servers.peekChildren(MembershipZnodes.NODES)).isEmpty();
     assertThat(servers.peekChildren(MembershipZnodes.LEASES)).isEmpty();
-    assertThat(one.answer(one.membership().leave())).isInstanceOf(ServiceResult.NotMember.class);
+    assertThat(one.awaitResult(one.membership().leave()))
+        .isInstanceOf(ServiceResult.NotMember.class);
   }
 
   @Test
-  void afterAShutdownNobodyWaitsForTheNode() {
+  void aNodeThatHasShutDownIsNotAwaited() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
-    assertThat(two.answer(two.membership().shutdown())).isInstanceOf(ServiceResult.Done.class);
+    assertThat(two.awaitResult(two.membership().shutdown())).isInstanceOf(ServiceResult.Done.class);
     assertThat(two.mayWrite()).isFalse();
     assertThat(numbers(info(one))).containsExactly(1, 2);
     two.node().pause();
-    assertThat(one.answer(one.membership().forceRegroup("test")))
+    assertThat(one.awaitResult(one.membership().forceRegroup("test")))
         .isInstanceOf(ServiceResult.Done.class);
     two.node().resume();
     two.membership().close();
     Duration closed = simulation.time();
-    assertThat(simulation.runUntil(() -> one.heard().contains("left 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("left 2"), LONG)).isTrue();
     assertThat(simulation.time().minus(closed)).isLessThan(Duration.ofSeconds(1));
   }
 
@@ -67,19 +68,19 @@ class MembershipTest extends MemberSetup {
 
   /** R1: nodes act on a death before the dead node's lease has ended. */
   @Test
-  void aDeathShowsOnlyWhenTheLeaseOfTheDeadIsOver() {
+  void aDeathIsReportedOnlyAfterTheLeaseExpires() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
-    one.heard().clear();
+    one.notifications().clear();
     simulation.run(Duration.ofSeconds(20));
     servers.expire(two.store().sessionId());
     Duration lease = two.membership().lease().remaining();
     Duration killed = simulation.time();
     two.node().kill();
-    assertThat(simulation.runUntil(() -> !one.heard().isEmpty(), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> !one.notifications().isEmpty(), LONG)).isTrue();
     assertThat(simulation.time().minus(killed)).isGreaterThan(lease.plusSeconds(1));
-    assertThat(simulation.runUntil(() -> one.heard().contains("down [2]"), LONG)).isTrue();
-    assertThat(one.heard())
+    assertThat(simulation.runUntil(() -> one.notifications().contains("down [2]"), LONG)).isTrue();
+    assertThat(one.notifications())
         .containsExactly(
             "hold REGROUP",
             "clean-up 1 [2]",
@@ -91,17 +92,17 @@ class MembershipTest extends MemberSetup {
   }
 
   @Test
-  void anEjectedNodeHaltsAndLeavesTheViewWhenNoneOfItsIoCanComeLate() {
+  void anEjectedNodeHaltsAndLeavesTheViewOnceNoLateIoIsPossible() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     Duration before = simulation.time();
-    assertThat(one.answer(one.membership().eject(2, Vouch.NO, "test")))
+    assertThat(one.awaitResult(one.membership().eject(2, Vouch.NO, "test")))
         .isInstanceOf(ServiceResult.Done.class);
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(simulation.time().minus(before))
         .isBetween(IO_MARGIN, IO_MARGIN.plus(Duration.ofSeconds(1)));
     assertThat(two.halted()).contains(HaltCode.EJECTED);
-    assertThat(two.heard().getLast()).contains("node 1: test");
+    assertThat(two.notifications().getLast()).contains("node 1: test");
     assertThat(two.mayWrite()).isFalse();
   }
 
@@ -112,22 +113,22 @@ class MembershipTest extends MemberSetup {
     two.hangAt("halted");
     simulation.run(Duration.ofSeconds(10));
     Duration before = simulation.time();
-    one.answer(one.membership().eject(2, Vouch.NO, "test"));
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    one.awaitResult(one.membership().eject(2, Vouch.NO, "test"));
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(simulation.time().minus(before)).isGreaterThan(Duration.ofMillis(5_500));
     assertThat(servers.isAlive(two.store().sessionId())).isTrue();
   }
 
   @Test
-  void anEjectionOfAnEarlierIncarnationDoesNotHitTheOneAfterIt() {
+  void ejectingAnEarlierIncarnationDoesNotAffectTheNextOne() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     Incarnation earlier = two.id();
-    two.answer(two.membership().leave());
+    two.awaitResult(two.membership().leave());
     SimulatedMember again = member(2).joinNow();
-    assertThat(one.answer(one.membership().eject(earlier, Vouch.NO, "late")).status())
+    assertThat(one.awaitResult(one.membership().eject(earlier, Vouch.NO, "late")).status())
         .isEqualTo(MembershipResultCode.NOT_MEMBER);
-    assertThat(one.answer(one.membership().eject(again.id(), Vouch.NO, "now")).status())
+    assertThat(one.awaitResult(one.membership().eject(again.id(), Vouch.NO, "now")).status())
         .isEqualTo(MembershipResultCode.DONE);
     assertThat(simulation.runUntil(() -> again.halted().isPresent(), LONG)).isTrue();
     assertThat(again.halted()).contains(HaltCode.EJECTED);
@@ -139,39 +140,41 @@ class MembershipTest extends MemberSetup {
     SimulatedMember two = member(2).joinNow();
     Duration before = simulation.time();
     two.membership().halt("no such size");
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(simulation.time().minus(before)).isLessThan(Duration.ofSeconds(2));
-    assertThat(two.heard().getLast()).startsWith("halted CALLBACK_FAILED").contains("no such size");
+    assertThat(two.notifications().getLast())
+        .startsWith("halted CALLBACK_FAILED")
+        .contains("no such size");
     assertThat(two.mayWrite()).isFalse();
   }
 
   @Test
-  void lockspacesAreToldOnceWhenTheIncarnationIsOverAndNotBefore() {
+  void lockspacesAreNotifiedOnceWhenTheIncarnationEnds() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     var ends = new ArrayList<String>();
     two.membership().onViewChange(() -> two.membership().standing().end().ifPresent(ends::add));
     member(3).joinNow();
     assertThat(ends).isEmpty();
-    one.answer(one.membership().eject(2, Vouch.NO, "test"));
+    one.awaitResult(one.membership().eject(2, Vouch.NO, "test"));
     simulation.run(LONG);
     assertThat(ends).singleElement().asString().contains("node 1: test");
     var left = new ArrayList<String>();
     one.membership().onViewChange(() -> one.membership().standing().end().ifPresent(left::add));
-    one.answer(one.membership().leave());
+    one.awaitResult(one.membership().leave());
     simulation.run(LONG);
     assertThat(left).singleElement().asString().contains("left");
   }
 
   @Test
-  void ejectingOneselfOrAStrangerIsRefused() {
+  void ejectingTheLocalNodeOrANonMemberIsRefused() {
     SimulatedMember one = member(1).joinNow();
-    assertThat(one.answer(one.membership().eject(1, Vouch.NO, "test")).status())
+    assertThat(one.awaitResult(one.membership().eject(1, Vouch.NO, "test")).status())
         .isEqualTo(MembershipResultCode.REFUSED);
-    assertThat(one.answer(one.membership().eject(2, Vouch.NO, "test")).status())
+    assertThat(one.awaitResult(one.membership().eject(2, Vouch.NO, "test")).status())
         .isEqualTo(MembershipResultCode.NOT_MEMBER);
     SimulatedMember stranger = member(3);
-    assertThat(stranger.answer(stranger.membership().eject(1, Vouch.NO, "test")).status())
+    assertThat(stranger.awaitResult(stranger.membership().eject(1, Vouch.NO, "test")).status())
         .isEqualTo(MembershipResultCode.NOT_MEMBER);
   }
 
@@ -180,7 +183,7 @@ class MembershipTest extends MemberSetup {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     two.node().stall();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 2"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 2"), LONG)).isTrue();
     assertThat(servers.isAlive(two.store().sessionId())).isTrue();
     assertThat(two.membership().lease().isValid()).isFalse();
     two.node().unstall();
@@ -195,9 +198,9 @@ class MembershipTest extends MemberSetup {
     SimulatedMember two = member(2).joinNow();
     two.hangAt("settle");
     var forced = one.membership().forceRegroup("test");
-    assertThat(one.answer(forced)).isInstanceOf(ServiceResult.Done.class);
+    assertThat(one.awaitResult(forced)).isInstanceOf(ServiceResult.Done.class);
     assertThat(two.halted()).contains(HaltCode.EJECTED);
-    assertThat(two.heard().getLast()).contains("has not completed SETTLE of epoch 3");
+    assertThat(two.notifications().getLast()).contains("has not completed SETTLE of epoch 3");
   }
 
   // Unconfirmed deaths
@@ -218,7 +221,7 @@ class MembershipTest extends MemberSetup {
     neverFencing(3).joinNow();
     simulation.run(Duration.ofSeconds(1));
     two.hangAt(callback);
-    one.heard().clear();
+    one.notifications().clear();
     var _ = one.membership().forceRegroup("test");
     simulation.runUntil(() -> stage() == at, LONG);
     simulation.run(Duration.ofSeconds(1));
@@ -233,16 +236,16 @@ class MembershipTest extends MemberSetup {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("hold", Stage.HOLD, one);
     assertThat(simulation.runUntil(one::ioRuns, Duration.ofSeconds(1))).isTrue();
-    assertThat(one.heard()).containsExactly("hold REGROUP", "resume");
+    assertThat(one.notifications()).containsExactly("hold REGROUP", "resume");
     simulation.run(LONG);
     assertThat(info(one).stage()).isEqualTo(Stage.PUT_OFF);
-    assertThat(one.answer(one.membership().diagnostics()).cause())
+    assertThat(one.awaitResult(one.membership().diagnostics()).cause())
         .isEqualTo("put off: node 2 (incarnation 2) is away");
     assertThat(one.mayWrite()).isTrue();
-    one.heard().clear();
-    one.answer(one.membership().eject(2, Vouch.FENCED, "it lies on the floor"));
-    assertThat(simulation.runUntil(() -> one.heard().contains("down [2]"), LONG)).isTrue();
-    assertThat(one.heard())
+    one.notifications().clear();
+    one.awaitResult(one.membership().eject(2, Vouch.FENCED, "it lies on the floor"));
+    assertThat(simulation.runUntil(() -> one.notifications().contains("down [2]"), LONG)).isTrue();
+    assertThat(one.notifications())
         .containsSubsequence("hold REGROUP", "clean-up 1 [2]", "resume", "died 2");
     assertThat(numbers(info(one))).containsExactly(1, 3);
   }
@@ -254,9 +257,9 @@ class MembershipTest extends MemberSetup {
     assertThat(simulation.runUntil(() -> stage() == Stage.STABLE, Duration.ofSeconds(1))).isTrue();
     simulation.run(Duration.ofSeconds(1));
     assertThat(one.mayWrite()).isTrue();
-    assertThat(one.heard()).doesNotContain("died 2").contains("clean-up 1 []");
+    assertThat(one.notifications()).doesNotContain("died 2").contains("clean-up 1 []");
     assertThat(numbers(info(one))).containsExactly(1, 2, 3);
-    assertThat(one.answer(one.membership().diagnostics()).text())
+    assertThat(one.awaitResult(one.membership().diagnostics()).text())
         .containsPattern("node 2 .*: quiet, .*its lease expires in");
   }
 
@@ -265,12 +268,12 @@ class MembershipTest extends MemberSetup {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("clean-up 1", Stage.CLEAN_UP_1, one);
     SimulatedMember four = neverFencing(4).joinNow();
-    four.answer(four.membership().leave());
-    assertThat(simulation.runUntil(() -> one.heard().contains("down [4]"), LONG)).isTrue();
+    four.awaitResult(four.membership().leave());
+    assertThat(simulation.runUntil(() -> one.notifications().contains("down [4]"), LONG)).isTrue();
     SimulatedMember five = neverFencing(5).joinNow();
-    one.answer(one.membership().eject(5, Vouch.FENCED, "test"));
+    one.awaitResult(one.membership().eject(5, Vouch.FENCED, "test"));
     five.node().kill();
-    assertThat(simulation.runUntil(() -> one.heard().contains("died 5"), LONG)).isTrue();
+    assertThat(simulation.runUntil(() -> one.notifications().contains("died 5"), LONG)).isTrue();
     simulation.run(Duration.ofSeconds(1));
     assertThat(numbers(info(one))).containsExactly(1, 2, 3);
     assertThat(one.mayWrite()).isTrue();
@@ -286,7 +289,7 @@ class MembershipTest extends MemberSetup {
     simulation.runUntil(() -> stage() == Stage.CLEAN_UP_1, LONG);
     simulation.run(Duration.ofSeconds(1));
     two.node().pause();
-    one.answer(one.membership().eject(2, Vouch.NO, "test"));
+    one.awaitResult(one.membership().eject(2, Vouch.NO, "test"));
     assertThat(simulation.runUntil(() -> stage() == Stage.STABLE, Duration.ofSeconds(1))).isTrue();
     two.node().resume();
     simulation.run(Duration.ofSeconds(1));
@@ -301,17 +304,17 @@ class MembershipTest extends MemberSetup {
     simulation.run(LONG);
     assertThat(stage()).isEqualTo(Stage.SETTLE);
     assertThat(one.ioRuns()).isFalse();
-    one.answer(one.membership().eject(2, Vouch.FENCED, "it lies on the floor"));
+    one.awaitResult(one.membership().eject(2, Vouch.FENCED, "it lies on the floor"));
     assertThat(simulation.runUntil(one::ioRuns, Duration.ofSeconds(1))).isTrue();
   }
 
   @Test
-  void aDeathWhenIoRunsAgainDoesNotKeepARegroupFromItsEnd() {
+  void aDeathInTheResumeStageDoesNotBlockTheRegroup() {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("resume", Stage.RESUME, one);
     assertThat(simulation.runUntil(() -> stage() == Stage.STABLE, Duration.ofSeconds(1))).isTrue();
     simulation.run(LONG);
-    assertThat(one.heard()).containsOnlyOnce("hold REGROUP").doesNotContain("died 2");
+    assertThat(one.notifications()).containsOnlyOnce("hold REGROUP").doesNotContain("died 2");
     assertThat(one.mayWrite()).isTrue();
   }
 
@@ -319,36 +322,36 @@ class MembershipTest extends MemberSetup {
 
   /** R23: a short loss of ZooKeeper stops all I/O. */
   @Test
-  void aShortLossOfTheConnectionHoldsNothing() {
+  void aBriefDisconnectionDoesNotPauseIo() {
     SimulatedMember one = member(1).joinNow();
-    one.heard().clear();
+    one.notifications().clear();
     one.node().cut();
     simulation.run(Duration.ofSeconds(3));
     one.node().restore();
     simulation.run(Duration.ofSeconds(10));
-    assertThat(one.heard()).isEmpty();
+    assertThat(one.notifications()).isEmpty();
     assertThat(one.mayWrite()).isTrue();
   }
 
   @Test
-  void serversThatAreAwayForLongHoldIoUntilTheyAreBack() {
+  void aLongZooKeeperOutagePausesIoUntilItEnds() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
-    one.heard().clear();
-    two.heard().clear();
+    one.notifications().clear();
+    two.notifications().clear();
     servers.stop();
     simulation.run(Duration.ofSeconds(8));
-    assertThat(one.heard()).containsExactly("hold LEASE");
+    assertThat(one.notifications()).containsExactly("hold LEASE");
     servers.start();
     simulation.run(Duration.ofSeconds(15));
-    assertThat(one.heard()).containsExactly("hold LEASE", "resume");
-    assertThat(two.heard()).containsExactly("hold LEASE", "resume");
+    assertThat(one.notifications()).containsExactly("hold LEASE", "resume");
+    assertThat(two.notifications()).containsExactly("hold LEASE", "resume");
     assertThat(one.mayWrite() && two.mayWrite()).isTrue();
   }
 
   /** R2. */
   @Test
-  void theLeaseCountsFromTheSendingOfARenewalNotFromItsAnswer() {
+  void theLeaseStartsWhenTheRenewalIsSent() {
     SimulatedMember one = member(1).joinNow();
     servers.latency(Duration.ofMillis(1_500), Duration.ofMillis(1_501));
     Duration longest = Duration.ZERO;
@@ -368,11 +371,11 @@ class MembershipTest extends MemberSetup {
     simulation.run(LONG);
     assertThat(one.halted()).contains(HaltCode.SESSION_LOST);
     assertThat(one.mayWrite()).isFalse();
-    assertThat(one.answer(one.membership().isNodeUp(1))).isFalse();
+    assertThat(one.awaitResult(one.membership().isNodeUp(1))).isFalse();
   }
 
   @Test
-  void anOverturnedStandingHaltsTheNode() {
+  void aRevokedMembershipHaltsTheNode() {
     SimulatedMember one = member(1).joinNow();
     one.membership().standing().membershipRevoked("test");
     simulation.run(LONG);

@@ -22,7 +22,7 @@ import java.util.function.Consumer;
  * must be fenced within a minute, and all live nodes must make progress.
  */
 final class OutageSimulation {
-  private static final Duration SOON = Duration.ofSeconds(60);
+  private static final Duration TIME_LIMIT = Duration.ofSeconds(60);
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -46,7 +46,7 @@ final class OutageSimulation {
     private PastIncarnationIoTracker past = new PastIncarnationIoTracker();
     private SimulatedNode process;
     private Membership membership;
-    private int lives;
+    private int incarnations;
     private boolean killed;
     private boolean paused;
     private boolean cut;
@@ -56,16 +56,16 @@ final class OutageSimulation {
       this.number = number;
     }
 
-    void live() {
+    void startIncarnation() {
       if (killed) {
         return;
       }
       if (paused) {
-        comeBack();
+        scheduleRejoin();
         return;
       }
       joined = false;
-      process = simulation.node("n%d.%d".formatted(number, ++lives));
+      process = simulation.node("n%d.%d".formatted(number, ++incarnations));
       if (cut) {
         process.cut();
       }
@@ -75,24 +75,24 @@ final class OutageSimulation {
               MemberPorts.of(
                       process.loop(),
                       process.env(),
-                      timeout -> servers.begin(process, timeout).thenApply(store -> store),
+                      timeout -> servers.connectAsync(process, timeout).thenApply(store -> store),
                       this)
                   .after(past)
                   .fencedBy(this::fence));
-      int life = lives;
+      int incarnation = incarnations;
       var _ =
           membership
-              .join(SOON)
+              .join(TIME_LIMIT)
               .thenAccept(result -> {
                 joined = result instanceof JoinResult.Joined;
-                if (!joined && life == lives) {
-                  comeBack();
+                if (!joined && incarnation == incarnations) {
+                  scheduleRejoin();
                 }
               });
     }
 
-    private void comeBack() {
-      simulation.after(below(Duration.ofSeconds(5)), this::live);
+    private void scheduleRejoin() {
+      simulation.after(randomDelay(Duration.ofSeconds(5)), this::startIncarnation);
     }
 
     private CompletionStage<FenceAgent.Answer> fence(Incarnation victim) {
@@ -109,8 +109,8 @@ final class OutageSimulation {
     @Override
     public CompletionStage<Void> halted(HaltCode code, String text) {
       var ended = new CompletableFuture<Void>();
-      process.loop().after(below(Duration.ofSeconds(2)), () -> ended.complete(null));
-      comeBack();
+      process.loop().after(randomDelay(Duration.ofSeconds(2)), () -> ended.complete(null));
+      scheduleRejoin();
       return ended;
     }
 
@@ -122,7 +122,7 @@ final class OutageSimulation {
     void restart() {
       killed = false;
       past = new PastIncarnationIoTracker();
-      live();
+      startIncarnation();
     }
 
     void pause() {
@@ -149,56 +149,56 @@ final class OutageSimulation {
       }
     }
 
-    boolean isWell() {
+    boolean isUpOrKilled() {
       return killed || (joined && membership.lease().isValid());
     }
   }
 
-  private Duration below(Duration limit) {
+  private Duration randomDelay(Duration limit) {
     return Duration.ofNanos(random.nextLong(limit.toNanos()));
   }
 
   /** Runs the simulation to its end, and throws if an invariant is violated. */
   void run() {
-    hosts.forEach(Host::live);
-    allWell("at first");
-    simulation.run(Duration.ofSeconds(5).plus(below(Duration.ofSeconds(5))));
+    hosts.forEach(Host::startIncarnation);
+    awaitAllUp("at first");
+    simulation.run(Duration.ofSeconds(5).plus(randomDelay(Duration.ofSeconds(5))));
     Optional<Host> victim = Optional.empty();
     int kind = random.nextInt(5);
     if (kind < 4 && random.nextInt(3) == 0) {
       Host one = hosts.get(random.nextInt(hosts.size()));
       victim = Optional.of(one);
-      simulation.after(below(Duration.ofSeconds(5)), one::kill);
+      simulation.after(randomDelay(Duration.ofSeconds(5)), one::kill);
     }
     switch (kind) {
       case 0 -> {
         servers.stop();
-        simulation.run(below(SOON));
+        simulation.run(randomDelay(TIME_LIMIT));
         servers.start();
       }
-      case 1 -> falter();
+      case 1 -> flapServers();
       case 2 -> {
         hosts.forEach(Host::pause);
-        simulation.run(below(SOON));
+        simulation.run(randomDelay(TIME_LIMIT));
         oneByOne(Host::resume);
       }
       case 3 -> {
         boolean all = hosts.size() == 2 || random.nextBoolean();
         List<Host> some = all ? hosts : hosts.subList(0, 2);
         some.forEach(Host::cut);
-        simulation.run(below(all ? SOON : Duration.ofSeconds(18)));
+        simulation.run(randomDelay(all ? TIME_LIMIT : Duration.ofSeconds(18)));
         oneByOne(Host::restore);
       }
       default -> {
         hosts.forEach(Host::kill);
-        simulation.run(below(SOON));
+        simulation.run(randomDelay(TIME_LIMIT));
         oneByOne(Host::restart);
       }
     }
     simulation.run(Duration.ofSeconds(6));
-    allWell("after the outage");
-    simulation.run(SOON);
-    allWell("later");
+    awaitAllUp("after the outage");
+    simulation.run(TIME_LIMIT);
+    awaitAllUp("later");
     victim.ifPresent(one ->
         Invariant.check(
             fenced.contains(one.number),
@@ -207,22 +207,24 @@ final class OutageSimulation {
             one.number));
   }
 
-  private void falter() {
+  private void flapServers() {
     for (int i = 0; i < 4; i++) {
       servers.stop();
-      simulation.run(below(Duration.ofSeconds(10)));
+      simulation.run(randomDelay(Duration.ofSeconds(10)));
       servers.start();
-      simulation.run(below(Duration.ofSeconds(3)));
+      simulation.run(randomDelay(Duration.ofSeconds(3)));
     }
   }
 
   /** Applies the task to the hosts one by one, within a few seconds. */
   private void oneByOne(Consumer<Host> task) {
-    hosts.forEach(host -> simulation.after(below(Duration.ofSeconds(3)), () -> task.accept(host)));
+    hosts.forEach(
+        host -> simulation.after(randomDelay(Duration.ofSeconds(3)), () -> task.accept(host)));
   }
 
-  private void allWell(String when) {
-    boolean well = simulation.runUntil(() -> hosts.stream().allMatch(Host::isWell), SOON);
-    Invariant.check(well, "%s: not all nodes that live are up %s", simulation, when);
+  private void awaitAllUp(String when) {
+    boolean allUp =
+        simulation.runUntil(() -> hosts.stream().allMatch(Host::isUpOrKilled), TIME_LIMIT);
+    Invariant.check(allUp, "%s: not all nodes that live are up %s", simulation, when);
   }
 }

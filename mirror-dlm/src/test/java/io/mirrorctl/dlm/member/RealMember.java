@@ -17,29 +17,30 @@ import java.util.function.Consumer;
 
 /** A membership on real servers, in this process. */
 final class RealMember implements MembershipListener, AutoCloseable {
-  private static final Duration CONNECT = Duration.ofSeconds(30);
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(30);
 
   /** A notification to the listener, with its wall-clock time. */
-  record Heard(String what, long wallMillis) {}
+  record Notification(String what, long wallMillis) {}
 
   private final Loop loop;
   private final Membership membership;
-  private final Consumer<String> also;
-  private final List<Heard> heard = new CopyOnWriteArrayList<>();
+  private final Consumer<String> observer;
+  private final List<Notification> notifications = new CopyOnWriteArrayList<>();
   private volatile boolean ioRuns;
 
   /**
-   * @param also receives a copy of each notification
+   * @param observer receives a copy of each notification
    */
-  RealMember(String servers, String root, int node, Heartbeat heartbeat, Consumer<String> also) {
-    this.also = also;
-    loop = Loop.start("member-" + node, (_, bug) -> tell("bug " + bug));
+  RealMember(
+      String servers, String root, int node, Heartbeat heartbeat, Consumer<String> observer) {
+    this.observer = observer;
+    loop = Loop.start("member-" + node, (_, bug) -> record("bug " + bug));
     CoordinationStoreConnector connector =
         timeout ->
             ZooKeeperStore.connect(
                     ZooKeeperOptions.of(servers, root)
                         .withSessionTimeout(timeout)
-                        .withConnectTimeout(CONNECT),
+                        .withConnectTimeout(CONNECT_TIMEOUT),
                     loop)
                 .thenApply(Store.class::cast);
     membership =
@@ -52,21 +53,22 @@ final class RealMember implements MembershipListener, AutoCloseable {
     return membership;
   }
 
-  List<Heard> heard() {
-    return heard;
+  List<Notification> notifications() {
+    return notifications;
   }
 
-  boolean hasHeard(String what) {
-    return heard.stream().anyMatch(h -> h.what().startsWith(what));
+  boolean hasReceived(String what) {
+    return notifications.stream().anyMatch(h -> h.what().startsWith(what));
   }
 
   /** Returns the time of the first matching notification after {@code afterMillis}. */
-  long when(String what, long afterMillis) {
-    return heard.stream()
+  long firstReceivedAt(String what, long afterMillis) {
+    return notifications.stream()
         .filter(h -> h.what().startsWith(what) && h.wallMillis() > afterMillis)
-        .mapToLong(Heard::wallMillis)
+        .mapToLong(Notification::wallMillis)
         .findFirst()
-        .orElseThrow(() -> new AssertionError("no notification \"" + what + "\" in " + heard));
+        .orElseThrow(
+            () -> new AssertionError("no notification \"" + what + "\" in " + notifications));
   }
 
   boolean mayWrite() {
@@ -74,50 +76,50 @@ final class RealMember implements MembershipListener, AutoCloseable {
   }
 
   JoinResult join() {
-    return answer(membership.join(Duration.ofSeconds(60)));
+    return awaitResult(membership.join(Duration.ofSeconds(60)));
   }
 
-  static <T> T answer(CompletableFuture<T> future) {
+  static <T> T awaitResult(CompletableFuture<T> future) {
     return future.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
-  private CompletionStage<Void> tell(String what) {
-    heard.add(new Heard(what, System.currentTimeMillis()));
-    also.accept(what);
+  private CompletionStage<Void> record(String what) {
+    notifications.add(new Notification(what, System.currentTimeMillis()));
+    observer.accept(what);
     return CompletableFuture.completedFuture(null);
   }
 
   @Override
-  public void nodeUp(Incarnation who, long epoch) {
-    var _ = tell("up " + who.node());
+  public void nodeUp(Incarnation incarnation, long epoch) {
+    var _ = record("up " + incarnation.node());
   }
 
   @Override
-  public void nodeDown(Incarnation who, boolean clean, long epoch) {
-    var _ = tell((clean ? "left " : "died ") + who.node());
+  public void nodeDown(Incarnation incarnation, boolean clean, long epoch) {
+    var _ = record((clean ? "left " : "died ") + incarnation.node());
   }
 
   @Override
   public CompletionStage<Void> holdIo(HoldCause cause) {
     ioRuns = false;
-    return tell("hold " + cause);
+    return record("hold " + cause);
   }
 
   @Override
   public CompletionStage<Void> resumeIo() {
     ioRuns = true;
-    return tell("resume");
+    return record("resume");
   }
 
   @Override
   public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long epoch) {
-    return tell("clean-up 1 " + dead.stream().map(Incarnation::node).sorted().toList());
+    return record("clean-up 1 " + dead.stream().map(Incarnation::node).sorted().toList());
   }
 
   @Override
   public CompletionStage<Void> halted(HaltCode code, String text) {
     ioRuns = false;
-    return tell("halted " + code + " " + text);
+    return record("halted " + code + " " + text);
   }
 
   @Override

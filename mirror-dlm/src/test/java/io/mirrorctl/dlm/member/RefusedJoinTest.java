@@ -26,7 +26,7 @@ import org.junit.jupiter.api.io.TempDir;
 class RefusedJoinTest {
   private static final Duration LONG = Duration.ofMinutes(10);
   private static final Duration TIMEOUT = TestTimeout.AFTER;
-  private static final Duration TRY = Duration.ofSeconds(1);
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   @TempDir Path directory;
   private EmbeddedZooKeeper.Options data;
@@ -94,10 +94,11 @@ class RefusedJoinTest {
 
   @Tag("slow")
   @Test
-  void serversThatAreAwayForAllOfTheTimeAreNamedWithTheirReason() {
+  void aTimedOutJoinNamesTheUnreachableServersAndTheReason() {
     server.close();
-    ZooKeeperOptions hasty = options("/late").withConnectTimeout(Duration.ofMillis(100));
-    JoinResult late = join(hasty, Duration.ofSeconds(6)).join(); // The machine may stall for 5 s.
+    ZooKeeperOptions shortTimeout = options("/late").withConnectTimeout(Duration.ofMillis(100));
+    JoinResult late =
+        join(shortTimeout, Duration.ofSeconds(6)).join(); // The machine may stall for 5 s.
     assertThat(late).isInstanceOf(JoinResult.Transient.class);
     assertThat(late.text())
         .contains("node 1 has not joined in 6000 ms")
@@ -105,8 +106,8 @@ class RefusedJoinTest {
   }
 
   @Test
-  void serversThatComeInTimeLetTheNodeIn() throws Exception {
-    ZooKeeperOptions options = options("/in-time").withConnectTimeout(TRY);
+  void aJoinSucceedsIfTheServersStartBeforeItsTimeout() throws Exception {
+    ZooKeeperOptions options = options("/in-time").withConnectTimeout(CONNECT_TIMEOUT);
     server.close();
     CompletableFuture<JoinResult> join = join(options, LONG);
     await()

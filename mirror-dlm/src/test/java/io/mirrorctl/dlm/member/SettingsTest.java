@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 class SettingsTest {
 
   @Test
-  void aSessionIsAsLongAsTheRenewalsThatMayBeMissed() {
+  void theSessionTimeoutCoversTheAllowedMissedRenewals() {
     assertThat(Heartbeat.DEFAULT.sessionTimeout()).isEqualTo(Duration.ofSeconds(9));
     assertThat(Heartbeat.DEFAULT.renewalInterval(Duration.ofSeconds(9)))
         .isEqualTo(Duration.ofMillis(1_500));
@@ -59,11 +59,11 @@ class SettingsTest {
   }
 
   @Test
-  void whatIsAnnouncedCannotBeChangedLater() {
+  void announcedParametersAreImmutable() {
     MemberSettings settings = MemberSettings.of(1).with(Map.of("array", "a"));
     assertThatThrownBy(() -> settings.parameters().put("array", "b"))
         .isInstanceOf(UnsupportedOperationException.class);
-    assertThat(settings.announced())
+    assertThat(settings.sharedParameters())
         .containsEntry("array", "a")
         .containsEntry("mirrorctl.version", "1")
         .containsEntry("mirrorctl.io-margin-millis", "1000");

@@ -24,7 +24,7 @@ final class SimulatedMember implements MembershipListener {
   private final Simulation simulation;
   private final SimulatedNode node;
   private final Membership membership;
-  private final List<String> heard = new ArrayList<>();
+  private final List<String> notifications = new ArrayList<>();
   private final List<SimulatedStoreClient> stores = new ArrayList<>();
   private final List<Duration> requested = new ArrayList<>();
   private Optional<JoinResult> joined = Optional.empty();
@@ -40,19 +40,19 @@ final class SimulatedMember implements MembershipListener {
       Simulation simulation,
       SimulatedZooKeeper servers,
       MemberSettings settings,
-      UnaryOperator<MemberPorts> with) {
+      UnaryOperator<MemberPorts> customizer) {
     this.simulation = simulation;
     this.node = simulation.node("n" + settings.node());
     CoordinationStoreConnector connector = timeout -> connect(servers, timeout);
     this.membership =
         Membership.of(
-            settings, with.apply(MemberPorts.of(node.loop(), node.env(), connector, this)));
+            settings, customizer.apply(MemberPorts.of(node.loop(), node.env(), connector, this)));
   }
 
   private CompletionStage<Store> connect(SimulatedZooKeeper servers, Duration timeout) {
     requested.add(timeout);
     return servers
-        .begin(node, timeout)
+        .connectAsync(node, timeout)
         .thenApply(store -> {
           stores.add((SimulatedStoreClient) store);
           return new ForwardingStore(store) {
@@ -73,7 +73,7 @@ final class SimulatedMember implements MembershipListener {
   }
 
   /** Drops all further change notifications for this entry. */
-  void misses(String path) {
+  void dropNotifications(String path) {
     missed = path;
   }
 
@@ -95,8 +95,8 @@ final class SimulatedMember implements MembershipListener {
   }
 
   /** Returns the listener's notifications, as one or two words per call. */
-  List<String> heard() {
-    return heard;
+  List<String> notifications() {
+    return notifications;
   }
 
   Optional<JoinResult> joined() {
@@ -165,15 +165,15 @@ final class SimulatedMember implements MembershipListener {
   }
 
   /** Advances virtual time until the future completes, and returns its result. */
-  <T> T answer(CompletableFuture<T> future) {
+  <T> T awaitResult(CompletableFuture<T> future) {
     if (!simulation.runUntil(future::isDone, Duration.ofMinutes(5))) {
       throw new AssertionError(simulation + ": " + node + " got no answer");
     }
     return future.join();
   }
 
-  private CompletionStage<Void> tell(String what) {
-    heard.add(what);
+  private CompletionStage<Void> record(String what) {
+    notifications.add(what);
     if (!failsAt.isEmpty() && what.startsWith(failsAt)) {
       return CompletableFuture.failedFuture(new IllegalStateException("cannot " + what));
     }
@@ -187,50 +187,50 @@ final class SimulatedMember implements MembershipListener {
   }
 
   @Override
-  public void nodeUp(Incarnation who, long epoch) {
-    var _ = tell("up " + who.node());
+  public void nodeUp(Incarnation incarnation, long epoch) {
+    var _ = record("up " + incarnation.node());
   }
 
   @Override
-  public void nodeDown(Incarnation who, boolean clean, long epoch) {
-    var _ = tell((clean ? "left " : "died ") + who.node());
+  public void nodeDown(Incarnation incarnation, boolean clean, long epoch) {
+    var _ = record((clean ? "left " : "died ") + incarnation.node());
   }
 
   @Override
   public void nodesDown(Set<Incarnation> nodes, long epoch) {
-    var _ = tell("down " + nodes.stream().map(Incarnation::node).sorted().toList());
+    var _ = record("down " + nodes.stream().map(Incarnation::node).sorted().toList());
   }
 
   @Override
-  public void unfenced(Incarnation who, String why) {
-    var _ = tell("unfenced " + who.node());
+  public void unfenced(Incarnation incarnation, String why) {
+    var _ = record("unfenced " + incarnation.node());
   }
 
   @Override
   public CompletionStage<Void> holdIo(HoldCause cause) {
     ioRuns = false;
-    return tell("hold " + cause);
+    return record("hold " + cause);
   }
 
   @Override
   public CompletionStage<Void> resumeIo() {
     ioRuns = true;
-    return tell("resume");
+    return record("resume");
   }
 
   @Override
   public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long epoch) {
-    return tell("clean-up 1 " + dead.stream().map(Incarnation::node).sorted().toList());
+    return record("clean-up 1 " + dead.stream().map(Incarnation::node).sorted().toList());
   }
 
   @Override
   public CompletionStage<Void> cleanUpSecond(Set<Incarnation> dead, long epoch) {
-    return tell("clean-up 2 " + dead.stream().map(Incarnation::node).sorted().toList());
+    return record("clean-up 2 " + dead.stream().map(Incarnation::node).sorted().toList());
   }
 
   @Override
   public CompletionStage<Void> settle(ClusterInfo cluster) {
-    return tell("settle " + cluster.epoch());
+    return record("settle " + cluster.epoch());
   }
 
   @Override
@@ -243,12 +243,12 @@ final class SimulatedMember implements MembershipListener {
   public CompletionStage<Void> halted(HaltCode code, String text) {
     ioRuns = false;
     halted = Optional.of(code);
-    return tell("halted " + code + ": " + text);
+    return record("halted " + code + ": " + text);
   }
 
   @Override
   public void joinFailed(JoinResult result) {
     ioRuns = false;
-    var _ = tell("join failed: " + result.text());
+    var _ = record("join failed: " + result.text());
   }
 }

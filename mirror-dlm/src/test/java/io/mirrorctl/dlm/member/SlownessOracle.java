@@ -15,20 +15,20 @@ final class SlownessOracle {
    * The minimum ratio between times measured on different nodes, including the propagation delay of
    * a change.
    */
-  private static final double NEARLY = 0.97;
+  private static final double MIN_CLOCK_RATIO = 0.97;
 
   /**
    * The maximum time between the decision and the ejection, which covers one pause and two
    * requests.
    */
-  private static final Duration LATELY = Duration.ofSeconds(60);
+  private static final Duration MAX_EJECTION_DELAY = Duration.ofSeconds(60);
 
   private static final MemberSettings SETTINGS = MemberSettings.of(1);
 
   private final Simulation simulation;
   private final Map<Incarnation, Duration> renewed = new HashMap<>();
   private final Map<Incarnation, Duration> silentAt = new HashMap<>();
-  private final Map<Incarnation, Duration> owing = new HashMap<>();
+  private final Map<Incarnation, Duration> pendingSince = new HashMap<>();
   private final Map<Incarnation, Duration> lateAt = new HashMap<>();
 
   SlownessOracle(Simulation simulation) {
@@ -36,25 +36,26 @@ final class SlownessOracle {
   }
 
   void renewed(Incarnation id) {
-    seeWhetherSilent(id);
+    recordIfSilent(id);
     renewed.put(id, simulation.time());
   }
 
-  private void seeWhetherSilent(Incarnation id) {
-    note(renewed, silentAt, id, SETTINGS.heartbeat().sessionTimeout());
+  private void recordIfSilent(Incarnation id) {
+    recordIfOverdue(renewed, silentAt, id, SETTINGS.heartbeat().sessionTimeout());
   }
 
-  private void seeWhetherLate(Incarnation id) {
-    note(owing, lateAt, id, SETTINGS.stageLimit());
+  private void recordIfLate(Incarnation id) {
+    recordIfOverdue(pendingSince, lateAt, id, SETTINGS.stageLimit());
   }
 
-  private void note(
+  private void recordIfOverdue(
       Map<Incarnation, Duration> since,
       Map<Incarnation, Duration> at,
       Incarnation id,
       Duration limit) {
     Duration now = simulation.time();
-    if (since.containsKey(id) && now.minus(since.get(id)).toNanos() >= NEARLY * limit.toNanos()) {
+    if (since.containsKey(id)
+        && now.minus(since.get(id)).toNanos() >= MIN_CLOCK_RATIO * limit.toNanos()) {
       at.put(id, now);
     }
   }
@@ -63,16 +64,20 @@ final class SlownessOracle {
   void changed(ClusterView before, ClusterView next) {
     for (MembershipViewEntry member : next.members()) {
       Incarnation id = member.id();
-      boolean owes = !next.stable() && member.takesPart() && !member.hasPassed(next.stage());
-      boolean gotOn =
-          !before.member(id).map(MembershipViewEntry::passed).equals(Optional.of(member.passed()))
-              && member.passed().isPresent();
-      if (!owes || gotOn) {
-        seeWhetherLate(id);
-        owing.remove(id);
+      boolean isPending =
+          !next.isStable() && member.isParticipating() && !member.hasCompleted(next.stage());
+      boolean progressed =
+          !before
+                  .member(id)
+                  .map(MembershipViewEntry::completedStage)
+                  .equals(Optional.of(member.completedStage()))
+              && member.completedStage().isPresent();
+      if (!isPending || progressed) {
+        recordIfLate(id);
+        pendingSince.remove(id);
       }
-      if (owes) {
-        owing.putIfAbsent(id, simulation.time());
+      if (isPending) {
+        pendingSince.putIfAbsent(id, simulation.time());
       }
     }
   }
@@ -80,19 +85,20 @@ final class SlownessOracle {
   /**
    * Returns whether the reason that a node gives for automatically ejecting another node is true.
    */
-  boolean justifies(String why, Incarnation victim) {
-    if (why.startsWith("no renewal")) {
-      seeWhetherSilent(victim);
-      return isLately(silentAt, victim);
+  boolean justifies(String reason, Incarnation victim) {
+    if (reason.startsWith("no renewal")) {
+      recordIfSilent(victim);
+      return isRecent(silentAt, victim);
     }
-    if (why.startsWith("it has not completed")) {
-      seeWhetherLate(victim);
-      return isLately(lateAt, victim);
+    if (reason.startsWith("it has not completed")) {
+      recordIfLate(victim);
+      return isRecent(lateAt, victim);
     }
     return true;
   }
 
-  private boolean isLately(Map<Incarnation, Duration> at, Incarnation id) {
-    return at.containsKey(id) && simulation.time().minus(at.get(id)).compareTo(LATELY) < 0;
+  private boolean isRecent(Map<Incarnation, Duration> at, Incarnation id) {
+    return at.containsKey(id)
+        && simulation.time().minus(at.get(id)).compareTo(MAX_EJECTION_DELAY) < 0;
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Wait;
-import io.mirrorctl.dlm.simulation.SimulatedStoreClient.Fate;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import java.time.Duration;
@@ -28,12 +28,12 @@ class UnresponsiveMemberTest {
     return new SimulatedMember(simulation, servers, settings, UnaryOperator.identity());
   }
 
-  private boolean comes(SimulatedMember member, String what, Duration limit) {
-    return simulation.runUntil(() -> member.heard().contains(what), limit);
+  private boolean awaitNotification(SimulatedMember member, String what, Duration limit) {
+    return simulation.runUntil(() -> member.notifications().contains(what), limit);
   }
 
   @Test
-  void aNodeThatHungEjectsNobodyForWhatItSleptThrough() {
+  void aNodeDoesNotEjectOthersBecauseOfItsOwnStall() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     simulation.run(Duration.ofSeconds(20));
@@ -55,7 +55,7 @@ class UnresponsiveMemberTest {
   }
 
   @Test
-  void joinersThatTryAgainAndAgainDoNotKeepAHangingMemberIn() {
+  void repeatedJoinsDoNotPreventEjectingAHungMember() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     two.hangAt("settle");
@@ -67,11 +67,11 @@ class UnresponsiveMemberTest {
     }
     assertThat(two.halted()).contains(HaltCode.EJECTED);
     assertThat(one.halted()).isEmpty();
-    assertThat(comes(one, "died 2", LONG)).isTrue();
+    assertThat(awaitNotification(one, "died 2", LONG)).isTrue();
   }
 
   @Test
-  void aCallbackThatWaitsForTheDeadIsToldWhenTheRegroupBeginsAgain() {
+  void aCallbackThatWaitsForADeadNodeIsNotifiedWhenTheRegroupRestarts() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     SimulatedMember three = member(3).joinNow();
@@ -83,8 +83,8 @@ class UnresponsiveMemberTest {
     simulation.run(Duration.ofSeconds(1));
     three.node().kill();
 
-    assertThat(comes(one, "down [3]", LONG)).isTrue();
-    assertThat(comes(two, "down [3]", LONG)).isTrue();
+    assertThat(awaitNotification(one, "down [3]", LONG)).isTrue();
+    assertThat(awaitNotification(two, "down [3]", LONG)).isTrue();
     assertThat(one.halted()).isEmpty();
     assertThat(two.halted()).isEmpty();
     assertThat(one.mayWrite() && two.mayWrite()).isTrue();
@@ -96,54 +96,54 @@ class UnresponsiveMemberTest {
     SimulatedMember two = member(2).joinNow();
     simulation.run(Duration.ofSeconds(1));
     two.hangAt("clean-up 2");
-    one.heard().clear();
+    one.notifications().clear();
     var _ = one.membership().forceRegroup("test");
     simulation.run(Duration.ofSeconds(1));
-    two.answer(two.membership().leave());
+    two.awaitResult(two.membership().leave());
 
-    assertThat(comes(one, "down [2]", Duration.ofSeconds(1))).isTrue();
-    assertThat(one.heard()).containsSubsequence("settle 4", "resume", "left 2");
-    assertThat(one.heard()).doesNotContain("settle 3");
+    assertThat(awaitNotification(one, "down [2]", Duration.ofSeconds(1))).isTrue();
+    assertThat(one.notifications()).containsSubsequence("settle 4", "resume", "left 2");
+    assertThat(one.notifications()).doesNotContain("settle 3");
   }
 
   @Test
-  void aClusterThatIsWhollyDeadDoesNotKeepOutANodeWithOtherSettings() {
+  void aNodeWithDifferentSettingsCanJoinIfAllMembersAreDead() {
     SimulatedMember one = member(MemberSettings.of(1).with(Map.of("array", "a"))).joinNow();
     simulation.run(Duration.ofSeconds(5));
     one.node().kill();
     SimulatedMember two = member(MemberSettings.of(2).with(Map.of("array", "b"))).joinNow();
-    assertThat(two.answer(two.membership().clusterInfo()).active()).containsExactly(two.id());
+    assertThat(two.awaitResult(two.membership().clusterInfo()).active()).containsExactly(two.id());
   }
 
   @Test
-  void aNodeThatCannotLetItsIoRunAgainAfterItsLeaseWasOverHalts() {
+  void aNodeHaltsIfItCannotResumeIoAfterALeaseExpiry() {
     SimulatedMember one = member(1).joinNow();
     one.failAt("resume");
     servers.stop();
-    assertThat(comes(one, "hold LEASE", LONG)).isTrue();
+    assertThat(awaitNotification(one, "hold LEASE", LONG)).isTrue();
     servers.start();
     simulation.runUntil(() -> one.halted().isPresent(), LONG);
     assertThat(one.halted()).contains(HaltCode.CALLBACK_FAILED);
   }
 
   @Test
-  void aNodeThatSurvivesTheQuorumOwnerWaitsForNoEqualiser() {
+  void aNodeThatSurvivesTheQuorumOwnerSkipsTheArbitrationDelay() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
-    assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP)).status())
+    assertThat(one.awaitResult(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP)).status())
         .isEqualTo(MembershipResultCode.DONE);
     one.node().kill();
-    two.heard().clear();
-    assertThat(comes(two, "hold REGROUP", LONG)).isTrue();
-    assertThat(comes(two, "down [1]", Duration.ofSeconds(2))).isTrue();
+    two.notifications().clear();
+    assertThat(awaitNotification(two, "hold REGROUP", LONG)).isTrue();
+    assertThat(awaitNotification(two, "down [1]", Duration.ofSeconds(2))).isTrue();
   }
 
   @Test
   void aNodeThatReleasedTheQuorumDetectsSuccessDespiteALostResponse() {
     SimulatedMember one = member(1).joinNow();
-    one.answer(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP));
-    one.store().loseAnswer(1, Fate.DONE);
-    assertThat(one.answer(one.membership().giveUpQuorum(Wait.FOR_REGROUP)))
+    one.awaitResult(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP));
+    one.store().dropResponse(1, CommitOutcome.DONE);
+    assertThat(one.awaitResult(one.membership().giveUpQuorum(Wait.FOR_REGROUP)))
         .isInstanceOfSatisfying(
             QuorumResult.Chosen.class,
             chosen -> assertThat(chosen.node()).isEqualTo(Optional.empty()));

@@ -21,7 +21,7 @@ public final class AlternativeExchanges {
             loop,
             limit,
             listener,
-            state -> new SharedAckExchange(state, MessageLockModePair.CURED));
+            state -> new SharedAckExchange(state, MessageLockModePair.DEADLOCK_FREE));
     locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
   }

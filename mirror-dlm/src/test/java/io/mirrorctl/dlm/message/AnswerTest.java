@@ -10,13 +10,13 @@ import org.junit.jupiter.api.Test;
 class AnswerTest {
 
   @Test
-  void acceptanceIsNoNoteAtAll() {
+  void acceptanceIsEncodedAsNoBytes() {
     assertThat(Answer.encode(new Answer.Accepted())).isEqualTo(Bytes.EMPTY);
     assertThat(Answer.decode(Bytes.EMPTY)).isEqualTo(new Answer.Accepted());
   }
 
   @Test
-  void aRefusalIsItsReason() {
+  void aRefusalIsEncodedAsItsReason() {
     var refused = new Answer.Refused("disk 5 not found on node-b");
 
     assertThat(Answer.encode(refused)).isEqualTo(Bytes.utf8("disk 5 not found on node-b"));
@@ -24,7 +24,7 @@ class AnswerTest {
   }
 
   @Test
-  void membersThatFailTooAreAByte1AndABitEach() {
+  void failedMembersAreEncodedAsTag1AndABitmask() {
     var failing = new Answer.Lost(new MemberFailureReport(Bits256.of(0, 9, 255), false));
     String hex = "01" + "0102" + "00".repeat(29) + "80";
 
@@ -33,7 +33,7 @@ class AnswerTest {
   }
 
   @Test
-  void writesThatMissedAMemberMakeTheFirstByte2() {
+  void missedWritesAreEncodedAsTag2() {
     var missed = new Answer.Lost(new MemberFailureReport(Bits256.NONE, true));
     String hex = "02" + "00".repeat(32);
 
@@ -42,7 +42,7 @@ class AnswerTest {
   }
 
   @Test
-  void aReasonIsCutBetweenCharactersAndCleaned() {
+  void aReasonIsTruncatedAtACharacterBoundaryAndSanitized() {
     assertThat(Answer.refused("ä".repeat(30)).reason()).isEqualTo("ä".repeat(18));
     assertThat(Answer.refused("x" + "€".repeat(20)).reason()).isEqualTo("x" + "€".repeat(11));
     assertThat(Answer.refused("a\nb\0c\ud800d").reason()).isEqualTo("a?b?c?d");
@@ -50,7 +50,7 @@ class AnswerTest {
   }
 
   @Test
-  void aReasonThatIsTooLongOrNoTextIsNotTaken() {
+  void anOverlongOrInvalidReasonIsRejected() {
     for (String reason : new String[] {"", "x".repeat(37), "ä".repeat(19), "\u0001", "\ud800"}) {
       assertThatIllegalArgumentException().isThrownBy(() -> new Answer.Refused(reason));
     }

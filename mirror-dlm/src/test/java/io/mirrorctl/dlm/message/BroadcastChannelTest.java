@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class BroadcastChannelTest extends BroadcastContract {
   @Override
-  ChannelTestCluster world(long seed) {
+  ChannelTestCluster newCluster(long seed) {
     return new InMemoryChannelTestCluster(seed);
   }
 

@@ -22,48 +22,48 @@ import org.junit.jupiter.api.Test;
 abstract class BroadcastContract {
   private static final Delivered DELIVERED = new Delivered(MemberFailureReport.NONE);
 
-  private final ChannelTestCluster world = world(Long.getLong("message.seed", 1));
+  private final ChannelTestCluster cluster = newCluster(Long.getLong("message.seed", 1));
 
-  abstract ChannelTestCluster world(long seed);
+  abstract ChannelTestCluster newCluster(long seed);
 
   /** Returns the documented steps of this exchange. */
   abstract ExchangeTable table();
 
   /** Asserts that the receiver is waiting for the sender to finish, on the expected resource. */
-  abstract void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver);
+  abstract void assertWaits(ChannelTestCluster cluster, ChannelTestCluster.Node receiver);
 
-  private static ExchangeTable.Row row(ChannelTestCluster world, int sender, int receiver) {
-    String ack = world.nodes.get(receiver).channel.ownAck();
+  private static ExchangeTable.Row row(ChannelTestCluster cluster, int sender, int receiver) {
+    String ack = cluster.nodes.get(receiver).channel.ownAck();
     return new ExchangeTable.Row(
-        world.mode(sender, BroadcastProtocolLocks.TOKEN),
-        world.mode(sender, BroadcastProtocolLocks.MESSAGE),
-        world.mode(sender, ack),
-        world.mode(receiver, BroadcastProtocolLocks.MESSAGE),
-        world.mode(receiver, ack));
+        cluster.mode(sender, BroadcastProtocolLocks.TOKEN),
+        cluster.mode(sender, BroadcastProtocolLocks.MESSAGE),
+        cluster.mode(sender, ack),
+        cluster.mode(receiver, BroadcastProtocolLocks.MESSAGE),
+        cluster.mode(receiver, ack));
   }
 
   @Test
-  void theModesAreThoseOfTheDrawnTableStepByStep() {
-    var sender = world.joined();
-    var receiver = world.joined();
-    world.done(sender.send(new Remove(0)));
-    world.settle();
+  void lockModesMatchTheExchangeTableAtEachStep() {
+    var sender = cluster.joined();
+    var receiver = cluster.joined();
+    cluster.awaitResult(sender.send(new Remove(0)));
+    cluster.settle();
     var seen = new ArrayList<ExchangeTable.Row>();
-    seen.add(row(world, sender.slot, receiver.slot));
-    world.onChange(() -> seen.add(row(world, sender.slot, receiver.slot)));
+    seen.add(row(cluster, sender.slot, receiver.slot));
+    cluster.onChange(() -> seen.add(row(cluster, sender.slot, receiver.slot)));
 
-    assertThat(world.done(sender.send(new Remove(1)))).isEqualTo(DELIVERED);
-    world.settle();
+    assertThat(cluster.awaitResult(sender.send(new Remove(1)))).isEqualTo(DELIVERED);
+    cluster.settle();
 
     assertThat(seen).containsExactlyElementsOf(table().rows());
   }
 
   @Test
-  void everybodyElseHasAppliedAMessageOnceWhenItsSenderGoesOn() {
-    var sender = world.joined();
-    var others = List.of(world.joined(), world.joined(), world.joined());
+  void allReceiversHaveAppliedAMessageOnceBeforeItsSenderContinues() {
+    var sender = cluster.joined();
+    var others = List.of(cluster.joined(), cluster.joined(), cluster.joined());
 
-    assertThat(world.done(sender.send(new ChangeCapacity(5)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(sender.send(new ChangeCapacity(5)))).isEqualTo(DELIVERED);
 
     for (var other : others) {
       assertThat(other.applied)
@@ -72,24 +72,24 @@ abstract class BroadcastContract {
       assertThat(other.applied.getFirst().sender()).isEqualTo(sender.slot);
     }
     assertThat(sender.applied).isEmpty();
-    world.settle();
+    cluster.settle();
   }
 
   @Test
-  void aNodeAloneDeliversToNobody() {
-    assertThat(world.done(world.joined().send(new Remove(1)))).isEqualTo(DELIVERED);
+  void aBroadcastWithoutReceiversSucceeds() {
+    assertThat(cluster.awaitResult(cluster.joined().send(new Remove(1)))).isEqualTo(DELIVERED);
   }
 
   @Test
-  void messagesOfManySendersHaveOneOrder() {
-    var nodes = List.of(world.joined(), world.joined(), world.joined(), world.joined());
+  void messagesOfManySendersAreTotallyOrdered() {
+    var nodes = List.of(cluster.joined(), cluster.joined(), cluster.joined(), cluster.joined());
     for (int i = 1; i <= 5; i++) {
       for (var node : nodes) {
         var _ = node.send(new ChangeCapacity(10 * i + node.slot));
       }
     }
 
-    world.settle();
+    cluster.settle();
 
     for (var node : nodes) {
       assertThat(node.applied).hasSize(15);
@@ -98,52 +98,52 @@ abstract class BroadcastContract {
   }
 
   @Test
-  void whoJoinsIsNotKeptOutByMembersThatNeverStopSending() {
-    var talking = new AtomicBoolean(true);
-    for (var node : List.of(world.joined(), world.joined())) {
-      talk(node, talking);
+  void continuousSendersDoNotStarveAJoiningNode() {
+    var sending = new AtomicBoolean(true);
+    for (var node : List.of(cluster.joined(), cluster.joined())) {
+      keepSending(node, sending);
     }
-    var joiner = world.start();
-    Transaction transaction = world.done(joiner.join());
-    world.done(transaction.end());
-    talking.set(false);
-    world.settle();
+    var joiner = cluster.start();
+    Transaction transaction = cluster.awaitResult(joiner.join());
+    cluster.awaitResult(transaction.end());
+    sending.set(false);
+    cluster.settle();
   }
 
-  private static void talk(ChannelTestCluster.Node node, AtomicBoolean talking) {
-    if (talking.get()) {
+  private static void keepSending(ChannelTestCluster.Node node, AtomicBoolean sending) {
+    if (sending.get()) {
       var _ =
           node.send(new ChangeCapacity(1 + node.slot))
-              .thenRun(() -> node.process.loop().execute(() -> talk(node, talking)));
+              .thenRun(() -> node.process.loop().execute(() -> keepSending(node, sending)));
     }
   }
 
   @Test
-  void aProposalThatOneRefusesIsUndoneByTheOthersBeforeItsSenderHears() {
-    var sender = world.joined();
-    var content = world.joined();
-    var unwilling = world.joined();
-    unwilling.answers =
+  void aRejectedProposalIsRolledBackBeforeItsSenderIsNotified() {
+    var sender = cluster.joined();
+    var accepting = cluster.joined();
+    var refusing = cluster.joined();
+    refusing.answers =
         envelope ->
             envelope.message() instanceof Remove
                 ? Answer.refused("member 4 is in use")
                 : new Answer.Accepted();
 
-    Delivery delivery = world.done(sender.send(new Remove(4)));
+    Delivery delivery = cluster.awaitResult(sender.send(new Remove(4)));
 
-    assertThat(delivery).isEqualTo(new Refused(unwilling.slot, "member 4 is in use"));
-    int number = content.applied.getFirst().sequence();
-    assertThat(content.applied)
+    assertThat(delivery).isEqualTo(new Refused(refusing.slot, "member 4 is in use"));
+    int number = accepting.applied.getFirst().sequence();
+    assertThat(accepting.applied)
         .extracting(Envelope::message)
         .containsExactly(new Remove(4), new Abort(number));
-    assertThat(world.done(sender.send(new Remove(5)))).isInstanceOf(Refused.class);
-    world.settle();
+    assertThat(cluster.awaitResult(sender.send(new Remove(5)))).isInstanceOf(Refused.class);
+    cluster.settle();
   }
 
   @Test
   void aHandlerThatFailsRefusesAProposal() {
-    var sender = world.joined();
-    var broken = world.joined();
+    var sender = cluster.joined();
+    var broken = cluster.joined();
     broken.answers =
         envelope -> {
           if (envelope.message() instanceof Remove) {
@@ -152,71 +152,73 @@ abstract class BroadcastContract {
           return new Answer.Accepted();
         };
 
-    assertThat(world.done(sender.send(new Remove(4))))
+    assertThat(cluster.awaitResult(sender.send(new Remove(4))))
         .isEqualTo(new Refused(broken.slot, "cannot think"));
   }
 
   @Test
-  void whoCannotFollowAFactHaltsAndTheSenderWaitsForItsEnd() {
-    var sender = world.joined();
-    var content = world.joined();
-    var unable = world.joined();
+  void aNodeThatCannotApplyAFactHaltsAndTheSenderWaitsForItsRemoval() {
+    var sender = cluster.joined();
+    var accepting = cluster.joined();
+    var unable = cluster.joined();
     unable.answers = _ -> Answer.refused("no such size");
 
-    assertThat(world.done(sender.send(new ChangeCapacity(9)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(sender.send(new ChangeCapacity(9)))).isEqualTo(DELIVERED);
 
     assertThat(unable.halts).singleElement().asString().contains("no such size", "slot 0");
-    assertThat(world.isMember(unable.slot)).isFalse();
-    assertThat(content.applied).hasSize(1);
-    world.settle();
+    assertThat(cluster.isMember(unable.slot)).isFalse();
+    assertThat(accepting.applied).hasSize(1);
+    cluster.settle();
   }
 
   @Test
-  void whatIsLostIsCollectedFromAllAnswers() {
-    var sender = world.joined();
-    world.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2), true));
-    world.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2, 7), false));
-    world.joined();
+  void memberFailuresAreMergedFromAllResponses() {
+    var sender = cluster.joined();
+    cluster.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2), true));
+    cluster.joined().answers =
+        _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2, 7), false));
+    cluster.joined();
 
-    assertThat(world.done(sender.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
+    assertThat(cluster.awaitResult(sender.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
         .isEqualTo(new Delivered(new MemberFailureReport(Bits256.of(2, 7), true)));
-    assertThat(world.done(sender.send(new Resume(8)))).isInstanceOf(Delivered.class);
+    assertThat(cluster.awaitResult(sender.send(new Resume(8)))).isInstanceOf(Delivered.class);
   }
 
   @Test
-  void aSilentReceiverIsReportedAndTheSenderGoesOnWhenItIsOut() {
-    var sender = world.joined();
-    var silent = world.joined();
-    var content = world.joined();
+  void anUnresponsiveReceiverIsEjectedAndTheSenderContinues() {
+    var sender = cluster.joined();
+    var silent = cluster.joined();
+    var accepting = cluster.joined();
     silent.silent = true;
 
-    assertThat(world.done(sender.send(new ChangeCapacity(9)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(sender.send(new ChangeCapacity(9)))).isEqualTo(DELIVERED);
 
     assertThat(sender.ejected).containsExactly(silent.slot);
-    assertThat(world.simulation.time()).isGreaterThanOrEqualTo(ChannelTestCluster.TIMEOUT);
-    assertThat(content.applied).hasSize(1);
-    assertThat(world.isMember(silent.slot)).isFalse();
-    world.settle();
+    assertThat(cluster.simulation.time()).isGreaterThanOrEqualTo(ChannelTestCluster.TIMEOUT);
+    assertThat(accepting.applied).hasSize(1);
+    assertThat(cluster.isMember(silent.slot)).isFalse();
+    cluster.settle();
   }
 
   @Test
   void theStepsOfATransactionHaveNoOtherMessageBetweenThem() {
-    var sender = world.joined();
-    var other = world.joined();
-    var third = world.joined();
-    Begun begun = world.done(sender.watched(sender.channel.begin().outcome()));
+    var sender = cluster.joined();
+    var other = cluster.joined();
+    var third = cluster.joined();
+    Begun begun = cluster.awaitResult(sender.watched(sender.channel.begin().outcome()));
     Transaction transaction = ((Begun.Open) begun).transaction();
     var late = other.send(new ChangeCapacity(77));
 
-    assertThat(world.done(transaction.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
+    assertThat(cluster.awaitResult(transaction.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
         .isEqualTo(DELIVERED);
-    assertThat(world.done(transaction.send(new MetadataUpdated(8, 0)))).isEqualTo(DELIVERED);
-    world.simulation.run(Duration.ofSeconds(5));
+    assertThat(cluster.awaitResult(transaction.send(new MetadataUpdated(8, 0))))
+        .isEqualTo(DELIVERED);
+    cluster.simulation.run(Duration.ofSeconds(5));
     assertThat(late).isNotDone();
-    assertThat(world.done(transaction.finish(new Resume(8)))).isEqualTo(DELIVERED);
-    assertThat(world.done(late)).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(transaction.finish(new Resume(8)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(late)).isEqualTo(DELIVERED);
 
-    world.settle();
+    cluster.settle();
     assertThat(third.applied)
         .extracting(Envelope::message)
         .containsExactly(
@@ -229,108 +231,113 @@ abstract class BroadcastContract {
 
   @Test
   void aTransactionTakesOneMessageAtATimeAndNoneAfterItsEnd() {
-    var sender = world.joined();
-    var other = world.joined();
-    var transaction = ((Begun.Open) world.done(sender.channel.begin().outcome())).transaction();
+    var sender = cluster.joined();
+    var other = cluster.joined();
+    var transaction =
+        ((Begun.Open) cluster.awaitResult(sender.channel.begin().outcome())).transaction();
     var first = transaction.send(new ChangeCapacity(1));
     var tooEarly = transaction.send(new ChangeCapacity(2));
     var ended = transaction.end();
     var tooLate = transaction.finish(new ChangeCapacity(3));
 
-    assertThat(world.done(first)).isEqualTo(DELIVERED);
-    world.done(ended);
+    assertThat(cluster.awaitResult(first)).isEqualTo(DELIVERED);
+    cluster.awaitResult(ended);
     assertThat(tooEarly).isCompletedExceptionally();
     assertThat(tooLate).isCompletedExceptionally();
     assertThat(other.applied).hasSize(1);
-    world.settle();
+    cluster.settle();
   }
 
   @Test
-  void aTransactionMayEndWithoutAWord() {
-    var sender = world.joined();
-    var other = world.joined();
-    var transaction = ((Begun.Open) world.done(sender.channel.begin().outcome())).transaction();
+  void aTransactionMayEndWithoutAMessage() {
+    var sender = cluster.joined();
+    var other = cluster.joined();
+    var transaction =
+        ((Begun.Open) cluster.awaitResult(sender.channel.begin().outcome())).transaction();
     var late = other.send(new ChangeCapacity(77));
-    world.done(transaction.end());
-    assertThat(world.done(late)).isEqualTo(DELIVERED);
-    world.settle();
+    cluster.awaitResult(transaction.end());
+    assertThat(cluster.awaitResult(late)).isEqualTo(DELIVERED);
+    cluster.settle();
   }
 
   @Test
   void aWaitForTheTokenCanBeCancelled() {
-    var holder = world.joined();
-    var waiting = world.joined();
-    var transaction = ((Begun.Open) world.done(holder.channel.begin().outcome())).transaction();
+    var holder = cluster.joined();
+    var waiting = cluster.joined();
+    var transaction =
+        ((Begun.Open) cluster.awaitResult(holder.channel.begin().outcome())).transaction();
     var first = waiting.channel.send(new ChangeCapacity(1));
     var second = waiting.channel.begin();
-    world.simulation.run(Duration.ofSeconds(1));
+    cluster.simulation.run(Duration.ofSeconds(1));
 
     second.cancel();
     first.cancel();
 
-    assertThat(world.done(first.outcome())).isEqualTo(new NotSent("cancelled"));
-    assertThat(world.done(second.outcome())).isEqualTo(new Begun.Not("cancelled"));
-    world.done(transaction.end());
+    assertThat(cluster.awaitResult(first.outcome())).isEqualTo(new NotSent("cancelled"));
+    assertThat(cluster.awaitResult(second.outcome())).isEqualTo(new Begun.Not("cancelled"));
+    cluster.awaitResult(transaction.end());
     assertThat(holder.applied).isEmpty();
-    assertThat(world.done(waiting.send(new ChangeCapacity(2)))).isEqualTo(DELIVERED);
-    world.settle();
+    assertThat(cluster.awaitResult(waiting.send(new ChangeCapacity(2)))).isEqualTo(DELIVERED);
+    cluster.settle();
   }
 
   @Test
   void aJoinCanBeCancelledAndTriedAgain() {
-    var holder = world.joined();
-    var transaction = ((Begun.Open) world.done(holder.channel.begin().outcome())).transaction();
-    var joiner = world.start();
+    var holder = cluster.joined();
+    var transaction =
+        ((Begun.Open) cluster.awaitResult(holder.channel.begin().outcome())).transaction();
+    var joiner = cluster.start();
     var join = joiner.channel.join();
-    world.simulation.run(Duration.ofSeconds(1));
+    cluster.simulation.run(Duration.ofSeconds(1));
 
     join.cancel();
-    assertThat(world.done(join.outcome())).isInstanceOf(Begun.Not.class);
-    world.done(transaction.end());
-    world.done(world.done(joiner.join()).end());
-    assertThat(world.done(holder.send(new ChangeCapacity(2)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(join.outcome())).isInstanceOf(Begun.Not.class);
+    cluster.awaitResult(transaction.end());
+    cluster.awaitResult(cluster.awaitResult(joiner.join()).end());
+    assertThat(cluster.awaitResult(holder.send(new ChangeCapacity(2)))).isEqualTo(DELIVERED);
     assertThat(joiner.applied).hasSize(1);
   }
 
   @Test
-  void whoClosesKeepsNobodyWaiting() {
-    var sender = world.joined();
-    var leaver = world.joined();
-    var holder = world.joined();
-    var transaction = ((Begun.Open) world.done(holder.channel.begin().outcome())).transaction();
+  void aClosedChannelBlocksNoOtherNode() {
+    var sender = cluster.joined();
+    var leaver = cluster.joined();
+    var holder = cluster.joined();
+    var transaction =
+        ((Begun.Open) cluster.awaitResult(holder.channel.begin().outcome())).transaction();
     var waiting = leaver.send(new ChangeCapacity(3));
-    world.simulation.run(Duration.ofSeconds(1));
+    cluster.simulation.run(Duration.ofSeconds(1));
 
     var closed = leaver.close();
-    assertThat(world.done(waiting)).isInstanceOf(NotSent.class);
-    world.done(closed);
-    world.done(transaction.end());
-    assertThat(world.done(sender.send(new ChangeCapacity(4)))).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(waiting)).isInstanceOf(NotSent.class);
+    cluster.awaitResult(closed);
+    cluster.awaitResult(transaction.end());
+    assertThat(cluster.awaitResult(sender.send(new ChangeCapacity(4)))).isEqualTo(DELIVERED);
     assertThat(leaver.applied).isEmpty();
-    assertThat(world.done(leaver.channel.send(new Remove(1)).outcome()))
+    assertThat(cluster.awaitResult(leaver.channel.send(new Remove(1)).outcome()))
         .isInstanceOf(NotSent.class);
     for (String resource :
         List.of(
             BroadcastProtocolLocks.TOKEN,
             BroadcastProtocolLocks.MESSAGE,
             leaver.channel.ownAck())) {
-      assertThat(world.mode(leaver.slot, resource)).isEqualTo("-");
+      assertThat(cluster.mode(leaver.slot, resource)).isEqualTo("-");
     }
   }
 
   @Test
-  void aReceiverThatWaitsForASenderToGetDoneCanClose() {
-    var sender = world.joined();
-    var leaver = world.joined();
-    var slow = world.joined();
+  void aReceiverCanCloseDuringAnUnfinishedBroadcast() {
+    var sender = cluster.joined();
+    var leaver = cluster.joined();
+    var slow = cluster.joined();
     slow.silent = true;
     var sent = sender.send(new ChangeCapacity(3));
-    world.simulation.run(Duration.ofSeconds(1));
-    assertWaits(world, leaver);
+    cluster.simulation.run(Duration.ofSeconds(1));
+    assertWaits(cluster, leaver);
 
-    world.done(leaver.close());
+    cluster.awaitResult(leaver.close());
 
     assertThat(sent).isNotDone();
-    assertThat(world.done(sent)).isEqualTo(DELIVERED);
+    assertThat(cluster.awaitResult(sent)).isEqualTo(DELIVERED);
   }
 }

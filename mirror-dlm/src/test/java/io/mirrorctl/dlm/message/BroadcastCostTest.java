@@ -22,17 +22,17 @@ class BroadcastCostTest {
    */
   @ParameterizedTest
   @ValueSource(ints = {1, 3, 7, 15})
-  void aBroadcastIsOneCommitOfEachReceiverAndTwoMoreThanReceiversOfTheSender(int receivers) {
+  void aBroadcastToNReceiversCostsEachOneCommitAndTheSenderNPlusTwo(int receivers) {
     var world = new StoreChannelTestCluster(1);
     var sender = world.joined();
     for (int i = 0; i < receivers; i++) {
       world.joined();
     }
-    world.done(sender.send(new ChangeCapacity(1)));
+    world.awaitResult(sender.send(new ChangeCapacity(1)));
     world.settle();
     List<StoreCounts> before = world.nodes.stream().map(node -> counts(world, node)).toList();
 
-    world.done(sender.send(new ChangeCapacity(2)));
+    world.awaitResult(sender.send(new ChangeCapacity(2)));
     world.settle();
 
     for (var node : world.nodes) {
@@ -49,7 +49,7 @@ class BroadcastCostTest {
 
   @ParameterizedTest
   @ValueSource(ints = {2, 16})
-  void membersThatHaveNothingToSayCostNothing(int members) {
+  void idleMembersCauseNoTraffic(int members) {
     var world = new StoreChannelTestCluster(2);
     for (int i = 0; i < members; i++) {
       world.joined();

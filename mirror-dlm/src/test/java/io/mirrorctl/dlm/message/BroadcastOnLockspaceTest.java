@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class BroadcastOnLockspaceTest extends BroadcastContract {
   @Override
-  ChannelTestCluster world(long seed) {
+  ChannelTestCluster newCluster(long seed) {
     return new StoreChannelTestCluster(seed);
   }
 

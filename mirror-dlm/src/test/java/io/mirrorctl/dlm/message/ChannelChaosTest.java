@@ -36,150 +36,150 @@ class ChannelChaosTest {
   @TempDir private Path directory;
 
   @Test
-  void allAgreeWhoeverFails() throws Exception {
+  void nodesAgreeWhicheverNodeFails() throws Exception {
     run(Duration.ofSeconds(Long.getLong("message.seconds", 10)));
   }
 
   @Tag("nightly")
   @Test
-  void allAgreeWhoeverFailsForALongTime() throws Exception {
+  void nodesAgreeWhicheverNodeFailsInALongRun() throws Exception {
     run(Duration.ofSeconds(Long.getLong("message.seconds", 900)));
   }
 
   /** One incarnation that sends messages continuously. */
-  private static final class Talker {
+  private static final class Sender {
     final ZooKeeperChannelNode node;
     final Set<ClusterMessage> delivered = ConcurrentHashMap.newKeySet();
     private final SplittableRandom random;
-    private volatile boolean talks = true;
-    private volatile boolean waits;
+    private volatile boolean sending = true;
+    private volatile boolean inFlight;
 
-    Talker(ZooKeeperChannelNode node, SplittableRandom random) {
+    Sender(ZooKeeperChannelNode node, SplittableRandom random) {
       this.node = node;
       this.random = random;
     }
 
-    void talk() {
-      if (!talks || !node.isAlive()) {
+    void keepSending() {
+      if (!sending || !node.isAlive()) {
         return;
       }
       ClusterMessage message =
           random.nextBoolean()
               ? new ChangeCapacity(random.nextLong(1, Long.MAX_VALUE))
               : new NewDisk(new UUID(random.nextLong(), random.nextLong()), 1);
-      waits = true;
+      inFlight = true;
       var _ =
           node.send(message)
               .thenAccept(delivery -> {
                 if (delivery instanceof Delivery.Delivered) {
                   delivered.add(message);
                 }
-                waits = false;
-                talk();
+                inFlight = false;
+                keepSending();
               });
     }
 
     boolean isDone() {
-      return !waits || !node.isAlive();
+      return !inFlight || !node.isAlive();
     }
   }
 
   private void run(Duration time) throws Exception {
     long seed = Long.getLong("message.seed", System.nanoTime());
     var random = new SplittableRandom(seed);
-    List<Talker> all = new ArrayList<>();
+    List<Sender> all = new ArrayList<>();
     var log = new CommitLog();
     try (var ensemble = ZooKeeperEnsemble.start(directory)) {
-      var talkers = new Talker[NODES];
+      var senders = new Sender[NODES];
       for (int i = 0; i < NODES; i++) {
-        talkers[i] = join(ensemble, i, log, random, all);
+        senders[i] = join(ensemble, i, log, random, all);
       }
       // Messages that a node sends while it is alone have no receivers.
-      List.of(talkers).forEach(Talker::talk);
+      List.of(senders).forEach(Sender::keepSending);
       long end = System.nanoTime() + time.toNanos();
       var faults = Fault.values();
       while (System.nanoTime() < end) {
         TimeUnit.MILLISECONDS.sleep(random.nextInt(300));
-        int place = random.nextInt(NODES);
-        Talker victim = talkers[place];
+        int index = random.nextInt(NODES);
+        Sender victim = senders[index];
         Fault fault = faults[random.nextInt(faults.length)];
         victim.node.failAt(1 + random.nextInt(LATEST_COMMIT), fault);
         if (fault.isDeath()) {
           await().atMost(TIMEOUT).until(() -> !victim.node.isAlive());
-          talkers[place] = join(ensemble, place, log, random, all);
-          talkers[place].talk();
+          senders[index] = join(ensemble, index, log, random, all);
+          senders[index].keepSending();
         }
       }
-      for (Talker talker : all) {
-        talker.talks = false;
+      for (Sender sender : all) {
+        sender.sending = false;
       }
-      await().atMost(TIMEOUT).until(() -> all.stream().allMatch(Talker::isDone));
+      await().atMost(TIMEOUT).until(() -> all.stream().allMatch(Sender::isDone));
       for (int i = 0; i < NODES; i++) {
-        while (!isHeard(talkers[i], seed)) {
-          talkers[i] = join(ensemble, i, log, random, all);
+        while (!canDeliver(senders[i], seed)) {
+          senders[i] = join(ensemble, i, log, random, all);
         }
       }
-      judge(seed, all);
+      verify(seed, all);
     } finally {
-      all.forEach(talker -> talker.node.close());
+      all.forEach(sender -> sender.node.close());
     }
   }
 
   /**
-   * Returns whether the other nodes receive this sender's messages. A node that was disconnected for
-   * too long may have been removed.
+   * Returns whether the other nodes receive this sender's messages. A node that was disconnected
+   * for too long may have been removed.
    */
-  private static boolean isHeard(Talker talker, long seed) {
+  private static boolean canDeliver(Sender sender, long seed) {
     var delivery =
-        ZooKeeperChannelNode.wait(talker.node.send(new ChangeCapacity(1 + talker.node.number)));
-    boolean heard = delivery instanceof Delivery.Delivered;
-    assertThat(heard || talker.node.mayEnd())
+        ZooKeeperChannelNode.wait(sender.node.send(new ChangeCapacity(1 + sender.node.number)));
+    boolean received = delivery instanceof Delivery.Delivered;
+    assertThat(received || sender.node.mayEnd())
         .as(
             "seed %d: %s of node %d, which ends: %s",
-            seed, delivery, talker.node.number, talker.node.ends)
+            seed, delivery, sender.node.number, sender.node.haltReasons)
         .isTrue();
-    return heard;
+    return received;
   }
 
-  private Talker join(
+  private Sender join(
       ZooKeeperEnsemble ensemble,
-      int place,
+      int index,
       CommitLog log,
       SplittableRandom random,
-      List<Talker> all) {
+      List<Sender> all) {
     while (true) {
       var node =
           new ZooKeeperChannelNode(
-              ensemble.connectString(place % 3),
+              ensemble.connectString(index % 3),
               "/chaos",
-              place + 1,
+              index + 1,
               ZooKeeperChannelNode.LIMIT,
               log);
       try {
-        var talker = new Talker(node.joined(), random.split());
-        all.add(talker);
-        return talker;
+        var sender = new Sender(node.joined(), random.split());
+        all.add(sender);
+        return sender;
       } catch (ZooKeeperChannelNode.JoinFailedException e) {
         node.close();
       }
     }
   }
 
-  private static void judge(long seed, List<Talker> all) {
+  private static void verify(long seed, List<Sender> all) {
     var order = new TotalOrder();
-    for (Talker talker : all) {
-      order.add("seed %d".formatted(seed), talker.node.applied, talker.node.sent);
+    for (Sender sender : all) {
+      order.add("seed %d".formatted(seed), sender.node.applied, sender.node.sent);
     }
-    var heard = new HashSet<>(order.messages());
+    var received = new HashSet<>(order.messages());
     int delivered = 0;
-    for (Talker talker : all) {
-      order.assertNoneMissed("seed %d".formatted(seed), talker.node.applied, talker.node.sent);
-      assertThat(heard).as("seed %d: heard by somebody", seed).containsAll(talker.delivered);
-      assertThat(talker.node.bugs()).as("seed %d", seed).isEmpty();
-      assertThat(talker.node.isAlive() || talker.node.mayEnd())
-          .as("seed %d: node %d ends: %s", seed, talker.node.number, talker.node.ends)
+    for (Sender sender : all) {
+      order.assertNoneMissed("seed %d".formatted(seed), sender.node.applied, sender.node.sent);
+      assertThat(received).as("seed %d: heard by somebody", seed).containsAll(sender.delivered);
+      assertThat(sender.node.bugs()).as("seed %d", seed).isEmpty();
+      assertThat(sender.node.isAlive() || sender.node.mayEnd())
+          .as("seed %d: node %d ends: %s", seed, sender.node.number, sender.node.haltReasons)
           .isTrue();
-      delivered += talker.delivered.size();
+      delivered += sender.delivered.size();
     }
     long proposals = order.messages().stream().filter(Proposal.class::isInstance).count();
     System.out.printf(

@@ -26,29 +26,29 @@ public final class ChannelChild {
             new CommitLog());
     node.answers =
         envelope -> {
-          say("heard " + envelope.message());
+          print("heard " + envelope.message());
           return ZooKeeperChannelNode.ACCEPTED;
         };
     node.joined();
-    say("joined");
+    print("joined");
     var commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.US_ASCII));
     for (String command = commands.readLine(); command != null; command = commands.readLine()) {
       if (command.equals("silent")) {
         node.answers =
             envelope -> {
-              say("heard " + envelope.message());
+              print("heard " + envelope.message());
               return new CompletableFuture<>();
             };
-        say("silent");
+        print("silent");
       } else {
         var _ =
             node.send(new ChangeCapacity(Long.parseLong(command)))
-                .thenAccept(delivery -> say("sent " + delivery));
+                .thenAccept(delivery -> print("sent " + delivery));
       }
     }
   }
 
-  private static synchronized void say(String what) {
+  private static synchronized void print(String what) {
     System.out.println("> " + what);
   }
 }

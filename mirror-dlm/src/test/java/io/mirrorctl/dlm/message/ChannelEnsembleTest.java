@@ -41,7 +41,7 @@ class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Delivery DELIVERED = new Delivery.Delivered(MemberFailureReport.NONE);
   private static final Duration TIMEOUT = TestTimeout.AFTER;
-  private static final int AT_ONCE = 12;
+  private static final int PARALLELISM = 12;
 
   /**
    * The sender's commits for a message to two receivers: the message, one request per receiver, and
@@ -143,13 +143,13 @@ class ChannelEnsembleTest {
   }
 
   @Test
-  void whateverFailsAtWhateverStepTheOthersAgreeAndGoOn() throws InterruptedException {
+  void survivorsAgreeAndContinueAfterAFaultAtAnyStep() throws InterruptedException {
     run(failures(QUICK, List.of(PROPOSAL)));
   }
 
   @Tag("nightly")
   @Test
-  void whateverFailsAtWhateverStepOfTwoMessagesTheOthersAgreeAndGoOn() throws InterruptedException {
+  void survivorsAgreeAndContinueAfterAFaultAtAnyStepOfTwoMessages() throws InterruptedException {
     run(
         Stream.concat(
             failures(List.of(Fault.values()), List.of(PROPOSAL, FACT)),
@@ -157,7 +157,7 @@ class ChannelEnsembleTest {
   }
 
   private static void run(Stream<Failure> failures) throws InterruptedException {
-    try (var workers = Executors.newFixedThreadPool(AT_ONCE)) {
+    try (var workers = Executors.newFixedThreadPool(PARALLELISM)) {
       List<Future<?>> running = new ArrayList<>();
       failures.forEach(failure -> running.add(workers.submit(() -> exchange(failure))));
       for (Future<?> each : running) {
@@ -177,12 +177,12 @@ class ChannelEnsembleTest {
    */
   private static void exchange(Failure failure) {
     int tries = 5;
-    while (!isExchanged(failure, tries == 1)) {
+    while (!tryExchange(failure, tries == 1)) {
       tries--;
     }
   }
 
-  private static boolean isExchanged(Failure failure, boolean lastTry) {
+  private static boolean tryExchange(Failure failure, boolean lastTry) {
     try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       try {
         exchange(nodes, failure);
@@ -233,12 +233,12 @@ class ChannelEnsembleTest {
       ZooKeeperChannelNode.wait(joining);
     }
     if (failure.fault().isDeath()) {
-      assertDrawn(nodes, begin, failure);
+      assertFollowsTable(nodes, begin, failure);
     }
     assertThat(ZooKeeperChannelNode.wait(other.send(LAST))).as(where).isEqualTo(DELIVERED);
 
     if (!failure.fault().isDeath()) {
-      assertDrawn(nodes, begin, failure);
+      assertFollowsTable(nodes, begin, failure);
     }
     nodes.assertOneOrder(where);
     for (var node : nodes.all) {
@@ -246,27 +246,28 @@ class ChannelEnsembleTest {
           .as("%s: %s", where, node)
           .isEqualTo(node != victim || !failure.fault().isDeath());
     }
-    assertHeard(failure, receiver, other);
+    assertReceived(failure, receiver, other);
   }
 
-  private static List<ClusterMessage> heard(ZooKeeperChannelNode node) {
+  private static List<ClusterMessage> received(ZooKeeperChannelNode node) {
     return node.applied.stream().map(Envelope::message).toList();
   }
 
-  private static void assertHeard(
+  private static void assertReceived(
       Failure failure, ZooKeeperChannelNode receiver, ZooKeeperChannelNode other) {
-    List<ClusterMessage> heard = new ArrayList<>(heard(other));
+    List<ClusterMessage> received = new ArrayList<>(received(other));
     if (failure.victim() != Role.SENDER || !failure.fault().isDeath()) {
-      assertThat(heard).as("%s", failure).isEqualTo(failure.messages());
+      assertThat(received).as("%s", failure).isEqualTo(failure.messages());
     } else if (failure.fault() != Fault.EXPIRE) {
       boolean done = failure.fault() == Fault.KILL_AFTER;
-      assertThat(heard)
+      assertThat(received)
           .as("%s", failure)
-          .isEqualTo(heardOfDead(failure, failure.commit() - (done ? 0 : 1), other.applied));
+          .isEqualTo(
+              expectedFromDeadSender(failure, failure.commit() - (done ? 0 : 1), other.applied));
     }
     if (receiver.isAlive()) {
-      heard.add(LAST);
-      assertThat(heard(receiver)).as("%s", failure).isEqualTo(heard);
+      received.add(LAST);
+      assertThat(received(receiver)).as("%s", failure).isEqualTo(received);
     }
   }
 
@@ -274,34 +275,34 @@ class ChannelEnsembleTest {
    * Returns the messages received from a sender that died after the given number of commits. A
    * proposal is rolled back.
    */
-  private static List<ClusterMessage> heardOfDead(
+  private static List<ClusterMessage> expectedFromDeadSender(
       Failure failure, int commits, List<Envelope> applied) {
     var messages = failure.messages();
     int complete = commits / COMMITS_OF_SENDER;
-    var heard = new ArrayList<>(messages.subList(0, complete));
+    var received = new ArrayList<>(messages.subList(0, complete));
     if (commits % COMMITS_OF_SENDER != 0) {
       assertThat(applied).as("%s", failure).hasSizeGreaterThan(complete);
-      heard.add(messages.get(complete));
+      received.add(messages.get(complete));
       if (messages.get(complete) instanceof Proposal) {
-        heard.add(new Abort(applied.get(complete).sequence()));
+        received.add(new Abort(applied.get(complete).sequence()));
       }
     }
-    return heard;
+    return received;
   }
 
   /**
    * Asserts that each message follows the documented table step by step, until a death interrupts
    * it.
    */
-  private static void assertDrawn(Nodes nodes, long begin, Failure failure) {
+  private static void assertFollowsTable(Nodes nodes, long begin, Failure failure) {
     if (failure.victim() == Role.JOINER) {
       return;
     }
     var table = ExchangeTable.ofProduct().rows();
-    var drawn = new ArrayList<>(table);
+    var expected = new ArrayList<>(table);
     for (int i = 1; i < failure.messages().size(); i++) {
       // The last step is also the first step of the next message.
-      drawn.addAll(table.subList(1, table.size()));
+      expected.addAll(table.subList(1, table.size()));
     }
     // The last commits of an expired session are reported late.
     for (int receiver = 1; receiver <= 2; receiver++) {
@@ -311,19 +312,19 @@ class ChannelEnsembleTest {
           .untilAsserted(() -> {
             var rows = nodes.log.rows(0, slot, begin);
             if (failure.fault().isDeath()) {
-              assertThat(rows).as("%s", failure).isEqualTo(drawn.subList(0, rows.size()));
+              assertThat(rows).as("%s", failure).isEqualTo(expected.subList(0, rows.size()));
             } else {
               // Other nodes send afterwards.
               assertThat(rows)
                   .as("%s", failure)
-                  .startsWith(drawn.toArray(ExchangeTable.Row[]::new));
+                  .startsWith(expected.toArray(ExchangeTable.Row[]::new));
             }
           });
     }
   }
 
   @Test
-  void messagesOfManySendersAtOnceHaveOneOrder() {
+  void messagesOfConcurrentSendersAreTotallyOrdered() {
     try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       for (int i = 0; i < 4; i++) {
         nodes.node().joined();
@@ -346,7 +347,7 @@ class ChannelEnsembleTest {
   }
 
   @Test
-  void aReceiverThatNeverAnswersIsEjectedThroughTheMembershipAndTheSenderGoesOn() {
+  void anUnresponsiveReceiverIsEjectedFromTheClusterAndTheSenderContinues() {
     try (var nodes = new Nodes(Duration.ofSeconds(3))) {
       var sender = nodes.node().joined();
       var silent = nodes.node().joined();
@@ -355,21 +356,21 @@ class ChannelEnsembleTest {
 
       assertThat(ZooKeeperChannelNode.wait(sender.send(new Remove(1)))).isEqualTo(DELIVERED);
 
-      assertThat(heard(other)).containsExactly(new Remove(1));
+      assertThat(received(other)).containsExactly(new Remove(1));
       assertThat(silent.applied).hasSize(1);
-      await().atMost(TIMEOUT).until(() -> silent.ends.size() == 2);
-      assertThat(silent.ends.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
+      await().atMost(TIMEOUT).until(() -> silent.haltReasons.size() == 2);
+      assertThat(silent.haltReasons.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
       assertThat(silent.membership().lease().isValid()).isFalse();
       assertThat(ZooKeeperChannelNode.wait(other.send(new Remove(2)))).isEqualTo(DELIVERED);
       var again = nodes.node().joined();
       assertThat(ZooKeeperChannelNode.wait(sender.send(new Remove(3)))).isEqualTo(DELIVERED);
-      assertThat(heard(again)).containsExactly(new Remove(3));
+      assertThat(received(again)).containsExactly(new Remove(3));
       nodes.assertOneOrder("a silent receiver");
     }
   }
 
   @Test
-  void whoJoinsInMidExchangeHearsTheNextMessageAndNotThatOne() {
+  void aNodeThatJoinsDuringABroadcastReceivesOnlyLaterMessages() {
     try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       var sender = nodes.node().joined();
       var slow = nodes.node().joined();
@@ -389,7 +390,7 @@ class ChannelEnsembleTest {
       ZooKeeperChannelNode.wait(late.joinExchange());
       assertThat(ZooKeeperChannelNode.wait(slow.send(new Remove(2)))).isEqualTo(DELIVERED);
       for (var each : List.of(sender, joiner, late)) {
-        assertThat(heard(each)).containsExactly(new Remove(2));
+        assertThat(received(each)).containsExactly(new Remove(2));
       }
       nodes.assertOneOrder("a joiner");
     }
@@ -398,7 +399,7 @@ class ChannelEnsembleTest {
   /** A node in a separate process. */
   private static final class Child implements AutoCloseable {
     private final ChildJvm process;
-    private final List<String> said = new CopyOnWriteArrayList<>();
+    private final List<String> output = new CopyOnWriteArrayList<>();
 
     Child(Nodes nodes, int number) {
       process =
@@ -408,12 +409,12 @@ class ChannelEnsembleTest {
               ensemble.connectString(number % 3),
               nodes.root,
               Integer.toString(number));
-      Thread.ofPlatform().daemon(true).start(() -> process.output().lines().forEach(said::add));
-      awaitSaid("joined");
+      Thread.ofPlatform().daemon(true).start(() -> process.output().lines().forEach(output::add));
+      awaitOutput("joined");
     }
 
-    void awaitSaid(String what) {
-      await().atMost(TIMEOUT).until(() -> said.stream().anyMatch(l -> l.startsWith("> " + what)));
+    void awaitOutput(String what) {
+      await().atMost(TIMEOUT).until(() -> output.stream().anyMatch(l -> l.startsWith("> " + what)));
     }
 
     void command(String line) {
@@ -433,7 +434,7 @@ class ChannelEnsembleTest {
   }
 
   @Test
-  void aSenderWhoseProcessIsKilledInMidExchangeIsHeardByAll() {
+  void aMessageReachesAllNodesIfItsSenderIsKilledDuringTheBroadcast() {
     try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       var quick = nodes.node().joined();
       var slow = nodes.node().joined();
@@ -448,8 +449,8 @@ class ChannelEnsembleTest {
       answer.complete(new Answer.Accepted());
 
       assertThat(ZooKeeperChannelNode.wait(quick.send(PROPOSAL))).isEqualTo(DELIVERED);
-      assertThat(heard(slow)).containsExactly(new ChangeCapacity(7), PROPOSAL);
-      assertThat(heard(quick)).containsExactly(new ChangeCapacity(7));
+      assertThat(received(slow)).containsExactly(new ChangeCapacity(7), PROPOSAL);
+      assertThat(received(quick)).containsExactly(new ChangeCapacity(7));
       var begun = (Begun.Open) ZooKeeperChannelNode.wait(slow.channel().begin().outcome());
       assertThat(begun.transaction().interrupted()).isTrue();
       ZooKeeperChannelNode.wait(begun.transaction().end());
@@ -464,16 +465,16 @@ class ChannelEnsembleTest {
       var other = nodes.node().joined();
       try (var child = new Child(nodes, 3)) {
         child.command("silent");
-        child.awaitSaid("silent");
+        child.awaitOutput("silent");
         var delivery = sender.send(FACT);
-        child.awaitSaid("heard " + FACT);
+        child.awaitOutput("heard " + FACT);
         assertThat(delivery).isNotDone();
         child.process.kill();
         assertThat(ZooKeeperChannelNode.wait(delivery)).isEqualTo(DELIVERED);
       }
       var again = nodes.node().joined();
       assertThat(ZooKeeperChannelNode.wait(again.send(new ChangeCapacity(8)))).isEqualTo(DELIVERED);
-      assertThat(heard(other)).containsExactly(FACT, new ChangeCapacity(8));
+      assertThat(received(other)).containsExactly(FACT, new ChangeCapacity(8));
       nodes.assertOneOrder("a receiver that was killed");
     }
   }

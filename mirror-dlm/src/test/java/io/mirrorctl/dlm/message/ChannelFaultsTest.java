@@ -69,7 +69,7 @@ class ChannelFaultsTest {
 
   /** R14. */
   @Test
-  void aMessageReachesAllSurvivorsOrNoneWhoeverDiesAtWhateverStep() {
+  void aMessageReachesAllSurvivorsOrNoneAfterADeathAtAnyStep() {
     for (long seed : seeds(12)) {
       for (int step = 0; step < STEPS; step++) {
         for (int victim = 0; victim < 3; victim++) {
@@ -92,7 +92,10 @@ class ChannelFaultsTest {
     }
   }
 
-  /** Asserts that an abort occurs only if the sender died, and directly follows the proposal that it aborts. */
+  /**
+   * Asserts that an abort occurs only if the sender died, and directly follows the proposal that it
+   * aborts.
+   */
   private static void assertEveryOrphanIsUndone(
       List<Envelope> applied, boolean senderDied, String seed) {
     for (int i = 0; i < applied.size(); i++) {
@@ -125,27 +128,27 @@ class ChannelFaultsTest {
   }
 
   @Test
-  void aTransactionWhoseHolderDiesShowsInTheNextUntilSomebodySettlesIt() {
+  void aDeadNodesTransactionIsReportedAsInterruptedUntilItIsSettled() {
     for (long seed : seeds(50)) {
       var world = new InMemoryChannelTestCluster(seed);
       var holder = world.joined();
-      var heir = world.joined();
+      var successor = world.joined();
       var other = world.joined();
       Transaction open = begin(world, holder);
-      world.done(open.send(new Hold(Change.FAILED, 8, Bits256.of(1))));
+      world.awaitResult(open.send(new Hold(Change.FAILED, 8, Bits256.of(1))));
       holder.kill();
 
-      Transaction first = begin(world, heir);
+      Transaction first = begin(world, successor);
       assertThat(first.interrupted()).as("seed %d", seed).isTrue();
-      world.done(first.end());
+      world.awaitResult(first.end());
       Transaction second = begin(world, other);
       assertThat(second.interrupted()).as("seed %d", seed).isTrue();
-      world.done(second.send(new MetadataUpdated(9, 0)));
+      world.awaitResult(second.send(new MetadataUpdated(9, 0)));
       second.settled();
-      world.done(second.finish(new Resume(9)));
+      world.awaitResult(second.finish(new Resume(9)));
 
-      assertThat(begin(world, heir).interrupted()).as("seed %d", seed).isFalse();
-      assertThat(heir.applied)
+      assertThat(begin(world, successor).interrupted()).as("seed %d", seed).isFalse();
+      assertThat(successor.applied)
           .extracting(Envelope::message)
           .containsExactly(
               new Hold(Change.FAILED, 8, Bits256.of(1)), new MetadataUpdated(9, 0), new Resume(9));
@@ -153,33 +156,34 @@ class ChannelFaultsTest {
   }
 
   private static Transaction begin(ChannelTestCluster world, ChannelTestCluster.Node node) {
-    return ((Begun.Open) world.done(node.channel.begin().outcome())).transaction();
+    return ((Begun.Open) world.awaitResult(node.channel.begin().outcome())).transaction();
   }
 
   @Test
-  void anythingMayHappenToAnybodyAtAnyTime() {
-    anythingHappens(seeds(Seeds.count(3000)));
+  void invariantsHoldUnderRandomFaults() {
+    runRandomSchedules(seeds(Seeds.count(3000)));
   }
 
   @Test
   @Tag("nightly")
-  void anythingMayHappenForALongTime() {
-    anythingHappens(seeds(300_000));
+  void invariantsHoldUnderRandomFaultsInALongRun() {
+    runRandomSchedules(seeds(300_000));
   }
 
-  private static void anythingHappens(List<Long> seeds) {
+  private static void runRandomSchedules(List<Long> seeds) {
     for (long seed : seeds) {
       var world = new InMemoryChannelTestCluster(seed);
       var random = new SplittableRandom(seed);
       int first = 2 + random.nextInt(4);
       for (int i = 0; i < first; i++) {
-        world.joined().answers = sometimesUnwilling(random);
+        world.joined().answers = randomRefusals(random);
       }
       var numbers = new AtomicInteger();
       int events = 5 + random.nextInt(40);
       for (int i = 0; i < events; i++) {
         world.simulation.after(
-            Duration.ofMillis(random.nextInt(300)), () -> something(world, random, numbers));
+            Duration.ofMillis(random.nextInt(300)),
+            () -> performRandomAction(world, random, numbers));
       }
       world.simulation.run(Duration.ofMillis(301));
       world.nodes.forEach(node -> node.process.resume());
@@ -190,14 +194,15 @@ class ChannelFaultsTest {
     }
   }
 
-  static Function<Envelope, Answer> sometimesUnwilling(SplittableRandom random) {
+  static Function<Envelope, Answer> randomRefusals(SplittableRandom random) {
     return envelope ->
         envelope.message() instanceof Proposal && random.nextInt(6) == 0
             ? Answer.refused("no")
             : new Answer.Accepted();
   }
 
-  static void something(ChannelTestCluster world, SplittableRandom random, AtomicInteger numbers) {
+  static void performRandomAction(
+      ChannelTestCluster world, SplittableRandom random, AtomicInteger numbers) {
     var alive = world.alive();
     if (alive.isEmpty()) {
       return;
@@ -217,7 +222,7 @@ class ChannelFaultsTest {
       case 2, 3 -> {
         if (world.nodes.size() < 10 && !world.starting()) {
           var joiner = world.start();
-          joiner.answers = sometimesUnwilling(random);
+          joiner.answers = randomRefusals(random);
           var _ = joiner.join().thenCompose(Transaction::end);
         }
       }
@@ -263,7 +268,7 @@ class ChannelFaultsTest {
    */
   @Tag("slow")
   @Test
-  void theDeadlockOfTheOriginalIsFound() {
+  void theDeadlockOfTheOriginalProtocolIsDetected() {
     var world = new InMemoryChannelTestCluster(1, ChannelFaultsTest::original);
     var sender = world.joined();
     var others = List.of(world.joined(), world.joined());

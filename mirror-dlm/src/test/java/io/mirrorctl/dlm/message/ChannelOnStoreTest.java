@@ -6,7 +6,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
-import io.mirrorctl.dlm.simulation.SimulatedStoreClient.Fate;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -40,9 +40,9 @@ class ChannelOnStoreTest {
     var node = world.nodes.get(victim);
     var commits = new AtomicInteger();
     switch (fault) {
-      case ANSWER_LOST_DONE -> store.loseAnswer(commit, Fate.DONE);
-      case ANSWER_LOST_NOT_DONE -> store.loseAnswer(commit, Fate.NOT_DONE);
-      case ANSWER_LOST_DONE_LATE -> store.loseAnswer(commit, Fate.DONE_LATE);
+      case ANSWER_LOST_DONE -> store.dropResponse(commit, CommitOutcome.DONE);
+      case ANSWER_LOST_NOT_DONE -> store.dropResponse(commit, CommitOutcome.NOT_DONE);
+      case ANSWER_LOST_DONE_LATE -> store.dropResponse(commit, CommitOutcome.DONE_LATE);
       case CUT, KILL, EXPIRE ->
           world.servers.onCommit(done -> {
             if (done.session() == store.sessionId() && commits.incrementAndGet() == commit) {
@@ -95,23 +95,23 @@ class ChannelOnStoreTest {
   }
 
   @Test
-  void anythingMayHappenToAnybodyAndItsStoreAtAnyTime() {
-    anythingHappens(ChannelFaultsTest.seeds(Seeds.count(250)));
+  void invariantsHoldUnderRandomNodeAndStoreFaults() {
+    runRandomSchedules(ChannelFaultsTest.seeds(Seeds.count(250)));
   }
 
   @Test
   @Tag("nightly")
-  void anythingMayHappenForALongTime() {
-    anythingHappens(ChannelFaultsTest.seeds(20_000));
+  void invariantsHoldUnderRandomFaultsInALongRun() {
+    runRandomSchedules(ChannelFaultsTest.seeds(20_000));
   }
 
-  private static void anythingHappens(List<Long> seeds) {
+  private static void runRandomSchedules(List<Long> seeds) {
     for (long seed : seeds) {
       var world = new StoreChannelTestCluster(seed);
       var random = new SplittableRandom(seed);
       int first = 2 + random.nextInt(4);
       for (int i = 0; i < first; i++) {
-        world.joined().answers = ChannelFaultsTest.sometimesUnwilling(random);
+        world.joined().answers = ChannelFaultsTest.randomRefusals(random);
       }
       var numbers = new AtomicInteger();
       int events = 5 + random.nextInt(40);
@@ -122,7 +122,7 @@ class ChannelOnStoreTest {
               if (random.nextInt(4) == 0) {
                 storeFault(world, random);
               } else {
-                ChannelFaultsTest.something(world, random, numbers);
+                ChannelFaultsTest.performRandomAction(world, random, numbers);
               }
             });
       }
@@ -154,13 +154,14 @@ class ChannelOnStoreTest {
         world.simulation.after(Duration.ofMillis(random.nextInt(2000)), node.process::restore);
       }
       default ->
-          store.loseAnswer(1 + random.nextInt(4), List.of(Fate.values()).get(random.nextInt(3)));
+          store.dropResponse(
+              1 + random.nextInt(4), List.of(CommitOutcome.values()).get(random.nextInt(3)));
     }
   }
 
   /** A11: the lock manager also detects this deadlock from the first version of md-cluster. */
   @Test
-  void theDeadlockOfTheOriginalIsSeenByTheLockManager() {
+  void theLockManagerDetectsTheDeadlockOfTheOriginalProtocol() {
     var world = new StoreChannelTestCluster(1, ChannelOnStoreTest::original);
     var sender = world.joined();
     var others = List.of(world.joined(), world.joined());

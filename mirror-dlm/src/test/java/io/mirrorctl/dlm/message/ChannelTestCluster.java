@@ -52,8 +52,8 @@ abstract class ChannelTestCluster {
   /** Returns a new node that has joined and released the token. */
   Node joined() {
     Node node = start();
-    Transaction transaction = done(node.join());
-    done(transaction.end());
+    Transaction transaction = awaitResult(node.join());
+    awaitResult(transaction.end());
     return node;
   }
 
@@ -64,7 +64,7 @@ abstract class ChannelTestCluster {
     return node;
   }
 
-  <T> T done(CompletableFuture<T> future) {
+  <T> T awaitResult(CompletableFuture<T> future) {
     boolean complete = simulation.runUntil(future::isDone, Duration.ofMinutes(5));
     assertThat(complete).as("%s: waits for ever", simulation).isTrue();
     return future.join();
@@ -88,11 +88,11 @@ abstract class ChannelTestCluster {
     final List<Envelope> applied = new ArrayList<>();
     final List<String> halts = new ArrayList<>();
     final Set<Integer> ejected = new HashSet<>();
-    private final List<CompletableFuture<?>> asked = new ArrayList<>();
+    private final List<CompletableFuture<?>> requests = new ArrayList<>();
     private boolean joined;
 
     /** Whether the lockspace has terminated for this node. */
-    boolean over;
+    boolean terminated;
 
     private boolean closing;
     private boolean applying;
@@ -106,7 +106,7 @@ abstract class ChannelTestCluster {
     }
 
     boolean isAlive() {
-      return channel != null && !process.isKilled() && halts.isEmpty() && !over;
+      return channel != null && !process.isKilled() && halts.isEmpty() && !terminated;
     }
 
     CompletableFuture<Transaction> join() {
@@ -124,7 +124,7 @@ abstract class ChannelTestCluster {
 
     /** Records a future that must complete unless the node dies. */
     <T> CompletableFuture<T> watched(CompletableFuture<T> future) {
-      asked.add(future);
+      requests.add(future);
       return future;
     }
 
@@ -155,9 +155,9 @@ abstract class ChannelTestCluster {
     @Override
     public CompletableFuture<Answer> receive(Envelope envelope) {
       assertThat(applying).as("%s: n%d applies one at a time", simulation, slot).isFalse();
-      boolean seesThrough =
+      boolean isRecovery =
           envelope.message() instanceof ClusterMessage.Abort || !isMember(envelope.sender());
-      assertThat(seesThrough || !channel.holdsToken())
+      assertThat(isRecovery || !channel.holdsToken())
           .as("%s: n%d does not receive while it sends", simulation, slot)
           .isTrue();
       if (!applied.isEmpty()) {
@@ -213,7 +213,7 @@ abstract class ChannelTestCluster {
         simulation.runUntil(
             () ->
                 alive().stream()
-                    .allMatch(node -> node.asked.stream().allMatch(CompletableFuture::isDone)),
+                    .allMatch(node -> node.requests.stream().allMatch(CompletableFuture::isDone)),
             Duration.ofMinutes(10));
     if (!quiet) {
       throw new AssertionError("%s: somebody waits for ever: %s".formatted(simulation, locks()));

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import io.mirrorctl.dlm.message.MessageCodec.DecodeResult;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Arrays;
 import java.util.stream.Stream;
@@ -26,16 +26,16 @@ class ClusterMessageFuzzTest {
   static void message(byte[] input) {
     byte[] bytes = Arrays.copyOf(input, MessageCodec.BYTES);
     switch (MessageCodec.decode(Bytes.of(bytes))) {
-      case MessageRead.Valid(var envelope) -> {
+      case DecodeResult.Valid(var envelope) -> {
         assertThat(MessageCodec.encode(envelope)).isEqualTo(Bytes.of(bytes));
         assertThat(envelope.message() instanceof ClusterMessage.Fact).isEqualTo(bytes[1] < 0);
       }
-      case MessageRead.Unreadable(int sender, _, boolean fact, var reason) -> {
+      case DecodeResult.Unreadable(int sender, _, boolean fact, var reason) -> {
         assertThat(reason).isNotBlank();
         assertThat(sender).isEqualTo((bytes[2] & 0xFF) | (bytes[3] & 0xFF) << 8);
         assertThat(fact).isEqualTo(bytes[1] < 0);
       }
-      case MessageRead.None() -> assertThat(bytes).containsOnly(0);
+      case DecodeResult.None() -> assertThat(bytes).containsOnly(0);
     }
   }
 

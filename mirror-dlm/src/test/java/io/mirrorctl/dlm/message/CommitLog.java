@@ -17,7 +17,7 @@ import java.util.function.BiPredicate;
 final class CommitLog {
   private static final String LOCKS = "/locks/";
 
-  private record Done(long order, boolean guessed, List<StoreOp> ops) {
+  private record AppliedCommit(long order, boolean guessed, List<StoreOp> ops) {
     /**
      * Returns whether this commit is at or before the given order. A commit whose position was
      * guessed comes after the commit whose order it shares.
@@ -31,17 +31,17 @@ final class CommitLog {
    * A commit whose response was lost. When its node submitted it, the node knew of the commits up
    * to the order {@code after}.
    */
-  private record Unknown(long after, List<StoreOp> ops) {}
+  private record InDoubtCommit(long after, List<StoreOp> ops) {}
 
-  private final List<Done> done = new ArrayList<>();
-  private final List<Unknown> unknown = new ArrayList<>();
+  private final List<AppliedCommit> done = new ArrayList<>();
+  private final List<InDoubtCommit> unknown = new ArrayList<>();
 
   static boolean changesLocks(List<StoreOp> ops) {
     return ops.stream().anyMatch(op -> !(op instanceof StoreOp.Check) && op.path().contains(LOCKS));
   }
 
   synchronized void add(long order, List<StoreOp> ops) {
-    done.add(new Done(order, false, ops));
+    done.add(new AppliedCommit(order, false, ops));
   }
 
   /**
@@ -50,12 +50,12 @@ final class CommitLog {
    * @param after the order of the last commit that the node knew of when it submitted this one
    */
   synchronized void addUnknown(long after, List<StoreOp> ops) {
-    unknown.add(new Unknown(after, ops));
+    unknown.add(new InDoubtCommit(after, ops));
   }
 
   /** Returns the order of the latest commit. */
   synchronized long last() {
-    return done.stream().mapToLong(Done::order).max().orElse(0);
+    return done.stream().mapToLong(AppliedCommit::order).max().orElse(0);
   }
 
   /**
@@ -68,7 +68,7 @@ final class CommitLog {
     var now = new HashMap<String, Bytes>();
     var rows = new ArrayList<ExchangeTable.Row>();
     long generation = 0;
-    for (Done commit : inOrder()) {
+    for (AppliedCommit commit : inOrder()) {
       long written = 0;
       for (StoreOp op : commit.ops()) {
         if (!(op instanceof StoreOp.Check) && op.path().contains(LOCKS)) {
@@ -127,29 +127,31 @@ final class CommitLog {
    * Returns the commits in order. A commit whose response was lost is placed as early as possible,
    * if it was applied.
    */
-  private List<Done> inOrder() {
+  private List<AppliedCommit> inOrder() {
     var all = new ArrayList<>(done);
-    for (Unknown lost : unknown) {
-      if (isThere(CommitLog::follows, lost) && !isThere(CommitLog::isInsteadOf, lost)) {
+    for (InDoubtCommit lost : unknown) {
+      if (anyCommitMatches(CommitLog::follows, lost)
+          && !anyCommitMatches(CommitLog::replaces, lost)) {
         long builtUpon =
             done.stream()
-                .filter(commit -> isAny(commit, lost, (op, of) -> follows(of, op)))
-                .mapToLong(Done::order)
+                .filter(commit -> anyOperationMatches(commit, lost, (op, of) -> follows(of, op)))
+                .mapToLong(AppliedCommit::order)
                 .max()
                 .orElse(0);
-        all.add(new Done(Math.max(lost.after(), builtUpon), true, lost.ops()));
+        all.add(new AppliedCommit(Math.max(lost.after(), builtUpon), true, lost.ops()));
       }
     }
     // The sort is stable, so commits stay after those that they depend on.
-    all.sort(Comparator.comparingLong(Done::order));
+    all.sort(Comparator.comparingLong(AppliedCommit::order));
     return all;
   }
 
-  private boolean isThere(BiPredicate<StoreOp, StoreOp> relation, Unknown lost) {
-    return done.stream().anyMatch(commit -> isAny(commit, lost, relation));
+  private boolean anyCommitMatches(BiPredicate<StoreOp, StoreOp> relation, InDoubtCommit lost) {
+    return done.stream().anyMatch(commit -> anyOperationMatches(commit, lost, relation));
   }
 
-  private static boolean isAny(Done commit, Unknown lost, BiPredicate<StoreOp, StoreOp> relation) {
+  private static boolean anyOperationMatches(
+      AppliedCommit commit, InDoubtCommit lost, BiPredicate<StoreOp, StoreOp> relation) {
     return commit.ops().stream()
         .anyMatch(op -> lost.ops().stream().anyMatch(of -> relation.test(op, of)));
   }
@@ -163,7 +165,7 @@ final class CommitLog {
   }
 
   /** Returns whether the operation was applied in place of the lost operation. */
-  private static boolean isInsteadOf(StoreOp op, StoreOp lost) {
+  private static boolean replaces(StoreOp op, StoreOp lost) {
     return !(op instanceof StoreOp.Check)
         && op.path().contains(LOCKS)
         && op.path().equals(lost.path())

@@ -40,7 +40,7 @@ final class FaultyStore extends ForwardingStore {
 
   private final Store store;
   private final CommitLog log;
-  private final Consumer<Fault> happens;
+  private final Consumer<Fault> faultHandler;
   private Optional<Fault> armed = Optional.empty();
   private int left;
   private long last;
@@ -49,14 +49,14 @@ final class FaultyStore extends ForwardingStore {
   /**
    * Wraps a store.
    *
-   * @param happens carries out the faults that this class does not implement itself; it is also
-   *     notified of deaths
+   * @param faultHandler carries out the faults that this class does not implement itself; it is
+   *     also notified of deaths
    */
-  FaultyStore(Store store, CommitLog log, Consumer<Fault> happens) {
+  FaultyStore(Store store, CommitLog log, Consumer<Fault> faultHandler) {
     super(store);
     this.store = store;
     this.log = log;
-    this.happens = happens;
+    this.faultHandler = faultHandler;
   }
 
   /** Schedules a fault for the given lock commit, where 1 is the next commit. */
@@ -86,7 +86,7 @@ final class FaultyStore extends ForwardingStore {
     if (now.isPresent()) {
       armed = Optional.empty();
       if (now.get() != Fault.KILL_AFTER) {
-        happens.accept(now.get());
+        faultHandler.accept(now.get());
       }
       if (now.get() == Fault.KILL_BEFORE) {
         return new CompletableFuture<>();
@@ -106,23 +106,23 @@ final class FaultyStore extends ForwardingStore {
                 case CommitResult.Refused _ -> {}
               }
               if (now.filter(Fault.KILL_AFTER::equals).isPresent()) {
-                happens.accept(Fault.KILL_AFTER);
+                faultHandler.accept(Fault.KILL_AFTER);
               }
             }));
   }
 
   /** Forwards a response unless the process is dead. */
   private <T> CompletableFuture<T> unlessDead(CompletableFuture<T> answer) {
-    var told = new CompletableFuture<T>();
+    var result = new CompletableFuture<T>();
     var _ =
         answer.whenComplete((value, failure) -> {
           if (!dead && failure == null) {
-            told.complete(value);
+            result.complete(value);
           } else if (!dead) {
-            told.completeExceptionally(Throwables.getRootCause(failure));
+            result.completeExceptionally(Throwables.getRootCause(failure));
           }
         });
-    return told;
+    return result;
   }
 
   @Override

@@ -55,7 +55,7 @@ class ForeignMemberTest {
 
     world.locks.purge(7);
 
-    assertThat(world.done(sent)).isEqualTo(new Delivery.Delivered(MemberFailureReport.NONE));
+    assertThat(world.awaitResult(sent)).isEqualTo(new Delivery.Delivered(MemberFailureReport.NONE));
   }
 
   @Test
@@ -68,7 +68,7 @@ class ForeignMemberTest {
     assertThat(sent).isNotDone();
     assertThat(world.mode(sender.slot, PerReceiverAckExchange.ack(7))).isEqualTo("NL->EX");
     world.locks.purge(7);
-    assertThat(world.done(sent)).isInstanceOf(Delivery.Delivered.class);
+    assertThat(world.awaitResult(sent)).isInstanceOf(Delivery.Delivered.class);
   }
 
   @Test
@@ -80,31 +80,32 @@ class ForeignMemberTest {
 
     assertThat(sent).isNotDone();
     world.locks.purge(7);
-    assertThat(world.done(sent)).isInstanceOf(Delivery.Delivered.class);
+    assertThat(world.awaitResult(sent)).isInstanceOf(Delivery.Delivered.class);
   }
 
   /** R14. */
   @Test
   void aProposalFromANewerVersionIsRejectedAndAFactHaltsTheReceiver() {
     byte[] unknown = new byte[MessageCodec.BYTES];
-    unknown[MessageCodec.AT_VERSION] = 9;
-    unknown[MessageCodec.AT_KIND] = 0x01;
-    unknown[MessageCodec.AT_SENDER] = 7;
-    unknown[MessageCodec.AT_SEQUENCE] = 1;
+    unknown[MessageCodec.VERSION_OFFSET] = 9;
+    unknown[MessageCodec.KIND_OFFSET] = 0x01;
+    unknown[MessageCodec.SENDER_OFFSET] = 7;
+    unknown[MessageCodec.SEQUENCE_OFFSET] = 1;
     assertThat(sendRaw(unknown)).isEqualTo(new Answer.Refused("message version 9, not 1"));
 
-    unknown[MessageCodec.AT_KIND] = (byte) 0xFF;
-    unknown[MessageCodec.AT_SEQUENCE] = 2;
+    unknown[MessageCodec.KIND_OFFSET] = (byte) 0xFF;
+    unknown[MessageCodec.SEQUENCE_OFFSET] = 2;
     var _ = raw(unknown);
     world.simulation.run(Duration.ofSeconds(1));
     assertThat(sender.halts).singleElement().asString().contains("version 9", "slot 7");
   }
 
   private Answer sendRaw(byte[] message) {
-    Bytes note = world.done(raw(message));
-    assertThat(SequencedAcknowledgement.isReplyTo(message[MessageCodec.AT_SEQUENCE], note))
+    Bytes note = world.awaitResult(raw(message));
+    assertThat(SequencedAcknowledgement.isReplyTo(message[MessageCodec.SEQUENCE_OFFSET], note))
         .isTrue();
-    world.done(foreign.run(List.of(ResourceRequest.of(sender.channel.ownAck(), LockMode.NL))));
+    world.awaitResult(
+        foreign.run(List.of(ResourceRequest.of(sender.channel.ownAck(), LockMode.NL))));
     return SequencedAcknowledgement.answer(note);
   }
 

@@ -91,7 +91,7 @@ final class InMemoryExchangeLocks {
     return valueOf(resource).content();
   }
 
-  private void lookAround() {
+  private void notifyObservers() {
     List.copyOf(observers).forEach(Runnable::run);
   }
 
@@ -107,7 +107,7 @@ final class InMemoryExchangeLocks {
     if (dead == null) {
       return;
     }
-    dead.gone = true;
+    dead.purged = true;
     generation++;
     commits++;
     for (Member survivor : members.values()) {
@@ -124,7 +124,7 @@ final class InMemoryExchangeLocks {
       }
       serve(resource);
     }
-    lookAround();
+    notifyObservers();
   }
 
   private void serve(String resource) {
@@ -136,7 +136,7 @@ final class InMemoryExchangeLocks {
   private boolean serve(String resource, boolean conversions) {
     for (Entry entry : List.copyOf(of(resource))) {
       if (entry.wanted.isPresent() && entry.held.isPresent() == conversions) {
-        if (!suits(resource, entry, entry.wanted.get())) {
+        if (!isCompatible(resource, entry, entry.wanted.get())) {
           return false;
         }
         entry.held = entry.wanted;
@@ -147,14 +147,14 @@ final class InMemoryExchangeLocks {
     return true;
   }
 
-  private boolean suits(String resource, Entry own, LockMode mode) {
+  private boolean isCompatible(String resource, Entry own, LockMode mode) {
     return of(resource).stream()
         .filter(entry -> entry != own)
         .flatMap(entry -> entry.held.stream())
         .allMatch(mode::isCompatibleWith);
   }
 
-  private void tellBlocked(String resource) {
+  private void notifyBlockers(String resource) {
     for (Entry entry : of(resource)) {
       entry.wanted.ifPresent(wanted ->
           of(resource).stream()
@@ -171,68 +171,68 @@ final class InMemoryExchangeLocks {
    */
   private final class Run {
     private final Member owner;
-    private final List<ResourceRequest> asks;
+    private final List<ResourceRequest> requests;
     private final List<Grant> grants = new ArrayList<>();
-    private final CompletableFuture<RunOutcome> told = new CompletableFuture<>();
+    private final CompletableFuture<RunOutcome> result = new CompletableFuture<>();
     private boolean queued;
 
-    Run(Member owner, List<ResourceRequest> asks) {
+    Run(Member owner, List<ResourceRequest> requests) {
       this.owner = owner;
-      this.asks = asks;
+      this.requests = requests;
     }
 
     boolean touches(String resource) {
-      return asks.stream().anyMatch(ask -> ask.resource().equals(resource));
+      return requests.stream().anyMatch(step -> step.resource().equals(resource));
     }
 
     void advance() {
       commits++;
-      while (grants.size() < asks.size()) {
-        ResourceRequest ask = asks.get(grants.size());
-        LockRequest request = ask.request();
-        Entry own = owner.entry(ask.resource());
-        if (!canBeNow(ask.resource(), own, request.mode())) {
+      while (grants.size() < requests.size()) {
+        ResourceRequest step = requests.get(grants.size());
+        LockRequest request = step.request();
+        Entry own = owner.entry(step.resource());
+        if (!isGrantable(step.resource(), own, request.mode())) {
           if (request.noQueue()) {
             end(new LockOutcome.Busy());
-          } else if (own.held.isPresent() && holdsUpAConversion(ask.resource(), own)) {
+          } else if (own.held.isPresent() && blocksConversion(step.resource(), own)) {
             end(new LockOutcome.Deadlock());
           } else {
             own.wanted = Optional.of(request.mode());
             own.note = request.note();
-            of(ask.resource()).remove(own);
-            of(ask.resource()).add(own);
+            of(step.resource()).remove(own);
+            of(step.resource()).add(own);
             queued = true;
             break;
           }
-          lookAround();
+          notifyObservers();
           return;
         }
         if (own.held.filter(held -> writes(held, request.mode())).isPresent()) {
           request
               .value()
-              .ifPresent(value -> values.put(ask.resource(), new ValueBlock(value, true)));
+              .ifPresent(value -> values.put(step.resource(), new ValueBlock(value, true)));
         }
         own.held = Optional.of(request.mode());
         own.note = request.note();
-        grant(ask.resource());
-        serve(ask.resource());
+        grant(step.resource());
+        serve(step.resource());
       }
       for (String resource : List.copyOf(entries.keySet())) {
-        tellBlocked(resource);
+        notifyBlockers(resource);
       }
-      if (grants.size() == asks.size()) {
+      if (grants.size() == requests.size()) {
         end(new LockOutcome.Granted(grants.getLast()));
       }
-      lookAround();
+      notifyObservers();
     }
 
-    private boolean canBeNow(String resource, Entry own, LockMode mode) {
+    private boolean isGrantable(String resource, Entry own, LockMode mode) {
       boolean queues = of(resource).stream().anyMatch(entry -> entry.wanted.isPresent());
       return mode == LockMode.NL
-          || (suits(resource, own, mode) && (own.held.isPresent() || !queues));
+          || (isCompatible(resource, own, mode) && (own.held.isPresent() || !queues));
     }
 
-    private boolean holdsUpAConversion(String resource, Entry own) {
+    private boolean blocksConversion(String resource, Entry own) {
       return of(resource).stream()
           .filter(entry -> entry != own && entry.held.isPresent())
           .flatMap(entry -> entry.wanted.stream())
@@ -257,13 +257,13 @@ final class InMemoryExchangeLocks {
 
     void end(LockOutcome last) {
       owner.runs.remove(this);
-      owner.tell(() -> told.complete(new RunOutcome(grants, last)));
+      owner.reply(() -> result.complete(new RunOutcome(grants, last)));
     }
 
     void cancel() {
       if (queued) {
         queued = false;
-        ResourceRequest waiting = asks.get(grants.size());
+        ResourceRequest waiting = requests.get(grants.size());
         Entry own = owner.entry(waiting.resource());
         own.wanted = Optional.empty();
         if (own.held.isEmpty()) {
@@ -272,7 +272,7 @@ final class InMemoryExchangeLocks {
         serve(waiting.resource());
       }
       end(new LockOutcome.Cancelled());
-      lookAround();
+      notifyObservers();
     }
   }
 
@@ -287,14 +287,14 @@ final class InMemoryExchangeLocks {
     private final List<Run> runs = new ArrayList<>();
     private final List<Runnable> deferred = new ArrayList<>();
     private int frozen;
-    private boolean gone;
+    private boolean purged;
     private String ownAck = "";
     private Runnable ackWanted = () -> {};
     private Consumer<Integer> died = _ -> {};
     private Runnable prep = () -> {};
     private Runnable done = () -> {};
     private Consumer<List<ResourceRequest>> beforeRun = _ -> {};
-    private long tellAt;
+    private long deliverAtNanos;
 
     private Member(SimulatedNode node, int slot) {
       this.node = node;
@@ -310,8 +310,8 @@ final class InMemoryExchangeLocks {
     }
 
     /** Registers an observer that sees each sequence of requests before it takes effect. */
-    void beforeRun(Consumer<List<ResourceRequest>> look) {
-      beforeRun = look;
+    void beforeRun(Consumer<List<ResourceRequest>> observer) {
+      beforeRun = observer;
     }
 
     private Entry entry(String resource) {
@@ -337,42 +337,43 @@ final class InMemoryExchangeLocks {
 
     @Override
     public CompletableFuture<ValueBlock> read(String resource) {
-      var told = new CompletableFuture<ValueBlock>();
-      sent(() -> {
+      var result = new CompletableFuture<ValueBlock>();
+      submit(() -> {
         ValueBlock value = valueOf(resource);
-        tell(() -> told.complete(value));
+        reply(() -> result.complete(value));
       });
-      return told;
+      return result;
     }
 
     @Override
-    public CompletableFuture<RunOutcome> run(List<ResourceRequest> asks) {
-      var run = new Run(this, asks);
+    public CompletableFuture<RunOutcome> run(List<ResourceRequest> requests) {
+      var run = new Run(this, requests);
       for (Run other : runs) {
-        for (ResourceRequest ask : asks) {
-          if (other.touches(ask.resource())) {
+        for (ResourceRequest step : requests) {
+          if (other.touches(step.resource())) {
             throw new IllegalStateException(
-                "slot %d asks for %s while %s is under way".formatted(slot, asks, other.asks));
+                "slot %d asks for %s while %s is under way"
+                    .formatted(slot, requests, other.requests));
           }
         }
       }
       runs.add(run);
-      beforeRun.accept(asks);
-      sent(() -> {
+      beforeRun.accept(requests);
+      submit(() -> {
         if (runs.contains(run)) {
           run.advance();
         }
       });
-      return run.told;
+      return run.result;
     }
 
     /** Schedules the change that this node's request makes to the locks when it arrives. */
-    private void sent(Runnable change) {
+    private void submit(Runnable change) {
       if (node.isRunning()) {
         simulation.after(
             delay(),
             () -> {
-              if (gone) {
+              if (purged) {
                 return;
               }
               if (frozen > 0) {
@@ -386,15 +387,15 @@ final class InMemoryExchangeLocks {
 
     private void granted(String resource) {
       for (Run run : List.copyOf(runs)) {
-        if (run.queued && run.asks.get(run.grants.size()).resource().equals(resource)) {
+        if (run.queued && run.requests.get(run.grants.size()).resource().equals(resource)) {
           run.queued = false;
           run.grant(resource);
           // The grant is in effect. The node is notified and makes the next commit.
-          if (run.grants.size() == run.asks.size()) {
+          if (run.grants.size() == run.requests.size()) {
             run.end(new LockOutcome.Granted(run.grants.getLast()));
           } else {
-            hear(() ->
-                sent(() -> {
+            deliver(() ->
+                submit(() -> {
                   if (runs.contains(run)) {
                     run.advance();
                   }
@@ -406,22 +407,23 @@ final class InMemoryExchangeLocks {
 
     private void blocked(String resource) {
       if (resource.equals(ownAck)) {
-        hear(ackWanted);
+        deliver(ackWanted);
       }
     }
 
-    private void tell(Runnable news) {
-      hear(news);
+    private void reply(Runnable notification) {
+      deliver(notification);
     }
 
-    private void hear(Runnable news) {
+    private void deliver(Runnable notification) {
       if (frozen > 0) {
-        deferred.add(() -> hear(news));
+        deferred.add(() -> deliver(notification));
         return;
       }
-      tellAt = Math.max(tellAt + 1, simulation.nanos() + delay().toNanos());
+      deliverAtNanos = Math.max(deliverAtNanos + 1, simulation.nanos() + delay().toNanos());
       simulation.after(
-          Duration.ofNanos(tellAt - simulation.nanos()), () -> node.loop().execute(news));
+          Duration.ofNanos(deliverAtNanos - simulation.nanos()),
+          () -> node.loop().execute(notification));
     }
 
     private void freeze(int dead) {
@@ -449,7 +451,7 @@ final class InMemoryExchangeLocks {
         if (run.touches(resource) && frozen > 0) {
           run.cancel();
         } else if (run.touches(resource)) {
-          sent(() -> {
+          submit(() -> {
             if (runs.contains(run)) {
               run.cancel();
             }
@@ -476,17 +478,17 @@ final class InMemoryExchangeLocks {
 
     @Override
     public CompletableFuture<Void> release() {
-      var told = new CompletableFuture<Void>();
-      sent(() -> {
+      var result = new CompletableFuture<Void>();
+      submit(() -> {
         commits++;
         for (String resource : List.copyOf(entries.keySet())) {
           of(resource).removeIf(entry -> entry.owner == this);
           serve(resource);
         }
-        tell(() -> told.complete(null));
-        lookAround();
+        reply(() -> result.complete(null));
+        notifyObservers();
       });
-      return told;
+      return result;
     }
 
     private Duration delay() {

@@ -21,7 +21,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncStart;
 import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
-import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import io.mirrorctl.dlm.message.MessageCodec.DecodeResult;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
@@ -103,7 +103,7 @@ class MessageCodecTest {
   @MethodSource("names")
   void aVectorIsDecodedAsItsMessage(String name) {
     assertThat(MessageCodec.decode(GOLDEN.get(name)))
-        .isEqualTo(new MessageRead.Valid(expectedMessages().get(name)));
+        .isEqualTo(new DecodeResult.Valid(expectedMessages().get(name)));
   }
 
   @ParameterizedTest
@@ -116,7 +116,7 @@ class MessageCodecTest {
 
   @Test
   void aBlockOfZeroesIsNotAMessage() {
-    assertThat(MessageCodec.decode(Bytes.of(new byte[64]))).isEqualTo(new MessageRead.None());
+    assertThat(MessageCodec.decode(Bytes.of(new byte[64]))).isEqualTo(new DecodeResult.None());
   }
 
   @Test
@@ -125,10 +125,10 @@ class MessageCodecTest {
     bytes[1] = 0x7F;
 
     assertThat(MessageCodec.decode(Bytes.of(bytes)))
-        .isEqualTo(new MessageRead.Unreadable(3, 42, false, "unknown message kind 0x7f"));
+        .isEqualTo(new DecodeResult.Unreadable(3, 42, false, "unknown message kind 0x7f"));
     bytes[1] = (byte) 0xFF;
     assertThat(MessageCodec.decode(Bytes.of(bytes)))
-        .isEqualTo(new MessageRead.Unreadable(3, 42, true, "unknown message kind 0xff"));
+        .isEqualTo(new DecodeResult.Unreadable(3, 42, true, "unknown message kind 0xff"));
   }
 
   @Test
@@ -137,7 +137,7 @@ class MessageCodecTest {
     bytes[0] = 2;
 
     assertThat(MessageCodec.decode(Bytes.of(bytes)))
-        .isEqualTo(new MessageRead.Unreadable(65535, -1, false, "message version 2, not 1"));
+        .isEqualTo(new DecodeResult.Unreadable(65535, -1, false, "message version 2, not 1"));
   }
 
   @ParameterizedTest
@@ -152,7 +152,7 @@ class MessageCodecTest {
         assertThat(MessageCodec.decode(Bytes.of(bytes)))
             .as("byte %d of %s, which uses %d", at, name, used)
             .isInstanceOfSatisfying(
-                MessageRead.Unreadable.class,
+                DecodeResult.Unreadable.class,
                 unreadable -> assertThat(unreadable.reason()).contains("byte"));
       }
     }
@@ -162,18 +162,18 @@ class MessageCodecTest {
   void anApplicationPayloadFitsOrIsRejectedWithTheLimit() {
     var full = new Envelope(2, 20, new ClusterMessage.Application(Bytes.utf8("x".repeat(55))));
     assertThat(MessageCodec.decode(MessageCodec.encode(full)))
-        .isEqualTo(new MessageRead.Valid(full));
+        .isEqualTo(new DecodeResult.Valid(full));
     assertThatThrownBy(() -> new ClusterMessage.Application(Bytes.utf8("x".repeat(56))))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("56 bytes exceeds the limit of 55");
     byte[] tooLong = GOLDEN.get("Application").toArray();
     tooLong[8] = 56;
-    assertThat(MessageCodec.decode(Bytes.of(tooLong))).isInstanceOf(MessageRead.Unreadable.class);
+    assertThat(MessageCodec.decode(Bytes.of(tooLong))).isInstanceOf(DecodeResult.Unreadable.class);
   }
 
   @Test
   void bytesOfAnotherLengthAreUnreadable() {
     assertThat(MessageCodec.decode(Bytes.of(new byte[63])))
-        .isEqualTo(new MessageRead.Unreadable(0, 0, true, "message of 63 bytes, not 64"));
+        .isEqualTo(new DecodeResult.Unreadable(0, 0, true, "message of 63 bytes, not 64"));
   }
 }

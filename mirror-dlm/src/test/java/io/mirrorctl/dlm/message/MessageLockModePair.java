@@ -13,5 +13,6 @@ import io.mirrorctl.dlm.lock.LockMode;
  *     has finished
  */
 record MessageLockModePair(LockMode published, LockMode answered) {
-  static final MessageLockModePair CURED = new MessageLockModePair(LockMode.CW, LockMode.PR);
+  static final MessageLockModePair DEADLOCK_FREE =
+      new MessageLockModePair(LockMode.CW, LockMode.PR);
 }

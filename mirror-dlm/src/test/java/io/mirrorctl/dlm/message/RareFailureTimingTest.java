@@ -12,7 +12,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Hold;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.message.Delivery.Delivered;
 import io.mirrorctl.dlm.message.Delivery.Refused;
-import io.mirrorctl.dlm.simulation.SimulatedStoreClient.Fate;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
@@ -28,15 +28,15 @@ class RareFailureTimingTest {
   private static final int RELEASE_COMMIT = 4;
 
   @Test
-  void aMessageOfTheNextHolderThatDiesWhileOneStillLetsGoIsNotWrittenOver() {
+  void aDelayedReleaseDoesNotOverwriteTheMessageOfANextHolderThatDies() {
     for (long seed : ChannelFaultsTest.seeds(40)) {
       for (int refused = 0; refused < 3; refused++) {
-        aNextHolderDiesWhileOneLetsGo(seed, RELEASE_COMMIT + refused);
+        killNextHolderDuringRelease(seed, RELEASE_COMMIT + refused);
       }
     }
   }
 
-  private static void aNextHolderDiesWhileOneLetsGo(long seed, int lost) {
+  private static void killNextHolderDuringRelease(long seed, int lost) {
     var world = new StoreChannelTestCluster(seed);
     var first = world.joined();
     var next = world.joined();
@@ -55,39 +55,39 @@ class RareFailureTimingTest {
       }
     });
 
-    world.members.get(first.slot).store.loseAnswer(lost, Fate.DONE);
+    world.members.get(first.slot).store.dropResponse(lost, CommitOutcome.DONE);
     var one = first.send(new ChangeCapacity(1));
     world.simulation.runUntil(first.channel::holdsToken, Duration.ofSeconds(5));
     var _ = next.send(new ChangeCapacity(2));
-    world.done(one);
+    world.awaitResult(one);
     var three = first.send(new ChangeCapacity(3));
 
-    assertThat(world.done(three)).as("seed %d", seed).isInstanceOf(Delivered.class);
+    assertThat(world.awaitResult(three)).as("seed %d", seed).isInstanceOf(Delivered.class);
     world.settle();
     assertThat(published).as("seed %d", seed).isTrue();
   }
 
   private static boolean isBy(
-      StoreChannelTestCluster world, ChannelTestCluster.Node node, SimulatedZooKeeper.Done done) {
+      StoreChannelTestCluster world, ChannelTestCluster.Node node, SimulatedZooKeeper.Commit done) {
     return done.session() == world.members.get(node.slot).store.sessionId();
   }
 
-  private static boolean writes(SimulatedZooKeeper.Done done, String what) {
+  private static boolean writes(SimulatedZooKeeper.Commit done, String what) {
     return done.ops().stream()
         .anyMatch(op -> op instanceof StoreOp.Put && op.path().endsWith(what));
   }
 
   @Test
-  void aProposalWhoseDeliveryWasToldIsNotUndone() {
+  void aProposalReportedAsDeliveredIsNotAborted() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
       var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
       var receiver = world.joined();
       world.joined();
-      world.members.get(sender.slot).store.loseAnswer(RELEASE_COMMIT, Fate.NOT_DONE);
+      world.members.get(sender.slot).store.dropResponse(RELEASE_COMMIT, CommitOutcome.NOT_DONE);
       var delivered = sender.send(new Remove(1)).thenRun(sender::kill);
 
-      world.done(delivered);
+      world.awaitResult(delivered);
       world.settle();
 
       assertThat(receiver.applied)
@@ -99,12 +99,12 @@ class RareFailureTimingTest {
   }
 
   @Test
-  void aRefusalIsHeardAlsoFromOneThatClosesAtOnce() {
+  void aRefusalArrivesEvenIfTheReceiverClosesImmediately() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
       var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
-      var unwilling = world.joined();
-      unwilling.answers =
+      var refusing = world.joined();
+      refusing.answers =
           _ -> {
             sender.process.pause();
             world.simulation.after(Duration.ofSeconds(1), sender.process::resume);
@@ -113,15 +113,15 @@ class RareFailureTimingTest {
       var sent = sender.send(new Remove(1));
       world.simulation.runUntil(() -> !sender.process.isRunning(), Duration.ofSeconds(5));
       world.simulation.run(Duration.ofMillis(200));
-      var _ = unwilling.close();
+      var _ = refusing.close();
 
-      assertThat(world.done(sent)).as("seed %d", seed).isEqualTo(new Refused(1, "no"));
+      assertThat(world.awaitResult(sent)).as("seed %d", seed).isEqualTo(new Refused(1, "no"));
       world.settle();
     }
   }
 
   @Test
-  void aReceiverThatWasToldOfNothingHearsOfTheNextMessage() {
+  void aReceiverGetsTheNextMessageAfterASpuriousNotification() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
       var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
@@ -136,34 +136,37 @@ class RareFailureTimingTest {
       world.simulation.run(Duration.ofSeconds(1));
       ack.cancel();
       world.simulation.run(Duration.ofSeconds(1));
-      world.done(ack.unlock());
+      world.awaitResult(ack.unlock());
       foreign.kill();
       world.simulation.run(Duration.ofSeconds(20));
 
-      assertThat(world.done(sender.send(new ChangeCapacity(1)))).isInstanceOf(Delivered.class);
+      assertThat(world.awaitResult(sender.send(new ChangeCapacity(1))))
+          .isInstanceOf(Delivered.class);
       assertThat(sender.ejected).as("seed %d", seed).isEmpty();
       world.settle();
     }
   }
 
   @Test
-  void whatAWriteOfOneMissedThatHasClosedAndNotLeftYetIsNotKnown() {
+  void aNodeThatHasClosedButNotLeftIsAssumedToHaveMissedWrites() {
     var world = new StoreChannelTestCluster(1);
     var sender = world.joined();
     var leaver = world.joined();
     var hold = new Hold(Change.OTHER, 8, Bits256.NONE);
-    world.done(leaver.close());
+    world.awaitResult(leaver.close());
 
-    assertThat(world.done(sender.send(hold)))
+    assertThat(world.awaitResult(sender.send(hold)))
         .isEqualTo(new Delivered(new MemberFailureReport(Bits256.NONE, true)));
-    assertThat(world.done(sender.send(new ChangeCapacity(1))))
+    assertThat(world.awaitResult(sender.send(new ChangeCapacity(1))))
         .isEqualTo(new Delivered(MemberFailureReport.NONE));
-    world.done(world.members.get(leaver.slot).lockspace.leave(Lockspace.Leaving.NEEDS_TAKEOVER));
+    world.awaitResult(
+        world.members.get(leaver.slot).lockspace.leave(Lockspace.Leaving.NEEDS_TAKEOVER));
     world.simulation.run(Duration.ofSeconds(1));
-    assertThat(world.done(sender.send(hold))).isEqualTo(new Delivered(MemberFailureReport.NONE));
+    assertThat(world.awaitResult(sender.send(hold)))
+        .isEqualTo(new Delivered(MemberFailureReport.NONE));
   }
 
   private static void convert(ChannelTestCluster world, Lock lock) {
-    world.done(lock.convert(LockMode.EX));
+    world.awaitResult(lock.convert(LockMode.EX));
   }
 }

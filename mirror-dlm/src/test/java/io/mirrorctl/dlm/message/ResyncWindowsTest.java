@@ -57,19 +57,19 @@ class ResyncWindowsTest {
       var windows = ResyncWindows.of(random.nextBoolean() ? List.of(newer) : List.of(older, newer));
 
       long granule = ResyncWindows.granuleSectors(newer.range().length());
-      var told = windows.lastParts();
+      var announced = windows.lastParts();
       var wrong = new ArrayList<Long>();
       for (long sector = 0; sector < at + 10; sector++) {
         long start = newer.range().start() + (sector - newer.range().start()) / granule * granule;
         var around = newer.range().intersection(SectorRange.ofLength(start, granule));
         var one = SectorRange.ofLength(sector, 1);
-        boolean meant = newer.range().contains(one) && parts.stream().anyMatch(around::overlaps);
-        if (told.stream().anyMatch(part -> part.contains(one)) != meant) {
+        boolean expected = newer.range().contains(one) && parts.stream().anyMatch(around::overlaps);
+        if (announced.stream().anyMatch(part -> part.contains(one)) != expected) {
           wrong.add(sector);
         }
       }
       assertThat(wrong).as("seed %d: sectors of %s in %s", seed, parts, windows).isEmpty();
-      assertThat(new Window(told).range()).isEqualTo(newer.range());
+      assertThat(new Window(announced).range()).isEqualTo(newer.range());
     }
   }
 }

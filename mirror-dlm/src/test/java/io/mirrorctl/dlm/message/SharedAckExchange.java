@@ -25,35 +25,37 @@ final class SharedAckExchange implements BroadcastLockProtocol {
   }
 
   @Override
-  public String ownAck() {
+  public String ackResource() {
     return BroadcastProtocolLocks.ACK;
   }
 
   @Override
-  public List<ResourceRequest> publish(Bytes value, boolean exclusive) {
-    var asks = new ArrayList<ResourceRequest>();
+  public List<ResourceRequest> publishRequests(Bytes value, boolean exclusive) {
+    var requests = new ArrayList<ResourceRequest>();
     if (!exclusive) {
-      asks.add(ResourceRequest.message(LockMode.EX));
+      requests.add(ResourceRequest.message(LockMode.EX));
     }
-    asks.add(ResourceRequest.message(modes.published()).writing(value));
-    asks.add(ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.EX));
-    return asks;
+    requests.add(ResourceRequest.message(modes.published()).writing(value));
+    requests.add(ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.EX));
+    return requests;
   }
 
   @Override
-  public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
-    if (ran.complete()) {
-      told.accept(answers(ran));
+  public void collectAnswers(
+      RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback) {
+    if (outcome.complete()) {
+      callback.accept(answers(outcome));
     } else {
       state.run(
           List.of(ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.EX)),
-          again -> told.accept(answers(again)));
+          again -> callback.accept(answers(again)));
     }
   }
 
-  private static Map<Integer, Answer> answers(RunOutcome ran) {
+  private static Map<Integer, Answer> answers(RunOutcome outcome) {
     var answers = new HashMap<Integer, Answer>();
-    ran.grants()
+    outcome
+        .grants()
         .getLast()
         .notes()
         .forEach((slot, note) -> answers.put(slot, SequencedAcknowledgement.answer(note)));
@@ -61,21 +63,21 @@ final class SharedAckExchange implements BroadcastLockProtocol {
   }
 
   @Override
-  public List<ResourceRequest> close() {
+  public List<ResourceRequest> releaseRequests() {
     return List.of(
         ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.CR),
         ResourceRequest.message(LockMode.NL));
   }
 
   @Override
-  public void read(Consumer<ValueBlock> told) {
+  public void read(Consumer<ValueBlock> callback) {
     state.run(
         List.of(ResourceRequest.message(LockMode.CR)),
-        ran -> told.accept(ran.grants().getLast().value()));
+        outcome -> callback.accept(outcome.grants().getLast().value()));
   }
 
   @Override
-  public List<ResourceRequest> answer(Bytes note) {
+  public List<ResourceRequest> answerRequests(Bytes note) {
     return List.of(
         ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.NL).noting(note),
         ResourceRequest.message(modes.answered()),
@@ -84,12 +86,12 @@ final class SharedAckExchange implements BroadcastLockProtocol {
   }
 
   @Override
-  public List<ResourceRequest> skip() {
+  public List<ResourceRequest> skipRequests() {
     return List.of(ResourceRequest.message(LockMode.NL));
   }
 
   @Override
-  public String waitsOn() {
+  public String waitResource() {
     return BroadcastProtocolLocks.MESSAGE;
   }
 }

@@ -4,9 +4,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class SharedAckExchangeTest extends BroadcastContract {
   @Override
-  ChannelTestCluster world(long seed) {
+  ChannelTestCluster newCluster(long seed) {
     return new InMemoryChannelTestCluster(
-        seed, state -> new SharedAckExchange(state, MessageLockModePair.CURED));
+        seed, state -> new SharedAckExchange(state, MessageLockModePair.DEADLOCK_FREE));
   }
 
   @Override

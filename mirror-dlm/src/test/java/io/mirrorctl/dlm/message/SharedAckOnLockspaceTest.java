@@ -4,9 +4,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class SharedAckOnLockspaceTest extends BroadcastContract {
   @Override
-  ChannelTestCluster world(long seed) {
+  ChannelTestCluster newCluster(long seed) {
     return new StoreChannelTestCluster(
-        seed, state -> new SharedAckExchange(state, MessageLockModePair.CURED));
+        seed, state -> new SharedAckExchange(state, MessageLockModePair.DEADLOCK_FREE));
   }
 
   @Override

@@ -37,17 +37,17 @@ final class StateSearch {
    *
    * @throws AssertionError with the steps to the first state that violates an invariant
    */
-  int run(int mostSteps) {
+  int run(int maxSteps) {
     List<State> states = List.of(new State(null, 0));
-    for (int steps = 0; steps < mostSteps && !states.isEmpty(); steps++) {
+    for (int steps = 0; steps < maxSteps && !states.isEmpty(); steps++) {
       states = states.parallelStream().map(this::next).flatMap(Collection::stream).toList();
     }
     states.parallelStream()
-        .forEach(state -> checked(state, () -> comeToRest(state.reached(start))));
+        .forEach(state -> checked(state, () -> runToQuiescence(state.reached(start))));
     return seen.size();
   }
 
-  private static void comeToRest(SteppedCluster cluster) {
+  private static void runToQuiescence(SteppedCluster cluster) {
     while (!cluster.steps().isEmpty()) {
       cluster.take(0);
       cluster.check();

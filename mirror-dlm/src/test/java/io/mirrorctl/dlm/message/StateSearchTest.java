@@ -18,26 +18,26 @@ class StateSearchTest {
   /** More steps than any path to a quiescent state has. */
   private static final int ALL = 1000;
 
-  private static int states(Rules rules, int mostSteps, Event... events) {
+  private static int states(Rules rules, int maxSteps, Event... events) {
     Set<Event> all = EnumSet.noneOf(Event.class);
     all.addAll(List.of(events));
-    return new StateSearch(() -> new SteppedCluster(rules, all)).run(mostSteps);
+    return new StateSearch(() -> new SteppedCluster(rules, all)).run(maxSteps);
   }
 
   @Test
-  void aNodeCopiesWhereAnotherWritesAndAnyNodeDies() {
+  void invariantsHoldForAResyncWithAConcurrentWriteAndANodeDeath() {
     assertThat(states(Rules.PRODUCT, 10, Event.WRITE, Event.DEATH)).isGreaterThan(5_000);
   }
 
   @Test
-  void aNodeCopiesWhileAnotherProposes() {
+  void invariantsHoldForAResyncWithAConcurrentProposal() {
     assertThat(states(Rules.PRODUCT, ALL, Event.PROPOSAL)).isGreaterThan(5_000);
   }
 
   /** {@code -Dsearch.steps=N} searches deeper. */
   @Test
   @Tag("nightly")
-  void allEventsCombined() {
+  void invariantsHoldWithAllEventsCombined() {
     int steps = Integer.getInteger("search.steps", 10);
     int states = states(Rules.PRODUCT, steps, Event.values());
     System.getLogger(StateSearchTest.class.getName())
@@ -59,8 +59,8 @@ class StateSearchTest {
 
   @Test
   void countingADeadNodeAsRespondedBeforeItsLeaseExpiresIsFound() {
-    var hasty = new Rules(PerReceiverAckExchange::new, false, true);
-    assertThatThrownBy(() -> states(hasty, ALL, Event.WRITE, Event.DEATH))
+    var ignoresLease = new Rules(PerReceiverAckExchange::new, false, true);
+    assertThatThrownBy(() -> states(ignoresLease, ALL, Event.WRITE, Event.DEATH))
         .hasStackTraceContaining("goes on before");
   }
 

@@ -25,14 +25,14 @@ final class SteppedCluster {
    * The rules in which the model may differ from production.
    *
    * @param exchange the message exchange protocol
-   * @param leaseCounts whether a death takes effect only after the dead node's lease has expired
-   * @param copiesWhenTold whether a window is copied only after the other nodes have been notified
-   *     of it
+   * @param waitsForLease whether a death takes effect only after the dead node's lease has expired
+   * @param copiesAfterAnnouncement whether a window is copied only after the other nodes have been
+   *     notified of it
    */
   record Rules(
       Function<BroadcastChannelState, BroadcastLockProtocol> exchange,
-      boolean leaseCounts,
-      boolean copiesWhenTold) {
+      boolean waitsForLease,
+      boolean copiesAfterAnnouncement) {
     static final Rules PRODUCT = new Rules(PerReceiverAckExchange::new, true, true);
   }
 
@@ -58,7 +58,7 @@ final class SteppedCluster {
   private final List<SteppedNode> nodes = new ArrayList<>();
   private final Map<Integer, ClusterMessage> order = new HashMap<>();
   private final List<Boolean> written = new ArrayList<>(List.of(false, false, false));
-  private final List<String> wrong = new ArrayList<>();
+  private final List<String> violations = new ArrayList<>();
   private int open;
   private boolean announced;
   private boolean proposed;
@@ -167,11 +167,11 @@ final class SteppedCluster {
 
   private void announce(SteppedNode node) {
     announced = true;
-    node.copies = !rules.copiesWhenTold();
+    node.copies = !rules.copiesAfterAnnouncement();
     send(
         node,
         new Resyncing(ResyncWindows.of(SteppedNode.WINDOW)),
-        () -> node.copies = rules.copiesWhenTold());
+        () -> node.copies = rules.copiesAfterAnnouncement());
   }
 
   private void addDeath(SteppedNode node, String name, List<Step> steps) {
@@ -189,10 +189,11 @@ final class SteppedCluster {
    */
   private void takeOver(SteppedNode dead) {
     takenOver = true;
-    SteppedNode heir = alive().getFirst();
-    heir.locks.recordNotification("takes over");
+    SteppedNode successor = alive().getFirst();
+    successor.locks.recordNotification("takes over");
     var _ =
-        heir.channel
+        successor
+            .channel
             .begin()
             .outcome()
             .thenCompose(begun -> {
@@ -208,7 +209,7 @@ final class SteppedCluster {
   private void purge(SteppedNode dead) {
     dead.dead = true;
     dead.locks.forget("dead");
-    if (rules.leaseCounts()) {
+    if (rules.waitsForLease()) {
       dead.endLease();
     }
     records.purge(dead.slot);
@@ -235,11 +236,11 @@ final class SteppedCluster {
             .thenAccept(delivery -> {
               open--;
               if (!(delivery instanceof Delivery.Delivered)) {
-                wrong.add("n%d sent %s: %s".formatted(node.slot, message, delivery));
+                violations.add("n%d sent %s: %s".formatted(node.slot, message, delivery));
               }
               for (SteppedNode other : nodes) {
                 if (other != node && other.hasLease && !hasApplied(other, message)) {
-                  wrong.add(
+                  violations.add(
                       "n%d goes on before n%d has %s".formatted(node.slot, other.slot, message));
                 }
               }
@@ -278,24 +279,24 @@ final class SteppedCluster {
 
   /** Checks the invariants that must hold in every state. */
   void check() {
-    records.incompatible().ifPresent(wrong::add);
+    records.incompatible().ifPresent(violations::add);
     for (SteppedNode node : nodes) {
       if (!node.halted.isEmpty()) {
-        wrong.add("n%d halts: %s".formatted(node.slot, node.halted));
+        violations.add("n%d halts: %s".formatted(node.slot, node.halted));
       }
       for (SteppedNode other : nodes) {
         if (node.copies && other.writes) {
-          wrong.add("n%d writes where n%d copies".formatted(other.slot, node.slot));
+          violations.add("n%d writes where n%d copies".formatted(other.slot, node.slot));
         }
       }
       for (Envelope envelope : node.applied) {
         ClusterMessage before = order.putIfAbsent(envelope.sequence(), envelope.message());
         if (before != null && !before.equals(envelope.message())) {
-          wrong.add("one has applied %s, another %s".formatted(before, envelope));
+          violations.add("one has applied %s, another %s".formatted(before, envelope));
         }
       }
     }
-    assertThat(wrong).isEmpty();
+    assertThat(violations).isEmpty();
   }
 
   /** Checks the conditions that must hold when no further step is possible. */
@@ -327,7 +328,7 @@ final class SteppedCluster {
   long fingerprint() {
     long print = records.state().hashCode();
     for (SteppedNode node : nodes) {
-      print = print * 0x9E3779B97F4A7C15L + node.locks.heard();
+      print = print * 0x9E3779B97F4A7C15L + node.locks.notificationHash();
       print ^= print >>> 31;
       print =
           print * 0xBF58476D1CE4E5B9L

@@ -30,13 +30,13 @@ final class SteppedLocks implements BroadcastProtocolLocks {
   private final List<Run> waiting = new ArrayList<>();
   private Runnable ackWanted = () -> {};
   private String ownAck = "";
-  private long heldUp;
+  private long blockedRequest;
 
   /**
    * A hash of all notifications to this node, in order. Nodes that received the same notifications
    * are in the same state.
    */
-  private long heard;
+  private long notificationHash;
 
   /**
    * Creates the locks of one node.
@@ -66,7 +66,7 @@ final class SteppedLocks implements BroadcastProtocolLocks {
   boolean isIdle() {
     return pending.isEmpty()
         && waiting.isEmpty()
-        && heldUp == 0
+        && blockedRequest == 0
         && records.grant(slot, ownAck).map(Grant::mode).equals(Optional.of(LockMode.CR));
   }
 
@@ -81,55 +81,55 @@ final class SteppedLocks implements BroadcastProtocolLocks {
    * anything.
    */
   boolean poll() {
-    long before = heard;
+    long before = notificationHash;
     for (Run run : List.copyOf(waiting)) {
-      run.look();
+      run.checkGranted();
     }
-    long now = records.heldUp(slot, ownAck);
-    if (now != heldUp) {
-      heldUp = now;
+    long now = records.blockedRequest(slot, ownAck);
+    if (now != blockedRequest) {
+      blockedRequest = now;
       if (now != 0) {
         recordNotification("wanted");
         ackWanted.run();
       }
     }
-    return heard != before;
+    return notificationHash != before;
   }
 
   /** Replaces the history of this node's notifications with the given value. */
   void forget(Object rest) {
-    heard = rest.hashCode();
+    notificationHash = rest.hashCode();
   }
 
-  void recordNotification(Object news) {
-    heard = heard * 0x9E3779B97F4A7C15L + news.hashCode() + 1;
-    heard ^= heard >>> 29;
+  void recordNotification(Object notification) {
+    notificationHash = notificationHash * 0x9E3779B97F4A7C15L + notification.hashCode() + 1;
+    notificationHash ^= notificationHash >>> 29;
   }
 
-  long heard() {
-    return heard;
+  long notificationHash() {
+    return notificationHash;
   }
 
   /** A sequence of lock requests that proceeds as far as they are granted. */
   private final class Run implements Work {
-    private final List<ResourceRequest> asks;
+    private final List<ResourceRequest> requests;
     private final List<Grant> grants = new ArrayList<>();
-    private final CompletableFuture<RunOutcome> told = new CompletableFuture<>();
+    private final CompletableFuture<RunOutcome> result = new CompletableFuture<>();
     private boolean cancelled;
 
-    private Run(List<ResourceRequest> asks) {
-      this.asks = asks;
+    private Run(List<ResourceRequest> requests) {
+      this.requests = requests;
     }
 
     private ResourceRequest next() {
-      return asks.get(grants.size());
+      return requests.get(grants.size());
     }
 
     @Override
     public void commit() {
       LockRecords.Outcome outcome = LockRecords.Outcome.GRANTED;
-      while (grants.size() < asks.size() && outcome == LockRecords.Outcome.GRANTED) {
-        outcome = records.ask(slot, next().resource(), next().request());
+      while (grants.size() < requests.size() && outcome == LockRecords.Outcome.GRANTED) {
+        outcome = records.request(slot, next().resource(), next().request());
         if (outcome == LockRecords.Outcome.GRANTED) {
           grants.add(records.grant(slot, next().resource()).orElseThrow());
         }
@@ -142,14 +142,14 @@ final class SteppedLocks implements BroadcastProtocolLocks {
       }
     }
 
-    private void look() {
+    private void checkGranted() {
       records
           .grant(slot, next().resource())
           .filter(grant -> grant.mode() == next().request().mode())
           .ifPresent(grant -> {
             waiting.remove(this);
             grants.add(grant);
-            if (grants.size() == asks.size()) {
+            if (grants.size() == requests.size()) {
               end(new LockOutcome.Granted(grant));
             } else if (cancelled) {
               end(new LockOutcome.Cancelled());
@@ -179,7 +179,7 @@ final class SteppedLocks implements BroadcastProtocolLocks {
         recordNotification(grant.value());
         recordNotification(grant.notes());
       });
-      told.complete(new RunOutcome(grants, last));
+      result.complete(new RunOutcome(grants, last));
     }
   }
 
@@ -194,32 +194,32 @@ final class SteppedLocks implements BroadcastProtocolLocks {
   }
 
   @Override
-  public CompletableFuture<RunOutcome> run(List<ResourceRequest> asks) {
-    var run = new Run(List.copyOf(asks));
+  public CompletableFuture<RunOutcome> run(List<ResourceRequest> requests) {
+    var run = new Run(List.copyOf(requests));
     pending.add(run);
-    return run.told;
+    return run.result;
   }
 
   @Override
   public CompletableFuture<ValueBlock> read(String resource) {
-    var told = new CompletableFuture<ValueBlock>();
+    var result = new CompletableFuture<ValueBlock>();
     pending.add(() -> {
       recordNotification(records.value(resource));
-      told.complete(records.value(resource));
+      result.complete(records.value(resource));
     });
-    return told;
+    return result;
   }
 
   @Override
   public void cancel(String resource) {
     for (Run run : List.copyOf(waiting)) {
-      if (run.asks.stream().anyMatch(ask -> ask.resource().equals(resource))) {
+      if (run.requests.stream().anyMatch(request -> request.resource().equals(resource))) {
         run.cancel();
       }
     }
     for (Work work : List.copyOf(pending)) {
       if (work instanceof Run run
-          && run.asks.stream().anyMatch(ask -> ask.resource().equals(resource))) {
+          && run.requests.stream().anyMatch(request -> request.resource().equals(resource))) {
         run.cancel();
       }
     }

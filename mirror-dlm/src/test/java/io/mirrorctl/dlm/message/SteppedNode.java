@@ -19,7 +19,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A node of a {@link SteppedCluster}, which uses the production channel, message handler and list of windows.
+ * A node of a {@link SteppedCluster}, which uses the production channel, message handler and list
+ * of windows.
  */
 final class SteppedNode implements ChannelListener, Loop {
   static final SectorRange WINDOW = new SectorRange(0, 128);

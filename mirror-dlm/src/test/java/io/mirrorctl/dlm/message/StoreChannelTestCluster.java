@@ -73,17 +73,18 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
         lease,
         () -> {
           if (view.remove(members.get(node.slot).incarnation)) {
-            tellView();
+            publishView();
           }
         });
   }
 
-  private void tellView() {
+  private void publishView() {
     Set<Long> now = Set.copyOf(view);
     long next = nextIncarnation;
     members
         .values()
-        .forEach(member -> member.node.process.loop().execute(() -> member.sees(now, next)));
+        .forEach(
+            member -> member.node.process.loop().execute(() -> member.onViewChange(now, next)));
   }
 
   @Override
@@ -115,13 +116,13 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
     }
 
     private BroadcastChannel open() {
-      StoreChannelTestCluster.this.done(
+      StoreChannelTestCluster.this.awaitResult(
           store.commit(
               List.of(new StoreOp.Create(path(), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL))));
       view.add(incarnation);
-      tellView();
+      publishView();
       var joined =
-          StoreChannelTestCluster.this.done(
+          StoreChannelTestCluster.this.awaitResult(
               Lockspace.join(
                   new Lockspace.Node(store, node.process.loop(), node.process.env(), this),
                   "array",
@@ -138,7 +139,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
       return channel;
     }
 
-    private void sees(Set<Long> now, long next) {
+    private void onViewChange(Set<Long> now, long next) {
       seen = now;
       seenNext = next;
       if (lockspace != null) {
@@ -201,7 +202,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
 
     @Override
     public void halted(String reason) {
-      node.over = true;
+      node.terminated = true;
       others.forEach(other -> other.halted(reason));
       died(node);
     }

@@ -53,7 +53,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
   final int number;
   final List<Envelope> applied = new CopyOnWriteArrayList<>();
   final List<ClusterMessage> sent = new CopyOnWriteArrayList<>();
-  final List<String> ends = new CopyOnWriteArrayList<>();
+  final List<String> haltReasons = new CopyOnWriteArrayList<>();
   volatile Function<Envelope, CompletableFuture<Answer>> answers = _ -> ACCEPTED;
   private final Duration limit;
   private final CommitLog log;
@@ -96,20 +96,20 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
             loop)
         .thenApply(opened -> {
           session = opened.session();
-          store = new FaultyStore(opened, log, this::happens);
+          store = new FaultyStore(opened, log, this::injectFault);
           return store;
         });
   }
 
-  private void happens(FaultyStore.Fault fault) {
+  private void injectFault(FaultyStore.Fault fault) {
     switch (fault) {
       case KILL_BEFORE, KILL_AFTER -> kill();
       case EXPIRE -> {
         dead = true;
         Thread.startVirtualThread(() -> ZooKeeperTestSessions.expire(session, servers));
       }
-      case LOSE_REQUEST -> proxy.loseNextRequest();
-      case LOSE_ANSWER -> proxy.loseNextAnswer();
+      case LOSE_REQUEST -> proxy.dropNextRequest();
+      case LOSE_ANSWER -> proxy.dropNextResponse();
       case CUT -> {
         proxy.cut();
         loop.after(Duration.ofSeconds(1), proxy::restore);
@@ -225,7 +225,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
   }
 
   boolean isAlive() {
-    return !dead && ends.isEmpty();
+    return !dead && haltReasons.isEmpty();
   }
 
   /**
@@ -253,7 +253,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
 
   @Override
   public CompletionStage<Void> halted(HaltCode code, String text) {
-    ends.add(code + ": " + text);
+    haltReasons.add(code + ": " + text);
     return CompletableFuture.completedFuture(null);
   }
 
@@ -278,7 +278,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
 
   @Override
   public void halted(String reason) {
-    ends.add("lockspace: " + reason);
+    haltReasons.add("lockspace: " + reason);
   }
 
   @Override
@@ -291,6 +291,6 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
   @Override
   public String toString() {
     return "node %d, %s, applied %s, sent %s"
-        .formatted(number, isAlive() ? "alive" : ends, applied, sent);
+        .formatted(number, isAlive() ? "alive" : haltReasons, applied, sent);
   }
 }

@@ -37,11 +37,11 @@ abstract class SharedRecordsContract {
     private final Peer peer = peer();
     private final String entry;
     private final ClusterTextRecordStore records;
-    private volatile String overturned = "";
+    private volatile String revocationReason = "";
 
     Member(String name) {
       entry = "/" + name;
-      assertThat(answer(peer.store().commit(List.of(create(entry)))))
+      assertThat(awaitResult(peer.store().commit(List.of(create(entry)))))
           .isInstanceOf(CommitResult.Committed.class);
       records =
           new ClusterTextRecordStore(
@@ -53,16 +53,16 @@ abstract class SharedRecordsContract {
     }
 
     void eject() {
-      assertThat(answer(peer.store().commit(List.of(new StoreOp.Put(entry, Bytes.EMPTY, 0)))))
+      assertThat(awaitResult(peer.store().commit(List.of(new StoreOp.Put(entry, Bytes.EMPTY, 0)))))
           .isInstanceOf(CommitResult.Committed.class);
     }
 
     RecordUpdateResult put(String text, OptionalInt expected) {
-      return answer(records.put("one", text, expected));
+      return awaitResult(records.put("one", text, expected));
     }
 
     Optional<ClusterTextRecord> read() {
-      return answer(records.read("one"));
+      return awaitResult(records.read("one"));
     }
 
     @Override
@@ -92,11 +92,11 @@ abstract class SharedRecordsContract {
 
     @Override
     public void membershipRevoked(String found) {
-      overturned = found;
+      revocationReason = found;
     }
   }
 
-  private <T> T answer(CompletableFuture<T> future) {
+  private <T> T awaitResult(CompletableFuture<T> future) {
     assertThat(until(future::isDone)).as("answered").isTrue();
     return future.join();
   }
@@ -114,26 +114,27 @@ abstract class SharedRecordsContract {
     Member a = new Member("a");
     Member b = new Member("b");
     assertThat(a.read()).isEmpty();
-    assertThat(answer(a.records.names())).isEmpty();
+    assertThat(awaitResult(a.records.names())).isEmpty();
 
     assertThat(a.put("first\nline é\n", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     assertThat(a.read()).contains(record("first\nline é\n", 0));
     assertThat(b.put("", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
     assertThat(b.read()).contains(record("", 1));
-    assertThat(answer(b.records.names())).containsExactly("one");
+    assertThat(awaitResult(b.records.names())).containsExactly("one");
   }
 
   @Test
   void aWriteThatExpectsAnotherVersionChangesNothing() {
     Member a = new Member("a");
-    assertThat(a.put("x", at(0))).isEqualTo(new RecordUpdateResult.Outdated());
+    assertThat(a.put("x", at(0))).isEqualTo(new RecordUpdateResult.VersionConflict());
     assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
 
-    assertThat(a.put("y", NONE)).isEqualTo(new RecordUpdateResult.Outdated());
-    assertThat(a.put("y", at(1))).isEqualTo(new RecordUpdateResult.Outdated());
-    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new RecordUpdateResult.Outdated());
+    assertThat(a.put("y", NONE)).isEqualTo(new RecordUpdateResult.VersionConflict());
+    assertThat(a.put("y", at(1))).isEqualTo(new RecordUpdateResult.VersionConflict());
+    assertThat(awaitResult(a.records.remove("one", 1)))
+        .isEqualTo(new RecordUpdateResult.VersionConflict());
     assertThat(a.read()).contains(record("x", 0));
-    assertThat(a.overturned).isEmpty();
+    assertThat(a.revocationReason).isEmpty();
   }
 
   @Test
@@ -142,10 +143,12 @@ abstract class SharedRecordsContract {
     assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     a.eject();
 
-    assertThat(a.put("y", at(0))).isEqualTo(new RecordUpdateResult.Over());
-    assertThat(answer(a.records.remove("one", 0))).isEqualTo(new RecordUpdateResult.Over());
-    assertThat(answer(a.records.put("two", "y", NONE))).isEqualTo(new RecordUpdateResult.Over());
-    assertThat(a.overturned).contains("/things/");
+    assertThat(a.put("y", at(0))).isEqualTo(new RecordUpdateResult.NotMember());
+    assertThat(awaitResult(a.records.remove("one", 0)))
+        .isEqualTo(new RecordUpdateResult.NotMember());
+    assertThat(awaitResult(a.records.put("two", "y", NONE)))
+        .isEqualTo(new RecordUpdateResult.NotMember());
+    assertThat(a.revocationReason).contains("/things/");
     assertThat(new Member("b").read()).contains(record("x", 0));
   }
 
@@ -160,7 +163,7 @@ abstract class SharedRecordsContract {
     assertThat(a.read()).contains(record("y", 1));
 
     a.peer.loseNextAnswer(done);
-    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new RecordUpdateResult.Done(1));
+    assertThat(awaitResult(a.records.remove("one", 1))).isEqualTo(new RecordUpdateResult.Done(1));
     assertThat(a.read()).isEmpty();
 
     a.peer.loseNextAnswer(done);
@@ -174,7 +177,7 @@ abstract class SharedRecordsContract {
     a.peer.cut();
     CompletableFuture<RecordUpdateResult> waits = a.records.put("one", "x", NONE);
     a.peer.restore();
-    assertThat(answer(waits)).isEqualTo(new RecordUpdateResult.Done(0));
+    assertThat(awaitResult(waits)).isEqualTo(new RecordUpdateResult.Done(0));
 
     a.peer.expire();
     CompletableFuture<RecordUpdateResult> late = a.records.put("one", "y", at(0));
@@ -199,7 +202,7 @@ abstract class SharedRecordsContract {
     Member a = new Member("a");
     assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     var next = new StoreOp.Put("/things/one", Bytes.utf8("mirrorctl-record 2 \nx"), 0);
-    assertThat(answer(a.peer.store().commit(List.of(next))))
+    assertThat(awaitResult(a.peer.store().commit(List.of(next))))
         .isInstanceOf(CommitResult.Committed.class);
 
     CompletableFuture<?> read = a.records.read("one");
@@ -213,17 +216,17 @@ abstract class SharedRecordsContract {
   void aWatchReportsChangesByOthersEvenAfterALostConnection() {
     Member a = new Member("a");
     Member b = new Member("b");
-    var told = new AtomicInteger();
-    answer(a.records.watch(told::incrementAndGet));
+    var notifications = new AtomicInteger();
+    awaitResult(a.records.watch(notifications::incrementAndGet));
 
     assertThat(b.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
-    assertThat(until(() -> told.get() > 0)).isTrue();
+    assertThat(until(() -> notifications.get() > 0)).isTrue();
 
     a.peer.cut();
     assertThat(b.put("y", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
-    int before = told.get();
+    int before = notifications.get();
     a.peer.restore();
-    assertThat(until(() -> told.get() > before)).isTrue();
+    assertThat(until(() -> notifications.get() > before)).isTrue();
     assertThat(a.read()).contains(record("y", 1));
   }
 }

@@ -10,7 +10,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -35,7 +35,7 @@ class AutomaticReAddTest {
   private static final Duration LONG_ENOUGH = Duration.ofSeconds(16);
 
   private static final SectorRange DATA =
-      SectorRange.ofLength(SimulatedCluster.DATA / 512, SimulatedCluster.ARRAY_SECTORS);
+      SectorRange.ofLength(SimulatedCluster.DATA_OFFSET / 512, SimulatedCluster.ARRAY_SECTORS);
 
   private final Simulation simulation = new Simulation(6);
   private final SimulatedCluster world =
@@ -53,7 +53,7 @@ class AutomaticReAddTest {
 
   @BeforeEach
   void start() throws IOException {
-    world.begin();
+    world.start();
     disk = world.disks().getFirst();
     awaitService();
     Comparator<SimulatedHost> bySlot =
@@ -75,7 +75,7 @@ class AutomaticReAddTest {
   }
 
   private void awaitService() {
-    world.hosts().forEach(SimulatedHost::beginToServe);
+    world.hosts().forEach(SimulatedHost::resetServed);
     await(
         "all nodes serve",
         () ->
@@ -84,9 +84,9 @@ class AutomaticReAddTest {
 
   private void run(SimulatedHost host, Command command) {
     CompletableFuture<Void> done =
-        host.life()
+        host.incarnation()
             .orElseThrow()
-            .ask(() -> {
+            .submit(() -> {
               command.run(host.array().orElseThrow());
               return null;
             });
@@ -95,8 +95,8 @@ class AutomaticReAddTest {
   }
 
   private void failWith(SimFault fault) {
-    disk.fail(fault);
-    await("the disk is failed", () -> !world.bitmaps().isInUse(disk));
+    disk.inject(fault);
+    await("the disk is failed", () -> !world.bitmapChecker().isInUse(disk));
     awaitService();
   }
 
@@ -111,12 +111,12 @@ class AutomaticReAddTest {
   }
 
   private void awaitReturn() {
-    await("the disk is re-added", () -> world.bitmaps().isInSync(disk));
+    await("the disk is re-added", () -> world.bitmapChecker().isInSync(disk));
     awaitService();
   }
 
   private byte[] superblock() {
-    return disk.storage().peek(SimulatedCluster.SUPERBLOCK, 512);
+    return disk.storage().peek(SimulatedCluster.SUPERBLOCK_OFFSET, 512);
   }
 
   private ReAddStatus assertStaysOut(Duration time) {
@@ -141,33 +141,33 @@ class AutomaticReAddTest {
     unplug();
     disk.heal();
     world
-        .moments()
-        .await(
+        .triggers()
+        .schedule(
             Optional.empty(),
-            Moment.FILLING,
+            TriggerPoint.FILLING,
             2,
             host -> {
               host.crash();
-              disk.fail(SimFault.everything(IoFailure.GONE));
+              disk.inject(SimFault.everything(IoFailure.GONE));
             });
     await(
         "the rebuild begins",
         () -> world.hosts().stream().anyMatch(host -> host.process().isKilled()));
-    await("the disk fails again", () -> !world.bitmaps().isInUse(disk));
-    world.end();
+    await("the disk fails again", () -> !world.bitmapChecker().isInUse(disk));
+    world.recoverAndVerify();
   }
 
   @Test
   void theCauseSurvivesARestartOfAllNodesWithoutTheDisk() {
     unplug();
-    world.hosts().forEach(host -> host.ways().cut(disk));
+    world.hosts().forEach(host -> host.connectivity().cut(disk));
     world.powerCut();
     world.hosts().forEach(SimulatedHost::restart);
     awaitService();
     disk.heal();
-    world.hosts().forEach(host -> host.ways().restore(disk));
+    world.hosts().forEach(host -> host.connectivity().restore(disk));
     awaitReturn();
-    world.end();
+    world.recoverAndVerify();
   }
 
   @Test
@@ -208,7 +208,7 @@ class AutomaticReAddTest {
     last.kill();
     disk.heal();
     simulation.run(LONG_ENOUGH);
-    assertThat(world.bitmaps().isInUse(disk)).as("the disk stays out").isFalse();
+    assertThat(world.bitmapChecker().isInUse(disk)).as("the disk stays out").isFalse();
   }
 
   @Test
@@ -234,9 +234,9 @@ class AutomaticReAddTest {
   void aNodeOfAnEarlierReleaseSuspendsTheReAdd() {
     unplug();
     last.actAsEarlierRelease(true);
-    last.ways().cut(disk);
+    last.connectivity().cut(disk);
     restart(last);
-    last.ways().restore(disk);
+    last.connectivity().restore(disk);
     assertThat(assertNeedsOperator().reason()).contains("earlier release");
     last.actAsEarlierRelease(false);
     restart(last);
@@ -248,9 +248,9 @@ class AutomaticReAddTest {
     unplug();
     disk.heal();
     for (int i = 0; i < 8; i++) {
-      last.ways().cut(disk);
+      last.connectivity().cut(disk);
       var _ = assertStaysOut(Duration.ofMillis(1100));
-      last.ways().restore(disk);
+      last.connectivity().restore(disk);
       var _ = assertStaysOut(Duration.ofMillis(1900));
     }
     awaitReturn();
@@ -273,7 +273,7 @@ class AutomaticReAddTest {
   void readErrorsOfTheInSyncDiskProtectTheOldCopy() {
     unplug();
     SimulatedSharedDisk source = world.disks().get(1);
-    source.fail(SimFault.reads(SectorRange.ofLength(DATA.start(), 1), IoFailure.MEDIUM));
+    source.inject(SimFault.reads(SectorRange.ofLength(DATA.start(), 1), IoFailure.MEDIUM));
     run(
         last,
         array ->
@@ -290,6 +290,6 @@ class AutomaticReAddTest {
     assertThat(status.state()).isEqualTo(ReAddStatus.State.WAITING);
     disk.heal();
     awaitReturn();
-    world.end();
+    world.recoverAndVerify();
   }
 }

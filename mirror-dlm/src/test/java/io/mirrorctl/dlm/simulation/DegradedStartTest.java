@@ -40,7 +40,7 @@ class DegradedStartTest {
 
   @BeforeEach
   void start() throws IOException {
-    world.begin();
+    world.start();
     assertThat(world.hosts()).hasSize(3);
     first = world.hosts().get(0);
     second = world.hosts().get(1);
@@ -56,7 +56,7 @@ class DegradedStartTest {
     blackout();
     boot(first, second);
     assertThat(outcome()).isEqualTo("started");
-    first.beginToServe();
+    first.resetServed();
     await(first::hasServed);
   }
 
@@ -74,7 +74,7 @@ class DegradedStartTest {
   }
 
   private void assertRefusedAloneAfterRestore() {
-    var backup = new SimulatedZooKeeperBackup(world.servers());
+    var backup = new SimulatedZooKeeperBackup(world.zooKeeper());
     first.crash();
     failDisk();
     blackout();
@@ -85,13 +85,13 @@ class DegradedStartTest {
 
   @Test
   void votesInABackupDoNotCount() {
-    world.hosts().forEach(host -> run(host, () -> host.proof(array).vote()));
+    world.hosts().forEach(host -> run(host, () -> host.safetyCheck(array).vote()));
     assertRefusedAloneAfterRestore();
   }
 
   @Test
   void oneNodeWithALaterStateOverrulesTheMajority() {
-    var backup = new SimulatedZooKeeperBackup(world.servers());
+    var backup = new SimulatedZooKeeperBackup(world.zooKeeper());
     first.crash();
     second.crash();
     failDisk();
@@ -103,7 +103,7 @@ class DegradedStartTest {
 
   @Test
   void anArrayThatAnOperatorStoppedIsRefused() {
-    run(third, () -> third.proof(array).revoke());
+    run(third, () -> third.safetyCheck(array).recordOperatorStop());
     blackout();
     boot(first, second);
     assertThat(outcome()).contains("stopped by an operator");
@@ -122,7 +122,7 @@ class DegradedStartTest {
                 new MemberPorts(
                     loop,
                     env,
-                    timeout -> world.servers().begin(old, loop, timeout),
+                    timeout -> world.zooKeeper().connectAsync(old, loop, timeout),
                     new MembershipListener() {},
                     Arbiter.zooKeeperMajority(),
                     FenceAgent.none(),
@@ -138,7 +138,7 @@ class DegradedStartTest {
   private void failDisk() {
     simulation.run(Duration.ofSeconds(4));
     run(third, () -> third.array().orElseThrow().array().members().fail(disk.name()));
-    third.beginToServe();
+    third.resetServed();
     await(third::hasServed);
   }
 
@@ -149,25 +149,25 @@ class DegradedStartTest {
 
   private void boot(SimulatedHost... hosts) {
     for (SimulatedHost host : hosts) {
-      host.want(false);
-      host.requireProof();
+      host.setArrayWanted(false);
+      host.requireSafetyCheck();
       host.restartWithOnly(disk);
-      await(() -> host.life().isPresent());
-      run(host, () -> host.proof(array).vote());
+      await(() -> host.incarnation().isPresent());
+      run(host, () -> host.safetyCheck(array).vote());
     }
   }
 
   private String outcome() {
-    first.want(true);
+    first.setArrayWanted(true);
     await(() -> first.array().isPresent() || first.refusal().isPresent());
     return first.refusal().orElse("started");
   }
 
   private void run(SimulatedHost host, ClusterPort.Work work) {
     CompletableFuture<Boolean> done =
-        host.life()
+        host.incarnation()
             .orElseThrow()
-            .ask(() -> {
+            .submit(() -> {
               work.run();
               return true;
             });

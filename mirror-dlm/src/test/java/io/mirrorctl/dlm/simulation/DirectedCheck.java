@@ -26,7 +26,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "in slot 2's window"),
           new DirectedCheck(
               "T4",
-              "dlm.lock.LockGrantRulesTest#theDeathOfAWriterTakesTheValuesValidityUntilTheNextWrite",
+              "dlm.lock.LockGrantRulesTest#theDeathOfAWriterInvalidatesTheValueUntilTheNextWrite",
               "valid=false"),
           new DirectedCheck(
               "R10",
@@ -34,15 +34,15 @@ record DirectedCheck(String id, String test, String symptom) {
               "bytes["),
           new DirectedCheck(
               "R13",
-              "dlm.cluster.NodeDeathTest#aChangeThatItsNodeDidNotLiveToEndIsEndedByAnother",
+              "dlm.cluster.NodeDeathTest#anotherNodeCompletesADeadNodesChange",
               "TimeoutException"),
           new DirectedCheck(
               "R14",
-              "dlm.message.BroadcastChannelTest#aSilentReceiverIsReportedAndTheSenderGoesOnWhenItIsOut",
+              "dlm.message.BroadcastChannelTest#anUnresponsiveReceiverIsEjectedAndTheSenderContinues",
               "waits for ever"),
           new DirectedCheck(
               "R15",
-              "dlm.cluster.SharedWindowsTest#whoComesInBetweenTwoAnnouncementsWaitsForTheWholeOfBothWindows",
+              "dlm.cluster.SharedResyncWindowsTest#aNodeThatJoinsBetweenAnnouncementsSuspendsBothWindowsEntirely",
               "raise a throwable"),
           new DirectedCheck(
               "R19",
@@ -82,7 +82,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "I11"),
           new DirectedCheck(
               "left",
-              "dlm.cluster.SharedAtomicWritesTest#aWriteThatItsNodeCouldNotFinishIsFinishedBeforeAnybodySeesIt",
+              "dlm.cluster.SharedAtomicWritesTest#aDeadNodesAtomicWriteIsCompletedBeforeAnyNodeReadsIt",
               "to contain exactly"),
           new DirectedCheck(
               "elsewhere",
@@ -90,11 +90,11 @@ record DirectedCheck(String id, String test, String symptom) {
               "may be redirected"),
           new DirectedCheck(
               "unknown",
-              "dlm.cluster.NodeDeathTest#whoComesBeforeTheTakeoverWaitsForItAsNobodyKnowsWhatTheDeadWasCopying",
+              "dlm.cluster.NodeDeathTest#writesOfAJoiningNodeWaitForAPendingTakeover",
               "raise a throwable"),
           new DirectedCheck(
               "raced",
-              "core.array.internal.io.ReadPolicyTest#whatWasReadWhileAWriteBeganIsReadAgain",
+              "core.array.internal.io.ReadPolicyTest#aReadIsRepeatedIfAnOverlappingWriteStartsDuringIt",
               "the second disk"),
           new DirectedCheck(
               "logged",

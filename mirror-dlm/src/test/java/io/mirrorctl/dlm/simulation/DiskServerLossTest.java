@@ -34,7 +34,7 @@ class DiskServerLossTest {
 
   @BeforeEach
   void begin() throws IOException {
-    world.begin();
+    world.start();
     assertServes(world.hosts(), LIMIT);
     simulation.run(Duration.ofSeconds(2)); // The nodes agree on the automatic re-add.
     disk = world.disks().getFirst();
@@ -42,7 +42,7 @@ class DiskServerLossTest {
   }
 
   private void assertServes(List<SimulatedHost> hosts, Duration limit) {
-    hosts.forEach(SimulatedHost::beginToServe);
+    hosts.forEach(SimulatedHost::resetServed);
     assertThat(
             simulation.runUntil(
                 () -> hosts.stream().allMatch(host -> host.array().isPresent() && host.hasServed()),
@@ -52,7 +52,7 @@ class DiskServerLossTest {
   }
 
   private boolean isInSync(SimulatedSharedDisk member) {
-    return world.bitmaps().isInSync(member);
+    return world.bitmapChecker().isInSync(member);
   }
 
   private void awaitVote(List<SimulatedSharedDisk> disks, Vote vote, Duration limit) {
@@ -161,7 +161,7 @@ class DiskServerLossTest {
   @Test
   void aServerThatAnotherNodeReachesIsNotFailed() {
     SimulatedHost host = world.hosts().getFirst();
-    host.ways().inDisk(disk, true);
+    host.connectivity().setDiskBusy(disk, true);
     servers.disconnect(List.of(host), disk);
     simulation.run(TIMEOUT.plusSeconds(5));
 
@@ -172,15 +172,16 @@ class DiskServerLossTest {
   void aZooKeeperOutageAddsOnlyAShortGracePeriod() {
     servers.disconnect(world.hosts(), disk);
     simulation.run(TIMEOUT.minusSeconds(2));
-    world.servers().stop();
+    world.zooKeeper().stop();
     assertThat(
             simulation.runUntil(
                 () ->
-                    world.hosts().stream().noneMatch(host -> host.life().orElseThrow().isLeased()),
+                    world.hosts().stream()
+                        .noneMatch(host -> host.incarnation().orElseThrow().isLeased()),
                 LIMIT))
         .isTrue();
     simulation.run(Duration.ofMillis(120));
-    world.servers().start();
+    world.zooKeeper().start();
     simulation.run(Timeouts.RECONNECT_AFTER_OUTAGE.minusSeconds(1));
 
     assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);

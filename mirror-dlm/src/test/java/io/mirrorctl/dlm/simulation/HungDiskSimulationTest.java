@@ -31,13 +31,13 @@ class HungDiskSimulationTest {
     assertThat(simulation.runUntil(condition, LIMIT)).isTrue();
   }
 
-  private static boolean serve(List<SimulatedHost> hosts) {
+  private static boolean areServing(List<SimulatedHost> hosts) {
     return hosts.stream().allMatch(host -> host.array().isPresent() && host.hasServed());
   }
 
   /** Makes a disk hang while all of the given nodes are using it. */
   private SimulatedSharedDisk hang(List<SimulatedHost> users) {
-    await(() -> serve(users));
+    await(() -> areServing(users));
     SimulatedSharedDisk disk = world.disks().getFirst();
     disk.hang();
     return disk;
@@ -46,22 +46,22 @@ class HungDiskSimulationTest {
   /** Verifies that the nodes keep running without the disk, and that none has left the array. */
   private void assertContinueWithout(SimulatedSharedDisk disk, List<SimulatedHost> hosts) {
     List<ClusterArray> arrays = hosts.stream().map(host -> host.array().orElseThrow()).toList();
-    await(() -> !world.bitmaps().isInSync(disk));
-    hosts.forEach(SimulatedHost::beginToServe);
-    await(() -> serve(hosts));
+    await(() -> !world.bitmapChecker().isInSync(disk));
+    hosts.forEach(SimulatedHost::resetServed);
+    await(() -> areServing(hosts));
     assertThat(hosts.stream().map(host -> host.array().orElseThrow())).isEqualTo(arrays);
   }
 
   @Test
   void allNodesContinueWithoutTheDisk() throws IOException {
-    world.begin();
+    world.start();
     assertContinueWithout(hang(world.hosts()), world.hosts());
   }
 
   /** The node dies before the disk is failed, and all I/O has to be paused at that point. */
   @Test
   void theNodesContinueEvenIfOneDiesMeanwhile() throws IOException {
-    world.begin();
+    world.start();
     SimulatedSharedDisk disk = hang(world.hosts());
     simulation.run(Duration.ofSeconds(5));
     world.hosts().getLast().crash();
@@ -70,7 +70,7 @@ class HungDiskSimulationTest {
 
   @Test
   void theNodesContinueEvenIfOneJoinsMeanwhile() throws IOException {
-    world.begin();
+    world.start();
     List<SimulatedHost> first = world.hosts().subList(0, 2);
     SimulatedHost last = world.hosts().getLast();
     last.crash();
@@ -78,20 +78,20 @@ class HungDiskSimulationTest {
     simulation.run(Duration.ofSeconds(5));
     last.restart();
     assertContinueWithout(disk, first);
-    assertThat(last.life()).isPresent();
+    assertThat(last.incarnation()).isPresent();
   }
 
   /** The node probes the disk before it starts the array. */
   @Test
   void aNodeThatWaitsForTheDiskBlocksNoOtherNode() throws IOException {
-    world.begin();
+    world.start();
     List<SimulatedHost> first = world.hosts().subList(0, 2);
     SimulatedHost last = world.hosts().getLast();
     last.crash();
     SimulatedSharedDisk disk = hang(first);
     assertContinueWithout(disk, first);
     last.restart();
-    await(() -> last.life().isPresent());
+    await(() -> last.incarnation().isPresent());
     simulation.run(Duration.ofSeconds(1));
     first.getLast().crash();
     simulation.run(Duration.ofSeconds(5));
@@ -104,25 +104,25 @@ class HungDiskSimulationTest {
    */
   @Test
   void allNodesContinueWithoutTheDiskEvenIfItHangsForOnlyOne() throws IOException {
-    world.begin();
-    await(() -> serve(world.hosts()));
+    world.start();
+    await(() -> areServing(world.hosts()));
     SimulatedSharedDisk disk = world.disks().getFirst();
-    world.hosts().getFirst().ways().clog(disk);
+    world.hosts().getFirst().connectivity().stall(disk);
     assertContinueWithout(disk, world.hosts());
   }
 
   @Test
   void anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically() throws IOException {
-    world.begin();
-    await(() -> serve(world.hosts()));
+    world.start();
+    await(() -> areServing(world.hosts()));
     SimulatedSharedDisk disk = world.disks().getFirst();
     SimulatedHost host = world.hosts().getFirst();
-    host.ways().clog(disk);
+    host.connectivity().stall(disk);
     simulation.run(Duration.ofSeconds(1));
     CompletableFuture<Void> failed =
-        host.life()
+        host.incarnation()
             .orElseThrow()
-            .ask(() -> {
+            .submit(() -> {
               host.array().orElseThrow().array().members().fail(disk.name());
               return null;
             });
@@ -133,21 +133,21 @@ class HungDiskSimulationTest {
   /** Those writes could reach the disk after its rebuild, and overwrite newer data. */
   @Test
   void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt() throws IOException {
-    world.begin();
-    await(() -> serve(world.hosts()));
+    world.start();
+    await(() -> areServing(world.hosts()));
     SimulatedSharedDisk disk = world.disks().getFirst();
     SimulatedHost stopping = world.hosts().getFirst();
-    stopping.ways().clog(disk);
+    stopping.connectivity().stall(disk);
     assertContinueWithout(disk, world.hosts());
-    stopping.want(false);
+    stopping.setArrayWanted(false);
     simulation.run(Duration.ofSeconds(10));
 
     SimulatedHost other = world.hosts().getLast();
     CompletableFuture<Void> reAdd =
         other
-            .life()
+            .incarnation()
             .orElseThrow()
-            .ask(() -> {
+            .submit(() -> {
               other.array().orElseThrow().array().members().reAdd(disk.name());
               return null;
             });
@@ -170,19 +170,19 @@ class HungDiskSimulationTest {
   }
 
   private void hangEachDiskForADifferentNode() throws IOException {
-    world.begin();
-    await(() -> serve(world.hosts()));
-    List<SimulatedSharedDisk> members = world.bitmaps().inSync();
+    world.start();
+    await(() -> areServing(world.hosts()));
+    List<SimulatedSharedDisk> members = world.bitmapChecker().inSync();
     for (int i = 0; i < members.size(); i++) {
-      world.hosts().get(i).ways().clog(members.get(i));
+      world.hosts().get(i).connectivity().stall(members.get(i));
     }
     simulation.run(Duration.ofSeconds(30));
 
     for (int i = 0; i < members.size(); i++) {
-      world.hosts().get(i).ways().restore(members.get(i));
+      world.hosts().get(i).connectivity().restore(members.get(i));
     }
 
-    world.hosts().forEach(SimulatedHost::beginToServe);
-    await(() -> serve(world.hosts()));
+    world.hosts().forEach(SimulatedHost::resetServed);
+    await(() -> areServing(world.hosts()));
   }
 }

@@ -14,7 +14,7 @@ public final class MemoryPeers {
   private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   private final Simulation simulation = new Simulation(seed());
-  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation).patient();
+  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation).waitFullTimeout();
 
   private static long seed() {
     return Long.getLong("seed", new SplittableRandom().nextLong());
@@ -63,8 +63,11 @@ public final class MemoryPeers {
 
       @Override
       public void loseNextAnswer(boolean done) {
-        store.loseAnswer(
-            1, done ? SimulatedStoreClient.Fate.DONE : SimulatedStoreClient.Fate.NOT_DONE);
+        store.dropResponse(
+            1,
+            done
+                ? SimulatedStoreClient.CommitOutcome.DONE
+                : SimulatedStoreClient.CommitOutcome.NOT_DONE);
       }
 
       @Override

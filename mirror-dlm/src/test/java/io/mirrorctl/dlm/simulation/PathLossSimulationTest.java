@@ -16,7 +16,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 /** Simulates the loss of the path to a disk server. All times are virtual. */
 @ExtendWith(SuppressLogging.class)
 class PathLossSimulationTest {
-  private static final Duration NOTICED = Duration.ofMillis(1500);
+  private static final Duration DETECTION_DELAY = Duration.ofMillis(1500);
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
   private final Simulation simulation = new Simulation(6);
@@ -28,22 +28,22 @@ class PathLossSimulationTest {
 
   private SimulatedSharedDisk disk;
   private SimulatedHost host;
-  private SimulatedHost.Life life;
+  private SimulatedHost.Incarnation incarnation;
   private ClusterArray array;
   private List<SimulatedHost> others;
 
   @BeforeEach
   void begin() throws IOException {
-    world.begin();
-    assertThat(simulation.runUntil(() -> serve(world.hosts()), LIMIT)).isTrue();
+    world.start();
+    assertThat(simulation.runUntil(() -> areServing(world.hosts()), LIMIT)).isTrue();
     disk = world.disks().getFirst();
     host = world.hosts().getFirst();
-    life = host.life().orElseThrow();
+    incarnation = host.incarnation().orElseThrow();
     array = host.array().orElseThrow();
     others = world.hosts().subList(1, world.hosts().size());
   }
 
-  private static boolean serve(List<SimulatedHost> hosts) {
+  private static boolean areServing(List<SimulatedHost> hosts) {
     return hosts.stream().allMatch(one -> one.array().isPresent() && one.hasServed());
   }
 
@@ -51,63 +51,68 @@ class PathLossSimulationTest {
    * Returns whether the condition becomes true within the limit. No disk may be failed in the
    * meantime.
    */
-  private boolean happens(BooleanSupplier condition, Duration limit) {
+  private boolean becomesTrue(BooleanSupplier condition, Duration limit) {
     return simulation.runUntil(
         () -> {
-          assertThat(world.disks()).allMatch(world.bitmaps()::isInSync);
+          assertThat(world.disks()).allMatch(world.bitmapChecker()::isInSync);
           return condition.getAsBoolean();
         },
         limit);
   }
 
-  private boolean isGivenUp() {
-    return array.halted().isPresent();
+  private boolean isArrayHalted() {
+    return array.haltReason().isPresent();
   }
 
   private void cut(List<SimulatedHost> hosts, List<SimulatedSharedDisk> disks) {
-    hosts.forEach(one -> disks.forEach(one.ways()::clog));
-    simulation.run(NOTICED);
-    hosts.forEach(one -> disks.forEach(one.ways()::detectDisconnection));
-    world.hosts().forEach(SimulatedHost::beginToServe);
+    hosts.forEach(one -> disks.forEach(one.connectivity()::stall));
+    simulation.run(DETECTION_DELAY);
+    hosts.forEach(one -> disks.forEach(one.connectivity()::detectDisconnection));
+    world.hosts().forEach(SimulatedHost::resetServed);
   }
 
-  private void allServeWhenTheWaysAreBack() {
-    world.hosts().forEach(one -> world.disks().forEach(one.ways()::restore));
-    world.hosts().forEach(SimulatedHost::beginToServe);
-    assertThat(happens(() -> serve(world.hosts()), LIMIT)).isTrue();
-    assertThat(host.life()).as("the node has not halted").containsSame(life);
+  private void restorePathsAndAssertServing() {
+    world.hosts().forEach(one -> world.disks().forEach(one.connectivity()::restore));
+    world.hosts().forEach(SimulatedHost::resetServed);
+    assertThat(becomesTrue(() -> areServing(world.hosts()), LIMIT)).isTrue();
+    assertThat(host.incarnation()).as("the node has not halted").containsSame(incarnation);
   }
 
   @Test
   void theOtherNodesResumeWithinFiveSecondsAndNoDiskIsFailed() {
     cut(List.of(host), List.of(disk));
 
-    assertThat(happens(() -> isGivenUp() && serve(others), Duration.ofSeconds(5).minus(NOTICED)))
+    assertThat(
+            becomesTrue(
+                () -> isArrayHalted() && areServing(others),
+                Duration.ofSeconds(5).minus(DETECTION_DELAY)))
         .isTrue();
 
     simulation.run(Duration.ofSeconds(12));
-    allServeWhenTheWaysAreBack();
+    restorePathsAndAssertServing();
   }
 
   @Test
   void theOtherNodesResumeEvenIfTheNodeHasLostAllItsPaths() {
     cut(List.of(host), world.disks());
 
-    assertThat(happens(() -> isGivenUp() && serve(others), Duration.ofSeconds(5))).isTrue();
+    assertThat(becomesTrue(() -> isArrayHalted() && areServing(others), Duration.ofSeconds(5)))
+        .isTrue();
 
-    allServeWhenTheWaysAreBack();
+    restorePathsAndAssertServing();
   }
 
   @Test
   void theNodeKeepsItsRequestsWhileTheDiskHasSomeOfThem() {
-    host.ways().inDisk(disk, true);
+    host.connectivity().setDiskBusy(disk, true);
     cut(List.of(host), List.of(disk));
 
-    assertThat(happens(this::isGivenUp, Duration.ofSeconds(10))).isFalse();
+    assertThat(becomesTrue(this::isArrayHalted, Duration.ofSeconds(10))).isFalse();
 
-    host.ways().inDisk(disk, false);
-    assertThat(happens(() -> isGivenUp() && serve(others), Duration.ofSeconds(6))).isTrue();
-    allServeWhenTheWaysAreBack();
+    host.connectivity().setDiskBusy(disk, false);
+    assertThat(becomesTrue(() -> isArrayHalted() && areServing(others), Duration.ofSeconds(6)))
+        .isTrue();
+    restorePathsAndAssertServing();
   }
 
   @Tag("slow")
@@ -119,7 +124,7 @@ class PathLossSimulationTest {
 
     simulation.run(Duration.ofSeconds(5)); // DiskServerLossTest covers longer outages.
 
-    allServeWhenTheWaysAreBack();
-    assertThat(arrays).allMatch(one -> one.halted().isEmpty());
+    restorePathsAndAssertServing();
+    assertThat(arrays).allMatch(one -> one.haltReason().isEmpty());
   }
 }

@@ -21,8 +21,8 @@ class PlantedArbitrationBugsTest {
   private static final int SEEDS = 200;
 
   private static Arguments bug(
-      String name, String symptom, String file, String right, String wrong) {
-    return Arguments.of(PlantedBug.of(name, file, right, wrong), symptom);
+      String name, String symptom, String file, String original, String replacement) {
+    return Arguments.of(PlantedBug.of(name, file, original, replacement), symptom);
   }
 
   static List<Arguments> bugs() {
@@ -31,20 +31,20 @@ class PlantedArbitrationBugsTest {
             "mutual accusations are not arbitrated",
             "again",
             "dlm/member/ClusterViewTransitionRules",
-            "now.arbitrate() && now.accusations().contains(new Accusation(of, by))",
-            "now.arbitrate() && by.equals(of)"),
+            "current.arbitrate() && current.unreachableReports().contains(new UnreachableReport(target, reporter))",
+            "current.arbitrate() && reporter.equals(target)"),
         bug(
             "an accusation is not recorded",
             "report",
             "dlm/member/ClusterViewTransitionRules",
-            "return now.accusedOf(kept(now, List.of(accusation), now.members()));",
-            "return now;"),
+            "return current.withUnreachableReports(mergeReports(current, List.of(report), current.members()));",
+            "return current;"),
         bug(
             "a node ignores that it has lost an arbitration",
             "has lost",
             "dlm/member/MembershipStateMachine",
-            "ClusterViewTransitionRules.lostByAll(view) || ClusterViewTransitionRules.lostBy(view, membership.id())",
-            "ClusterViewTransitionRules.lostByAll(view)"));
+            "ClusterViewTransitionRules.allLostArbitration(view) || ClusterViewTransitionRules.hasLostArbitration(view, participant.id())",
+            "ClusterViewTransitionRules.allLostArbitration(view)"));
   }
 
   @ParameterizedTest

@@ -12,46 +12,47 @@ import java.util.List;
 final class PlantedBugs {
   private PlantedBugs() {}
 
-  static PlantedBug bug(String name, String what, String file, String right, String wrong) {
-    return PlantedBug.of(name + ": " + what, file, right, wrong);
+  static PlantedBug bug(
+      String name, String what, String file, String original, String replacement) {
+    return PlantedBug.of(name + ": " + what, file, original, replacement);
   }
 
-  private static final List<PlantedBug> OF_THREADS =
+  private static final List<PlantedBug> GENERAL =
       List.of(
           bug(
               "A1",
               "bits are cleared while a role is vacant",
               "core/array/internal/metadata/BitmapSlotStorage",
-              "set.isComplete() && !members.isUnsettled()",
-              "!members.isUnsettled()"),
+              "set.isComplete() && !members.hasPendingFailures()",
+              "!members.hasPendingFailures()"),
           bug(
                   "A2",
                   "a write to a degraded array sets no bit in the bitmap",
                   "core/array/internal/io/ArrayIoPath",
-                  "BitmapTrackedWrite.start(range, note, bitmap, account);",
-                  "BitmapTrackedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap, account);")
+                  "BitmapTrackedWrite.start(range, recordChecksums, bitmap, writeState);",
+                  "BitmapTrackedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), recordChecksums, bitmap, writeState);")
               .with(
                   "core/array/internal/io/ArrayIoPath",
-                  ".write(write.range(), durable",
-                  ".write(range, durable"),
+                  ".newWrite(write.range(), durable",
+                  ".newWrite(range, durable"),
           bug(
               "A3",
               "the bitmap treats a failed write as successful",
               "core/array/internal/io/BitmapTrackedWrite",
-              "bits.endWrite(range, everywhere);",
-              "bits.endWrite(range, true);"),
+              "bitmap.endWrite(range, reachedAllMembers);",
+              "bitmap.endWrite(range, true);"),
           bug(
               "A4",
               "a read is sent to a member that is being rebuilt",
               "core/array/internal/io/ReadBalancingStrategy",
               "for (MirrorLeg leg : set.inSync()) { if (usable",
-              "for (MirrorLeg leg : set.receiving()) { if (usable"),
+              "for (MirrorLeg leg : set.writable()) { if (usable"),
           bug(
               "A7",
               "a dead node's bitmap is read from a member that is being rebuilt",
               "core/array/internal/metadata/BitmapSlotStorage",
-              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.readable()) {",
-              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
+              "void load(int otherSlot, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.readable()) {",
+              "void load(int otherSlot, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.current().writable().reversed().stream().limit(1).filter(one -> !members.isFailing(one.member())).toList()) {"),
           bug(
               "A8",
               "pages of slots other than 0 are not written",
@@ -62,24 +63,30 @@ final class PlantedBugs {
                   "A11",
                   "a receiver keeps its acknowledgement lock, and the watchdog does not eject it",
                   "dlm/message/PerReceiverAckExchange",
-                  "ResourceRequest.of(ownAck(), LockMode.NL).noting(note), ResourceRequest",
+                  "ResourceRequest.of(ackResource(), LockMode.NL).noting(note), ResourceRequest",
                   "ResourceRequest")
-              .with("dlm/message/SlowReceiverWatchdog", "stop(); scheduleCheck(wait);", "stop();")
-              .hanging(),
+              .with(
+                  "dlm/message/SlowReceiverWatchdog",
+                  "stop(); scheduleCheck(currentWaitId);",
+                  "stop();")
+              .withShortTimeout(),
           bug(
                   "A12",
                   "a node that waits for the token does not respond to messages",
                   "dlm/message/MessageSender",
-                  "return !holds && !combinedRequestPending;",
-                  "return !holds && !asks;")
-              .hanging(),
+                  "return !holdsToken && !combinedRequestPending;",
+                  "return !holdsToken && !awaitingToken;")
+              .withShortTimeout(),
           bug(
                   "A14",
                   "a node that waits for the resync lock cannot be stopped",
                   "dlm/cluster/ClusterResyncPermitIssuer",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
-              .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
+              .with(
+                  "core/resync/SyncThread",
+                  "if (permitWaiter != null) { permitWaiter.interrupt(); }",
+                  "")
               .with(
                   "core/array/ClusteredArrayRig",
                   "work.orTimeout(TestTimeout.SECONDS,",
@@ -100,9 +107,9 @@ final class PlantedBugs {
                   "T3",
                   "the dirty bit of the first chunk is ignored",
                   "core/bitmap/WriteIntentBitmap",
-                  "need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left));",
-                  "if (word + Long.numberOfTrailingZeros(left) > 0) { need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left)); }")
-              .hanging(),
+                  "markChunkNeeded((long) word * Long.SIZE + Long.numberOfTrailingZeros(remaining));",
+                  "if (word + Long.numberOfTrailingZeros(remaining) > 0) { markChunkNeeded((long) word * Long.SIZE + Long.numberOfTrailingZeros(remaining)); }")
+              .withShortTimeout(),
           bug(
               "T4",
               "a value block that a dead node wrote is not invalidated",
@@ -119,7 +126,7 @@ final class PlantedBugs {
               "T7",
               "a resync copies a range concurrently with a write to it",
               "core/array/internal/sync/ResyncRangeCopier",
-              "try (var _ = ranges.acquire(range)) { BadBlockLog",
+              "try (var _ = rangeLock.acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
           bug(
               "T8",
@@ -143,20 +150,20 @@ final class PlantedBugs {
               "R2",
               "the lease is timed from the reply to a renewal instead of the request",
               "dlm/member/Lease",
-              "renewed = sent;",
-              "renewed = now();"),
+              "lastRenewal = sent;",
+              "lastRenewal = now();"),
           bug(
               "R3",
               "the member set changes while I/O to the old set is in flight",
               "core/array/internal/membership/MemberIoQuiesceGate",
-              "try { while (passes > 0) {",
-              "try { while (passes > 99) {"),
+              "try { while (inFlight > 0) {",
+              "try { while (inFlight > 99) {"),
           bug(
               "R4",
               "reads alternate between members that may differ",
               "core/array/internal/io/ReadBalancingStrategy",
               "return byHash(set, unit, usable);",
-              "return byHash(set, TURN.incrementAndGet(), usable);"),
+              "return byHash(set, ROUND_ROBIN_COUNTER.incrementAndGet(), usable);"),
           bug(
               "R5",
               "bits are cleared without a flush of the members",
@@ -167,14 +174,14 @@ final class PlantedBugs {
               "R7",
               "the lease is not checked when I/O is submitted",
               "dlm/cluster/IoLeaseGate",
-              "while (held || ended != null || !isValid.getAsBoolean()) {",
-              "while (held || ended != null) {"),
+              "while (paused || endReason != null || !isValid.getAsBoolean()) {",
+              "while (paused || endReason != null) {"),
           bug(
               "R8",
               "overlapping writes of a node do not wait for each other",
               "core/array/internal/io/RangeLock",
-              "while (mine.ahead > 0) {",
-              "while (mine.ahead > 99) {"),
+              "while (request.blockerCount > 0) {",
+              "while (request.blockerCount > 99) {"),
           bug(
               "R10",
               "a read repair does not suspend the writes of other nodes",
@@ -185,20 +192,20 @@ final class PlantedBugs {
               "R11",
               "the last in-sync member is failed too",
               "core/array/internal/membership/MemberSetManager",
-              "if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) { cluster.allFailed(); return false; }",
+              "if (leg.isInSync() && (isLastInSync(member) || isLastInProposal(member))) { cluster.allFailed(); return false; }",
               ""),
           bug(
                   "R12",
                   "a lock change is committed without checking that the view is unchanged",
                   "dlm/lock/LockCommitPlan",
-                  "ops.add(member.viewCheck());",
+                  "ops.add(lockspace.viewCheck());",
                   "")
-              .hanging(),
+              .withShortTimeout(),
           bug(
                   "R13",
                   "a takeover does not complete a member change that the dead node began",
                   "dlm/cluster/DeadNodeTakeover",
-                  "changes.settleIfInterrupted(held);",
+                  "changes.recoverInterruptedChange(held);",
                   "")
               // The write hangs, so the test needs a timeout.
               .with(
@@ -209,7 +216,7 @@ final class PlantedBugs {
               "R14",
               "a node that does not respond to a message is not ejected",
               "dlm/message/SlowReceiverWatchdog",
-              "stop(); scheduleCheck(wait);",
+              "stop(); scheduleCheck(currentWaitId);",
               "stop();"),
           bug(
                   "R15",
@@ -218,26 +225,26 @@ final class PlantedBugs {
                   "if (!block.windows().isEmpty()) {",
                   "if (block.windows().size() > 99) {")
               // On a busy machine, a slow write must not be mistaken for a blocked one.
-              .with("dlm/cluster/SharedWindowsTest", "write.get(200,", "write.get(60_000,"),
+              .with("dlm/cluster/SharedResyncWindowsTest", "write.get(200,", "write.get(60_000,"),
           bug(
                   "R17",
                   "a takeover frees a dead node's slot without adopting its bitmap",
                   "dlm/cluster/DeadNodeTakeover",
-                  "array.adopt(gone.getKey());",
+                  "array.adopt(departed.getKey());",
                   "")
-              .hanging(),
+              .withShortTimeout(),
           bug(
               "R19",
               "a repeated write goes only to members that did not have it",
               "core/array/internal/io/MirroredWriteOperation",
-              "done.clear();",
+              "completedMembers.clear();",
               ""),
           bug(
               "R24",
               "a flush does not reach every member",
               "core/array/internal/io/MemberWriteDispatcher",
-              "Durable.EVERYTHING, () -> {}, new ParallelMemberIo.Flush())",
-              "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } })"),
+              "Durability.ALL_WRITES, () -> {}, new ParallelMemberIo.Flush())",
+              "Durability.ALL_WRITES, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } })"),
           bug(
               "bit",
               "data is written before its bit is durable",
@@ -278,14 +285,14 @@ final class PlantedBugs {
               "deaths",
               "a member is marked in sync although a node died during its rebuild",
               "core/array/internal/sync/FullResyncPass",
-              "&& cluster.deaths() == deaths;",
+              "&& cluster.deaths() == initialDeaths;",
               ";"),
           bug(
               "dirty",
               "a member is marked in sync although chunks became dirty during its rebuild",
               "core/array/internal/sync/FullResyncPass",
-              "sameLegs(now) && bitmap.neededChunks() == 0",
-              "sameLegs(now)"),
+              "hasSameLegs(current) && bitmap.neededChunks() == 0",
+              "hasSameLegs(current)"),
           bug(
               "copied",
               "a chunk whose copy failed counts as copied",
@@ -302,20 +309,20 @@ final class PlantedBugs {
               "settle",
               "the other nodes are not notified of a member change",
               "dlm/cluster/MemberChangeCoordinator",
-              "var _ = held.send(new MetadataUpdated(told.events(), told.source()));",
+              "var _ = held.send(new MetadataUpdated(latest.events(), latest.source()));",
               ""),
           bug(
               "events",
               "superblocks change without an increase of the event count",
               "core/array/internal/membership/MemberSetManager",
-              "proposed = vacant.filledIn(next).withEvents(events);",
-              "proposed = vacant.filledIn(next).withEvents(events - 1);"),
+              "proposed = spareAssigner.withSparesAssigned(next).withEvents(events);",
+              "proposed = spareAssigner.withSparesAssigned(next).withEvents(events - 1);"),
           bug(
               "result",
               "the result of a read is used although the lease has expired",
               "core/block/LeasedDevice",
-              "device.read(offset, into); } finally { requests.returned(request); } lease.await();",
-              "device.read(offset, into); } finally { requests.returned(request); }"),
+              "device.read(offset, into); } finally { requests.onCompleted(request); } lease.await();",
+              "device.read(offset, into); } finally { requests.onCompleted(request); }"),
           bug(
               "late",
               "writes that complete after the lease has expired are not reported",
@@ -328,19 +335,19 @@ final class PlantedBugs {
                   "dlm/lock/LockGrantRules",
                   ".allMatch(wanted::isCompatibleWith);",
                   ".limit(1).allMatch(wanted::isCompatibleWith);")
-              .hanging(),
+              .withShortTimeout(),
           bug(
               "back",
               "a disk is re-added while requests from before its failure are in flight",
               "core/array/internal/member/MemberDevice",
-              "if (!awaitDrained(detector::changes, DRAIN_TIMEOUT_NANOS) || isInDoubt()) { throw writesInFlightError(); }",
+              "if (!awaitDrained(detector::mutationsInFlight, DRAIN_TIMEOUT_NANOS) || hasWritesInDoubt()) { throw writesInFlightError(); }",
               ""),
           bug(
               "stopped",
               "a disk is re-added while a node that stopped the array has writes in flight",
               "dlm/cluster/ClusterArray",
-              "awaitWrites(); Await.done(",
-              "Await.done("),
+              "awaitWrites(); Await.uninterruptibly(",
+              "Await.uninterruptibly("),
           bug(
                   "path",
                   "a node leaves a disk to other nodes while its own writes are in flight",
@@ -361,34 +368,34 @@ final class PlantedBugs {
                   "hung",
                   "a regroup waits for requests that hang on a disk",
                   "core/array/internal/member/DiskWatchdog",
-                  "device.leaveBehind();",
+                  "device.excludeFromDrain();",
                   "")
               .with(
                   "core/array/internal/member/MemberDevice",
-                  "lock.unlock(); } leaveBehind();",
+                  "lock.unlock(); } excludeFromDrain();",
                   "lock.unlock(); }"),
           bug(
                   "elsewhere",
                   "a slow read switches members where another node may be writing",
                   "core/array/internal/io/ReadMemberSelector",
-                  "set.inSync().size() > 1 && policy.dependsOnSettled() && isSettled(",
-                  "set.inSync().size() > 1 && isSettled(")
+                  "set.inSync().size() > 1 && policy.needsIdenticalCheck() && areCopiesIdentical(",
+                  "set.inSync().size() > 1 && areCopiesIdentical(")
               .with(
                   "core/array/internal/io/ReadMemberSelector",
-                  "!policy.dependsOnSettled() || !leg.member().device().isLagging()",
+                  "!policy.needsIdenticalCheck() || !leg.member().device().isLagging()",
                   "!leg.member().device().isLagging()"),
           bug(
               "R22",
               "a node writes to a coherent range while it holds only a read lock",
               "dlm/cluster/ClusterRangeLock",
-              "return held == LockMode.PW || held == mode;",
-              "return held != LockMode.NL;"),
+              "return heldMode == LockMode.PW || heldMode == mode;",
+              "return heldMode != LockMode.NL;"),
           bug(
               "update",
               "nodes update the same range of a coherent array at the same time",
               "dlm/cluster/ClusterArrayDevice",
-              "boolean[] written = new boolean[1]; ordered( LockMode.PW,",
-              "boolean[] written = new boolean[1]; ordered( LockMode.PR,"),
+              "boolean[] written = new boolean[1]; runWithRangeLocks( LockMode.PW,",
+              "boolean[] written = new boolean[1]; runWithRangeLocks( LockMode.PR,"),
           bug(
               "lasting",
               "an update ignores the request for durability",
@@ -399,7 +406,7 @@ final class PlantedBugs {
                   "unknown",
                   "a node that joins after a death writes where the dead node may have copied",
                   "dlm/cluster/ClusteredArrayJoiner",
-                  "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
+                  "snapshot.unknown().forEach(slot -> control.suspend(slot, List.of(ALL_SECTORS)));",
                   "")
               .with(
                   "dlm/cluster/NodeDeathTest",
@@ -408,7 +415,7 @@ final class PlantedBugs {
 
   static final List<PlantedBug> ALL =
       ImmutableList.<PlantedBug>builder()
-          .addAll(OF_THREADS)
+          .addAll(GENERAL)
           .addAll(PlantedStartBugs.ALL)
           .addAll(PlantedRedoBugs.ALL)
           .addAll(PlantedStaleBugs.ALL)

@@ -18,8 +18,8 @@ final class PlantedChecksumBugs {
               "C9",
               "a takeover drops the checksum marks of the dead node",
               "core/array/internal/integrity/ArrayChecksumManager",
-              "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
-              "on.keeper().replace(List.of(slot));"),
+              "active.writer().loadMarks(slot); active.writer().clearAdoptedMarks(List.of(slot));",
+              "active.writer().clearAdoptedMarks(List.of(slot));"),
           bug(
               "C22",
               "the oldest checksum page is used, so a disk that lost writes is trusted",

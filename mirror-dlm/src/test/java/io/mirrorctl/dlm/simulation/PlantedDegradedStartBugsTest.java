@@ -19,7 +19,7 @@ class PlantedDegradedStartBugsTest {
             PlantedBug.of(
                 "proof-skipped: an automatic start needs no proof",
                 "dlm/cluster/InSyncDiskRecordStore",
-                "requireProof(disks);",
+                "checkDegradedStart(disks);",
                 ""),
             "anArrayThatAnOperatorStoppedIsRefused",
             "\"started\""),

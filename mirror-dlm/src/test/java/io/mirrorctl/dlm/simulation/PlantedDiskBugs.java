@@ -18,7 +18,7 @@ final class PlantedDiskBugs {
               "unlogged",
               "a rebuild skips unreadable sectors without logging them as bad",
               "core/array/internal/sync/ResyncRangeCopier",
-              "return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;",
+              "return logBadBlocks(lost, targets) ? Result.DONE : Result.MEMBERS_CHANGED;",
               "return Result.DONE;"),
           bug(
               "unwritten",
@@ -42,12 +42,12 @@ final class PlantedDiskBugs {
               "age",
               "an older snapshot of a disk is accepted as the current member",
               "core/array/internal/metadata/MemberVerifier",
-              "if (used.isEmpty()) {",
-              "if (used.isEmpty() || known.isPresent()) {"),
+              "if (activeLeg.isEmpty()) {",
+              "if (activeLeg.isEmpty() || expected.isPresent()) {"),
           bug(
               "others",
               "a disk is accepted although it lacks the writes of other nodes",
               "core/array/internal/metadata/MemberVerifier",
-              "closely && isShared ? onAll(member, geometry)",
-              "!closely && isShared ? onAll(member, geometry)"));
+              "checkAllSlots && isShared ? readMinCounters(member, geometry)",
+              "!checkAllSlots && isShared ? readMinCounters(member, geometry)"));
 }

@@ -34,7 +34,7 @@ class PlantedFencingBugsTest {
         PlantedBug.of(
             "a node confirms the end of an earlier incarnation whose I/O is still in flight",
             "dlm/member/MembershipStateMachine",
-            "ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));",
+            "ioEnded.thenAcceptBoth(participant.whenSettled(), (_, _) -> end.complete(null));",
             "end.complete(null);"));
   }
 
@@ -54,13 +54,13 @@ class PlantedFencingBugsTest {
         PlantedBug.of(
             "a rejoining node does not confirm that its earlier incarnation has ended",
             "dlm/member/DeathDetector",
-            "if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {",
+            "if (isConfirmedByAgent(member.id()) || hasIoEnded(member.id())) {",
             "if (isConfirmedByAgent(member.id())) {"),
         PlantedBug.of(
             "dead nodes are never fenced after an outage",
             "dlm/member/DeathDetector",
-            "Duration left = gracePeriodLeft(member);",
-            "Duration left = isInGracePeriod(id) ? OUTAGE_GRACE_PERIOD : gracePeriodLeft(member);"));
+            "Duration left = remainingGracePeriod(member);",
+            "Duration left = isInGracePeriod(id) ? OUTAGE_GRACE_PERIOD : remainingGracePeriod(member);"));
   }
 
   @ParameterizedTest

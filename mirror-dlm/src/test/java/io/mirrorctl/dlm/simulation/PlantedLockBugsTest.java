@@ -19,9 +19,9 @@ class PlantedLockBugsTest {
    * A planted bug and how it is detected.
    *
    * @param kind the kind of simulation run that detects the bug
-   * @param says the text that the failure contains
+   * @param symptom the text that the failure contains
    */
-  record Planted(PlantedBug bug, String kind, String says) {
+  record Planted(PlantedBug bug, String kind, String symptom) {
     @Override
     public String toString() {
       return bug.name();
@@ -42,7 +42,7 @@ class PlantedLockBugsTest {
             PlantedBug.of(
                 "a cached lock is released although it has been reacquired",
                 "dlm/lock/LockCache",
-                "LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;",
+                "LockMode inUse = lock.isCached() ? LockMode.NL : LockMode.EX;",
                 "LockMode inUse = LockMode.NL;"),
             "faults",
             "I8"),
@@ -50,7 +50,7 @@ class PlantedLockBugsTest {
             PlantedBug.of(
                 "a value block update is skipped when the lock is cached",
                 "dlm/lock/CachedExclusiveLockGrant",
-                "return asked.value().isEmpty() && ",
+                "return conversion.value().isEmpty() && ",
                 "return "),
             "faults",
             "I7"),
@@ -58,16 +58,16 @@ class PlantedLockBugsTest {
             PlantedBug.of(
                     "a cached lock is never released when another node requests it",
                     "dlm/lock/LockCache",
-                    "if (lock.isKept()) {",
+                    "if (lock.isCached()) {",
                     "if (false) {")
-                .with("dlm/lock/LockCache", "if (lock.kept().isIdle()) {", "if (false) {"),
+                .with("dlm/lock/LockCache", "if (lock.cachedGrant().isIdle()) {", "if (false) {"),
             "faults",
             "I9"),
         new Planted(
             PlantedBug.of(
                 "a cached lock is acquired between the prep and done phases of a regroup",
                 "dlm/lock/LockspaceViewTracker",
-                "member.keptLocks().close();",
+                "lockspace.lockCache().suspendLocalGrants();",
                 ""),
             "faults",
             "between prep and done"),
@@ -75,7 +75,7 @@ class PlantedLockBugsTest {
             PlantedBug.of(
                 "a cached lock reuses the sequence numbers of other nodes' grants",
                 "dlm/lock/CachedExclusiveLockGrant",
-                "|| number >= lastNumber",
+                "|| grantNumber >= maxGrantNumber",
                 ""),
             "long",
             "has number"),
@@ -83,8 +83,8 @@ class PlantedLockBugsTest {
             PlantedBug.of(
                 "cached sequence numbers continue although another node has held the lock",
                 "dlm/lock/CachedExclusiveLockGrant",
-                "byThisNode && now - 1 == version && number",
-                "number"),
+                "byThisNode && recordVersion - 1 == version && grantNumber",
+                "grantNumber"),
             "long",
             "has number"));
   }
@@ -93,6 +93,6 @@ class PlantedLockBugsTest {
   @MethodSource("bugs")
   void isFound(Planted planted) throws Exception {
     new SeedSearch(LockSimulationRun.class, planted.kind(), SEEDS)
-        .assertFinds(planted.bug(), planted.says());
+        .assertFinds(planted.bug(), planted.symptom());
   }
 }

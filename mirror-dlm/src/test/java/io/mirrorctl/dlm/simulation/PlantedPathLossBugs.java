@@ -25,5 +25,5 @@ final class PlantedPathLossBugs {
               "a node fails its requests and unlocks their ranges before its session is cut",
               "dlm/cluster/LostConnectionHandler",
               "held.propose(new Cut(number, lost.get()))",
-              "Optional.of(new Delivery.Refused(0, CUT))"));
+              "Optional.of(new Delivery.Refused(0, TERMINATED_REPLY))"));
 }

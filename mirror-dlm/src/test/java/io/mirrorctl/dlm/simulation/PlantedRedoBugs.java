@@ -15,18 +15,18 @@ final class PlantedRedoBugs {
               "half",
               "a node reads a range in which a dead node left a torn atomic write",
               "dlm/cluster/ClusterRangeLock",
-              "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
+              "mayBeTorn = mode != LockMode.NL && mayHaveTornWrite.getAsBoolean();",
               "mayBeTorn = false;"),
           bug(
               "left",
               "a takeover does not complete a dead node's atomic write",
               "dlm/cluster/DeadNodeTakeover",
-              "array.finishWrite(gone.getKey(), waiting.keySet());",
+              "array.finishWrite(departed.getKey(), waiting.keySet());",
               ""),
           bug(
               "again",
               "a completed atomic write is replayed after a node dies",
               "core/array/internal/atomic/AtomicWrites",
-              "uninterruptibly(place::clear);",
-              "if (redo == null) { uninterruptibly(place::clear); }"));
+              "uninterruptibly(redoSlot::clear);",
+              "if (redo == null) { uninterruptibly(redoSlot::clear); }"));
 }

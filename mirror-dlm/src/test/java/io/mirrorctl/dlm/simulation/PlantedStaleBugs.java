@@ -15,14 +15,14 @@ final class PlantedStaleBugs {
               "stale-start",
               "a node starts an array without checking the in-sync record",
               "dlm/cluster/DlmClusterCoordinator",
-              "registry.refuseStale(disks);",
+              "inSyncStore.refuseStale(disks);",
               ""),
           bug(
               "stale-record",
               "the in-sync record is created but never updated",
               "dlm/cluster/InSyncDiskRecordStore",
-              "if (known.filter(isUpToDate).isPresent()) {",
-              "if (known.isPresent()) {"),
+              "if (existing.filter(isUpToDate).isPresent()) {",
+              "if (existing.isPresent()) {"),
           bug(
               "stale-backup",
               "a record from a backup blocks a disk that was re-added later",

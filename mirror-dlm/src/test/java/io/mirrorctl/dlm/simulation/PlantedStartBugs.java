@@ -15,41 +15,41 @@ final class PlantedStartBugs {
                   "first",
                   "an asynchronous write completes as soon as one member has completed it",
                   "core/array/internal/member/ParallelMemberIo",
-                  "new ResultCollector(legs.size(), ended);",
-                  "new ResultCollector(1, ended);")
+                  "new ResultCollector(legs.size(), onComplete);",
+                  "new ResultCollector(1, onComplete);")
               .with(
                   "core/array/internal/member/ParallelMemberIo",
-                  "if (--left > 0) {",
-                  "if (--left != 0) {"),
+                  "if (--remaining > 0) {",
+                  "if (--remaining != 0) {"),
           bug(
               "account",
               "an asynchronous write is marked complete in the bitmap when it begins",
               "core/array/internal/io/AsyncArrayIoPath",
-              "if (!started) { counted.end(true); }",
-              "counted.end(true);"),
+              "if (!started) { tracked.end(true); }",
+              "tracked.end(true);"),
           bug(
                   "repeat",
                   "an asynchronous write releases its range lock before it is retried",
                   "core/array/internal/io/MirroredWriteOperation",
-                  "void failed(IOException cause);",
-                  "void failed(IOException cause); default void repeated() {}")
+                  "void onFailure(IOException cause);",
+                  "void onFailure(IOException cause); default void repeated() {}")
               .with(
                   "core/array/internal/io/MirroredWriteOperation",
                   "} else { env.ioWhenPossible(() -> {",
-                  "} else { then.repeated(); env.ioWhenPossible(() -> {")
+                  "} else { callback.repeated(); env.ioWhenPossible(() -> {")
               .with(
                   "core/array/internal/io/AsyncArrayIoPath",
-                  "@Override public void done() { try { counted.done(); } finally { held.close();",
+                  "@Override public void onSuccess() { try { tracked.complete(); } finally { rangeHold.close();",
                   """
                   private boolean free;
-                  private void free() { if (!free) { free = true; held.close(); } }
+                  private void free() { if (!free) { free = true; rangeHold.close(); } }
                   @Override public void repeated() { free(); }
-                  @Override public void done() { try { counted.done(); } finally { free();
+                  @Override public void onSuccess() { try { tracked.complete(); } finally { free();
                   """)
               .with(
                   "core/array/internal/io/AsyncArrayIoPath",
-                  "counted.failed(cause); held.close();",
-                  "counted.failed(cause); free();"),
+                  "tracked.fail(cause); rangeHold.close();",
+                  "tracked.fail(cause); free();"),
           bug(
               "submission",
               "the lease is not checked when a batch is submitted",
@@ -60,7 +60,7 @@ final class PlantedStartBugs {
               "completion",
               "the lease is not checked when an asynchronous request completes",
               "core/block/LeasedDevice",
-              "!begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> usable(outcome))",
+              "!begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> awaitLease(outcome))",
               "outcome"),
           bug(
                   "buffer",
@@ -78,8 +78,8 @@ final class PlantedStartBugs {
                   """)
               .with(
                   "core/array/internal/member/DiskRequest",
-                  "if (!left) { release(); }",
-                  "if (!left && !isReleased) { release(); }"),
+                  "if (!abandoned) { release(); }",
+                  "if (!abandoned && !isReleased) { release(); }"),
           bug(
                   "batch",
                   "the member set can change while a batched write is pending",
@@ -88,25 +88,25 @@ final class PlantedStartBugs {
                   "} finally { exit(); } return started;")
               .with(
                   "core/array/internal/io/MirroredWriteOperation",
-                  "if (failures.isEmpty() && isPlain()) { exit(); then.done();",
-                  "if (failures.isEmpty()) { then.done();")
+                  "if (failures.isEmpty() && canAcknowledgeDirectly()) { exit(); callback.onSuccess();",
+                  "if (failures.isEmpty()) { callback.onSuccess();")
               .with(
                   "core/array/internal/io/MirroredWriteOperation",
-                  "settle(evaluateAttempt(targets, failures));",
-                  "enter(); settle(evaluateAttempt(targets, failures));"),
+                  "retryUntilDone(evaluateAttempt(targets, failures));",
+                  "enter(); retryUntilDone(evaluateAttempt(targets, failures));"),
           bug(
               "raced",
               "an asynchronous read does not check whether its data may be rolled back",
               "core/array/internal/io/AsyncArrayIoPath",
-              "failure == null && !mayBeUndone();",
+              "failure == null && !mayBeRolledBack();",
               "failure == null;"),
           bug(
                   "order",
                   "an asynchronous request releases its coherent range when it begins",
                   "dlm/cluster/ClusterArrayDevice",
-                  "if (!started) { exit.ifPresent(Runnable::run); end(); }",
-                  "exit.ifPresent(Runnable::run); if (!started) { end(); }")
-              .with("dlm/cluster/ClusterArrayDevice", "exit.run(); end();", "end();"),
+                  "if (!started) { exit.ifPresent(Runnable::run); endRequest(); }",
+                  "exit.ifPresent(Runnable::run); if (!started) { endRequest(); }")
+              .with("dlm/cluster/ClusterArrayDevice", "exit.run(); endRequest();", "endRequest();"),
           bug(
                   "unmarked",
                   "an asynchronous write starts before its bit is durable",
@@ -121,6 +121,6 @@ final class PlantedStartBugs {
               "hasty",
               "the first write to a chunk is sent concurrently with its bitmap update",
               "core/bitmap/BitmapWaitQueue",
-              "parked.add(new Parked(durable, write));",
-              "ready.add(write::marked);"));
+              "waiting.add(new WaitingWrite(durable, write));",
+              "ready.add(write::onMarked);"));
 }

@@ -49,7 +49,7 @@ class PlantedStopBugsTest {
             PlantedBug.of(
                 "a regroup waits for the disk of a dead host",
                 "core/array/internal/membership/UnreachableDiskHandler",
-                "device.leaveBehind();",
+                "device.excludeFromDrain();",
                 ""),
             "aHostThatDiesWithANodeAndADiskCostsOneTimeout",
             "clients are served"),
@@ -114,8 +114,8 @@ class PlantedStopBugsTest {
     PlantedBug.of(
             "a sweep requires a trace that a failed disk has missed",
             "core/bitmap/IdleBitmapBitCleaner",
-            "slot.advance();",
-            "slot.advance(); slot.clearsBehindTrace();")
+            "slot.advanceTrace();",
+            "slot.advanceTrace(); slot.recordClearInTrace();")
         .assertFoundBy(
             "core.array.internal.management.ReAddContentsTest#aFailureDuringASweepDoesNotMakeADiskLookLikeASnapshot",
             "copied chunks");
@@ -137,7 +137,7 @@ class PlantedStopBugsTest {
     PlantedBug.of(
             "a lease keeps its age across a reconnection without being read",
             "dlm/member/LeaseVersionTracker",
-            "current.clear();",
+            "upToDate.clear();",
             "")
         .assertFoundBy(
             "dlm.member.LeaseVersionTrackerTest#aDeletedEntryProvesNothing", "lease age");

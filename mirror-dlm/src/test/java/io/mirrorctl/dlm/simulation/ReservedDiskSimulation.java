@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.block.FenceableDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.FenceResult;
 import io.mirrorctl.core.block.ReservationFencedDisk;
 import io.mirrorctl.core.block.ReservationKey;
 import io.mirrorctl.core.block.SharedLun;
@@ -25,7 +25,7 @@ import java.util.function.BiFunction;
 public final class ReservedDiskSimulation implements BiFunction<String, Long, String> {
   private static final UUID CLUSTER = new UUID(1, 2);
   private static final Duration LENGTH = Duration.ofMillis(1500);
-  private static final Duration REST = Duration.ofSeconds(12);
+  private static final Duration RECOVERY_TIMEOUT = Duration.ofSeconds(12);
 
   /** A node that stalls for this long is removed from the cluster. */
   private static final Duration LEASE = Duration.ofMillis(60);
@@ -50,13 +50,13 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
   private final Set<Id> fenced = new HashSet<>();
   private long incarnations;
   private int writes;
-  private boolean calm;
+  private boolean faultsStopped;
 
   @Override
   public String apply(String profile, Long seed) {
-    var life = new ReservedDiskSimulation();
+    var instance = new ReservedDiskSimulation();
     try {
-      life.run(seed);
+      instance.run(seed);
       return null;
     } catch (AssertionError e) {
       return e.getMessage();
@@ -77,10 +77,11 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
     for (int node = 1; node <= nodes; node++) {
       hosts.add(new Host(node));
     }
-    trouble();
+    injectFaults();
     simulation.run(LENGTH);
-    calm = true;
-    boolean _ = simulation.runUntil(() -> unfenced.isEmpty() && members.size() == nodes, REST);
+    faultsStopped = true;
+    boolean _ =
+        simulation.runUntil(() -> unfenced.isEmpty() && members.size() == nodes, RECOVERY_TIMEOUT);
     check(unfenced.isEmpty(), "nobody has fenced " + unfenced);
     check(members.size() == nodes, "not all nodes are back: " + members);
     check(writes > 0, "nobody has written");
@@ -94,7 +95,8 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
 
   /** Returns a random latency, which is long in one of {@code odd} cases. */
   private long latency(long longest, int odd) {
-    return simulation.between(10_000, simulation.random().nextInt(odd) == 0 ? longest : 500_000);
+    return simulation.randomBetween(
+        10_000, simulation.random().nextInt(odd) == 0 ? longest : 500_000);
   }
 
   private void written(Id by) {
@@ -104,12 +106,12 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
     }
   }
 
-  private void trouble() {
-    if (calm) {
+  private void injectFaults() {
+    if (faultsStopped) {
       return;
     }
-    hosts.get(simulation.random().nextInt(nodes)).suffer();
-    simulation.afterNanos(simulation.between(1_000_000, 60_000_000), this::trouble);
+    hosts.get(simulation.random().nextInt(nodes)).injectFault();
+    simulation.afterNanos(simulation.randomBetween(1_000_000, 60_000_000), this::injectFaults);
   }
 
   /** Removes the node from the cluster, which continues without it. */
@@ -138,14 +140,14 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
       env = process.threadedEnv();
       disk = null;
       leaves = false;
-      env.io().execute(this::live);
+      env.io().execute(this::runIncarnations);
     }
 
     private boolean isMember(Id id) {
       return id.equals(members.get(number));
     }
 
-    private void suffer() {
+    private void injectFault() {
       if (!process.isRunning() || self == null) {
         return;
       }
@@ -154,7 +156,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
         case 0 -> {
           process.kill();
           simulation.after(LEASE, () -> declareDead(now));
-          simulation.afterNanos(simulation.between(0, 200_000_000), this::start);
+          simulation.afterNanos(simulation.randomBetween(0, 200_000_000), this::start);
         }
         case 1 -> leaves = true;
         default -> {
@@ -167,16 +169,16 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
                   declareDead(now);
                 }
               });
-          simulation.afterNanos(simulation.between(0, 200_000_000), paused::resume);
+          simulation.afterNanos(simulation.randomBetween(0, 200_000_000), paused::resume);
         }
       }
     }
 
-    private void live() {
+    private void runIncarnations() {
       while (true) {
         while (!lun.isIdle("h" + number)) {
           // The kernel releases the disk when all of the process's requests have completed.
-          rest(1);
+          sleep(1);
         }
         var id = new Id(number, ++incarnations);
         Id before = members.put(number, id);
@@ -188,7 +190,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
         leaves = false;
         try (ReservationFencedDisk opened =
             ReservationFencedDisk.of(
-                lun.path("h" + number, process::inProcess),
+                lun.path("h" + number, process::runInProcess),
                 ReservationKey.of(CLUSTER, number, id.incarnation()),
                 env)) {
           if (isMember(id)) { // Membership is checked after the registration.
@@ -201,36 +203,36 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
         if (leaves) {
           members.remove(number, id);
         }
-        rest(simulation.between(1, leaves ? 200 : 20));
+        sleep(simulation.randomBetween(1, leaves ? 200 : 20));
       }
     }
 
     private void use(ReservationFencedDisk opened, Id id) throws IOException {
-      fenceAllGone(opened, id);
+      fenceFormerMembers(opened, id);
       disk = opened;
-      while (isMember(id) && !(leaves && !calm)) {
+      while (isMember(id) && !(leaves && !faultsStopped)) {
         // The node may be paused before the write, whatever it has observed.
-        rest(simulation.between(0, 8));
+        sleep(simulation.randomBetween(0, 8));
         ByteBuffer data = ByteBuffer.allocate(512).putLong(0, number).putLong(8, id.incarnation());
         opened.write(0, data);
       }
     }
 
-    private void fenceAllGone(ReservationFencedDisk opened, Id id) throws IOException {
+    private void fenceFormerMembers(ReservationFencedDisk opened, Id id) throws IOException {
       Map<Integer, Long> gone = new HashMap<>();
       for (int node = 1; node <= nodes; node++) {
         Id member = members.get(node);
         gone.put(node, member == null ? incarnations : member.incarnation() - 1);
       }
       gone.merge(number, id.incarnation() - 1, Math::min);
-      if (opened.fence(gone) == Fence.DONE && isMember(id)) {
+      if (opened.fence(gone) == FenceResult.DONE && isMember(id)) {
         Set<Id> out = new HashSet<>(unfenced);
         out.removeIf(one -> one.incarnation() > gone.get(one.node()));
-        done(out);
+        markFenced(out);
       }
     }
 
-    private void done(Set<Id> out) {
+    private void markFenced(Set<Id> out) {
       unfenced.removeAll(out);
       fenced.addAll(out);
     }
@@ -242,14 +244,14 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
       if (own == null || process.isKilled()) {
         return;
       }
-      process.inProcess(() ->
+      process.runInProcess(() ->
           env.io()
               .execute(() -> {
                 while (isMember(id) && !fenced.contains(dead)) {
                   try {
-                    if (own.fence(Map.of(dead.node(), dead.incarnation())) == Fence.DONE
+                    if (own.fence(Map.of(dead.node(), dead.incarnation())) == FenceResult.DONE
                         && isMember(id)) {
-                      done(Set.of(dead));
+                      markFenced(Set.of(dead));
                     }
                   } catch (IOException e) {
                     checkRefused(id, e);
@@ -257,7 +259,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
                       return;
                     }
                   }
-                  rest(5);
+                  sleep(5);
                 }
               }));
     }
@@ -269,7 +271,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
       }
     }
 
-    private void rest(long millis) {
+    private void sleep(long millis) {
       try {
         env.sleep(Duration.ofMillis(millis));
       } catch (InterruptedException e) {

@@ -21,17 +21,17 @@ import org.junit.jupiter.params.provider.MethodSource;
 class ReservedDiskSimulationTest {
   private static final int SEEDS = Integer.getInteger("reserved.seeds", 60);
 
-  private static Optional<String> first(BiFunction<String, Long, String> lives) {
+  private static Optional<String> firstViolation(BiFunction<String, Long, String> simulation) {
     return LongStream.range(0, SEEDS)
         .parallel()
-        .mapToObj(seed -> lives.apply("", seed))
+        .mapToObj(seed -> simulation.apply("", seed))
         .filter(Objects::nonNull)
         .findFirst();
   }
 
   @Test
   void fencedNodesCannotWriteAndOtherNodesCan() {
-    assertThat(first(new ReservedDiskSimulation())).isEmpty();
+    assertThat(firstViolation(new ReservedDiskSimulation())).isEmpty();
   }
 
   static List<PlantedBug> bugs() {
@@ -44,8 +44,8 @@ class ReservedDiskSimulationTest {
         bug(
             "all incarnations of a node share one reservation key",
             "ReservationKey",
-            "| (busy ? BUSY : 0) | incarnation;",
-            "| (busy ? BUSY : 0);"),
+            "| (busy ? BUSY_FLAG : 0) | incarnation;",
+            "| (busy ? BUSY_FLAG : 0);"),
         bug(
             "the reservation belongs to one node and ends with its registration",
             "DiskReservations",
@@ -54,12 +54,12 @@ class ReservedDiskSimulationTest {
         bug(
             "no node reserves the disk",
             "ReservationFencedDisk",
-            "checkRegistered(reservations.reserve(own.number())); reserved = true;",
+            "checkRegistered(reservations.reserve(ownKey.encode())); reserved = true;",
             "reserved = true;"));
   }
 
-  private static PlantedBug bug(String name, String file, String right, String wrong) {
-    return PlantedBug.of(name, "core/block/" + file, right, wrong);
+  private static PlantedBug bug(String name, String file, String original, String replacement) {
+    return PlantedBug.of(name, "core/block/" + file, original, replacement);
   }
 
   @Tag("slow")

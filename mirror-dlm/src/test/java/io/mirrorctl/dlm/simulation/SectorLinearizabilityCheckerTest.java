@@ -28,7 +28,7 @@ class SectorLinearizabilityCheckerTest {
    * request received no response.
    */
   private record Request(Kind kind, int version, int begin, int end) {
-    boolean isBehind(Request other) {
+    boolean startsAfter(Request other) {
       return other.end != 0 && other.end < begin;
     }
 
@@ -54,7 +54,7 @@ class SectorLinearizabilityCheckerTest {
     }
 
     /** Returns whether the other request can still take effect after this one has. */
-    boolean leaves(Request other) {
+    boolean canPrecede(Request other) {
       return !other.equals(this) && (kind != Kind.POWER_CUT || other.begin > begin);
     }
   }
@@ -63,9 +63,9 @@ class SectorLinearizabilityCheckerTest {
   private static boolean hasOrder(List<Request> left, List<Integer> cache) {
     return left.stream().allMatch(request -> request.end == 0)
         || left.stream()
-            .filter(next -> left.stream().noneMatch(next::isBehind))
+            .filter(next -> left.stream().noneMatch(next::startsAfter))
             .anyMatch(next -> {
-              List<Request> rest = left.stream().filter(next::leaves).toList();
+              List<Request> rest = left.stream().filter(next::canPrecede).toList();
               return next.after(cache).stream().anyMatch(after -> hasOrder(rest, after));
             });
   }
@@ -111,7 +111,7 @@ class SectorLinearizabilityCheckerTest {
       }
       boolean isWrite = kind == Kind.WRITE || kind == Kind.DURABLE_WRITE;
       if (isWrite) {
-        written = history.write();
+        written = history.beginWrite();
       }
       open.put(new Request(kind, written, now, 0), isWrite ? 0 : history.begin());
     }
@@ -121,9 +121,9 @@ class SectorLinearizabilityCheckerTest {
       int version = request.kind == Kind.READ ? random.nextInt(written + 1) : request.version;
       done.add(new Request(request.kind, version, request.begin, now));
       switch (request.kind) {
-        case READ -> history.read(begin, version);
-        case FLUSH -> history.flushed(begin);
-        default -> history.written(version, request.kind == Kind.DURABLE_WRITE);
+        case READ -> history.onRead(begin, version);
+        case FLUSH -> history.onFlushed(begin);
+        default -> history.onWritten(version, request.kind == Kind.DURABLE_WRITE);
       }
     }
 
@@ -131,7 +131,7 @@ class SectorLinearizabilityCheckerTest {
       done.addAll(unanswered());
       open.clear();
       done.add(new Request(Kind.POWER_CUT, 0, now, now));
-      history.powerCut();
+      history.onPowerCut();
     }
 
     /** Returns the writes that may have taken effect. None of them was acknowledged as durable. */
@@ -167,24 +167,24 @@ class SectorLinearizabilityCheckerTest {
   @Test
   void eachVersionIsUpdatedAtMostOnce() {
     var history = new SectorLinearizabilityChecker(0);
-    int first = history.write();
-    int second = history.write();
-    history.updated(0, first, false);
-    history.updated(first, second, false);
-    int lost = history.write();
-    assertThatThrownBy(() -> history.updated(first, lost, false))
+    int first = history.beginWrite();
+    int second = history.beginWrite();
+    history.onUpdated(0, first, false);
+    history.onUpdated(first, second, false);
+    int lost = history.beginWrite();
+    assertThatThrownBy(() -> history.onUpdated(first, lost, false))
         .hasMessageContaining("two updates were based on version 1");
   }
 
   @Test
   void anUpdateMayBeMadeAgainWhereAPowerCutHasUndoneIt() {
     var history = new SectorLinearizabilityChecker(0);
-    history.updated(0, history.write(), false);
-    history.powerCut();
-    history.updated(0, history.write(), true);
-    history.powerCut();
-    int last = history.write();
-    assertThatThrownBy(() -> history.updated(0, last, false))
+    history.onUpdated(0, history.beginWrite(), false);
+    history.onPowerCut();
+    history.onUpdated(0, history.beginWrite(), true);
+    history.onPowerCut();
+    int last = history.beginWrite();
+    assertThatThrownBy(() -> history.onUpdated(0, last, false))
         .hasMessageContaining("version 0 reappeared after a power cut");
   }
 
@@ -192,15 +192,15 @@ class SectorLinearizabilityCheckerTest {
   @Test
   void dataOverwrittenLongBeforeADurableWriteDoesNotReappear() {
     var history = new SectorLinearizabilityChecker(0);
-    int first = history.write();
-    int second = history.write();
-    history.written(second, false);
-    int third = history.write();
-    history.written(first, false);
-    history.read(history.begin(), second);
-    history.written(third, true);
-    history.powerCut();
-    assertThatThrownBy(() -> history.read(history.begin(), first))
+    int first = history.beginWrite();
+    int second = history.beginWrite();
+    history.onWritten(second, false);
+    int third = history.beginWrite();
+    history.onWritten(first, false);
+    history.onRead(history.begin(), second);
+    history.onWritten(third, true);
+    history.onPowerCut();
+    assertThatThrownBy(() -> history.onRead(history.begin(), first))
         .hasMessageContaining("version 1 reappeared after a power cut");
   }
 }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -24,8 +24,8 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Checks the liveness of a cluster whose disks are on disk servers. Once the faults end, {@link
- * SimulatedCluster#end} requires that the array regains full redundancy without a command and has
- * lost nothing.
+ * SimulatedCluster#recoverAndVerify} requires that the array regains full redundancy without a
+ * command and has lost nothing.
  */
 @Tag("slow")
 @ExtendWith(SuppressLogging.class)
@@ -52,22 +52,22 @@ class SelfHealingTest {
             "unattended-remote",
             ImmutableList.of(
                 SimulatedFaultType.OUTAGE,
-                SimulatedFaultType.CUT_WAY,
+                SimulatedFaultType.LONG_DISCONNECT,
                 SimulatedFaultType.KILL,
                 SimulatedFaultType.PAUSE,
                 SimulatedFaultType.EXPIRE,
-                SimulatedFaultType.NO_SERVERS,
+                SimulatedFaultType.ZOOKEEPER_OUTAGE,
                 SimulatedFaultType.LEAVE,
                 SimulatedFaultType.POWER_CUT),
-            base.moments(),
+            base.triggerPoints(),
             base.load(),
-            base.pace(),
+            base.timing(),
             base.isNew(),
-            base.startsRequests());
+            base.batchesRequests());
     simulation = new Simulation(seed);
     world = new SimulatedCluster(profile, simulation, SimulationEventTrace.hashOnly(simulation));
     servers = new SimulatedDiskServers(world);
-    world.begin();
+    world.start();
     assertThat(
             simulation.runUntil(
                 () -> world.hosts().stream().allMatch(SimulatedHost::hasServed), LIMIT))
@@ -84,7 +84,7 @@ class SelfHealingTest {
   void redundancyReturnsAfterRandomFaults(long seed) throws IOException {
     begin(seed);
     world.injectFaults();
-    world.end();
+    world.recoverAndVerify();
   }
 
   @ParameterizedTest
@@ -109,7 +109,7 @@ class SelfHealingTest {
           });
       simulation.run(upTo(20));
     }
-    world.end();
+    world.recoverAndVerify();
   }
 
   private void announceShutdown(SimulatedSharedDisk disk) {
@@ -141,28 +141,28 @@ class SelfHealingTest {
     announceShutdown(target);
     servers.disconnect(world.hosts(), target);
     simulation.run(Duration.ofSeconds(1));
-    assertThat(world.bitmaps().isInUse(target)).isFalse();
+    assertThat(world.bitmapChecker().isInUse(target)).isFalse();
 
-    var struck = new AtomicBoolean();
+    var injected = new AtomicBoolean();
     int step = Math.floorMod(seed + List.of(SecondFailure.values()).indexOf(failure), 6);
     world
-        .moments()
-        .await(
+        .triggers()
+        .schedule(
             Optional.empty(),
-            step == 5 ? Moment.FILLING : Moment.CHANGE,
+            step == 5 ? TriggerPoint.FILLING : TriggerPoint.CHANGE,
             1 + step % 5,
             host -> {
-              struck.set(true);
-              strike(failure, host, target);
+              injected.set(true);
+              inject(failure, host, target);
             });
     servers.restart(target);
 
-    assertThat(simulation.runUntil(struck::get, LIMIT)).as("the disk is re-added").isTrue();
+    assertThat(simulation.runUntil(injected::get, LIMIT)).as("the disk is re-added").isTrue();
     simulation.run(upTo(40));
-    world.end();
+    world.recoverAndVerify();
   }
 
-  private void strike(SecondFailure failure, SimulatedHost initiator, SimulatedSharedDisk target) {
+  private void inject(SecondFailure failure, SimulatedHost initiator, SimulatedSharedDisk target) {
     switch (failure) {
       case INITIATOR_DIES -> initiator.crash();
       case PEER_DIES ->

@@ -12,8 +12,8 @@ import java.util.stream.Stream;
 record SimulatedDiskServers(SimulatedCluster world) {
   private static Stream<DiskServerShutdownListener> listeners(
       SimulatedHost host, SimulatedSharedDisk member) {
-    return host.life().stream()
-        .flatMap(life -> member.pathsOf(life).stream())
+    return host.incarnation().stream()
+        .flatMap(incarnation -> member.pathsOf(incarnation).stream())
         .flatMap(path -> path.shutdownListener().stream());
   }
 
@@ -21,14 +21,14 @@ record SimulatedDiskServers(SimulatedCluster world) {
   Set<Vote> announce(List<SimulatedSharedDisk> disks) {
     Set<Vote> votes = EnumSet.noneOf(Vote.class);
     for (SimulatedHost host : world.hosts()) {
-      host.life()
-          .ifPresent(life -> {
+      host.incarnation()
+          .ifPresent(incarnation -> {
             var _ =
-                life.ask(() ->
+                incarnation.submit(() ->
                     votes.addAll(
                         disks.stream()
                             .flatMap(member -> listeners(host, member))
-                            .map(DiskServerShutdownListener::announced)
+                            .map(DiskServerShutdownListener::onShutdownAnnounced)
                             .toList()));
           });
     }
@@ -38,13 +38,13 @@ record SimulatedDiskServers(SimulatedCluster world) {
 
   void disconnect(List<SimulatedHost> hosts, SimulatedSharedDisk member) {
     for (SimulatedHost host : hosts) {
-      host.ways().clog(member);
-      host.ways().detectDisconnection(member);
-      listeners(host, member).forEach(DiskServerShutdownListener::ended);
+      host.connectivity().stall(member);
+      host.connectivity().detectDisconnection(member);
+      listeners(host, member).forEach(DiskServerShutdownListener::onServerExited);
     }
   }
 
   void restart(SimulatedSharedDisk member) {
-    world.hosts().forEach(host -> host.ways().restore(member));
+    world.hosts().forEach(host -> host.connectivity().restore(member));
   }
 }

@@ -23,7 +23,7 @@ class SimulatedHostTest {
   private boolean changeMembersUntil(BooleanSupplier end) {
     return simulation.runUntil(
         () -> {
-          world.hosts().forEach(host -> host.checkHeld("the members change", _ -> false));
+          world.hosts().forEach(host -> host.checkQuiesced("the members change", _ -> false));
           return end.getAsBoolean();
         },
         LIMIT);
@@ -36,7 +36,7 @@ class SimulatedHostTest {
   @Test
   void aMemberChangeWaitsForNodesThatUseTheArrayButNotForNodesThatProbeTheDisks()
       throws IOException {
-    world.begin();
+    world.start();
     assertThat(changeMembersUntil(this::isInUse)).isTrue();
     assertThatThrownBy(() -> changeMembersUntil(() -> false))
         .isInstanceOf(AssertionError.class)

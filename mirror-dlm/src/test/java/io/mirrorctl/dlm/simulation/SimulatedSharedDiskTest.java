@@ -42,7 +42,7 @@ class SimulatedSharedDiskTest {
     simulation.run(TIMEOUT);
     assertThat(answered).isTrue();
     assertThat(disk.hasFailed()).isTrue();
-    disk.recovered();
+    disk.onRecovered();
     assertThat(disk.hasFailed()).isFalse();
   }
 }

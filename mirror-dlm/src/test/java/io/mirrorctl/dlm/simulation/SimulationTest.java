@@ -25,8 +25,8 @@ class SimulationTest {
   private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
   private final SimulatedNode node = simulation.node("n");
 
-  private static StoreOp.Create create(String path, StoreOp.Lifetime life) {
-    return new StoreOp.Create(path, Bytes.EMPTY, life);
+  private static StoreOp.Create create(String path, StoreOp.Lifetime lifetime) {
+    return new StoreOp.Create(path, Bytes.EMPTY, lifetime);
   }
 
   /** Returns the events of three nodes that watch each other and are disconnected and paused. */
@@ -162,7 +162,7 @@ class SimulationTest {
 
   @Test
   void theEphemeralEntriesOfAKilledNodeAreDeletedWhenItsSessionExpires() {
-    servers.patient();
+    servers.waitFullTimeout();
     SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     var _ = store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)));
     simulation.run(Duration.ofSeconds(1));
@@ -189,12 +189,12 @@ class SimulationTest {
 
   @Test
   void aCommitMayBeAppliedAfterItsOwnerSawTheConnectionLost() {
-    servers.patient();
+    servers.waitFullTimeout();
     SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     boolean late = false;
     for (int i = 0; i < 20; i++) {
       String path = "/n" + i;
-      store.loseAnswer(1, SimulatedStoreClient.Fate.DONE_LATE);
+      store.dropResponse(1, SimulatedStoreClient.CommitOutcome.DONE_LATE);
       CompletableFuture<Throwable> failure =
           store.commit(List.of(create(path, StoreOp.Lifetime.PERSISTENT))).handle((_, e) -> e);
       assertThat(simulation.runUntil(failure::isDone, TIMEOUT)).isTrue();

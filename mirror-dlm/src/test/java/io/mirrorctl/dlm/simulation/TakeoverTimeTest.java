@@ -36,7 +36,7 @@ class TakeoverTimeTest {
             SimulationProfile.find("nodes").orElseThrow(),
             simulation,
             SimulationEventTrace.hashOnly(simulation));
-    world.begin();
+    world.start();
     List<SimulatedHost> survivors = world.hosts().subList(1, world.hosts().size());
     SimulatedHost victim = world.hosts().getFirst();
     await(simulation, () -> world.hosts().stream().allMatch(SimulatedHost::hasServed));

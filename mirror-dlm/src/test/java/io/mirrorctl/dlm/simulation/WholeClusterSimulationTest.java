@@ -28,7 +28,7 @@ class WholeClusterSimulationTest {
 
   @Tag("nightly")
   @Test
-  void nothingIsLostInThousandsOfLives() {
+  void nothingIsLostInThousandsOfRuns() {
     nothingIsLost(SEEDS + 1, 20_000);
   }
 
@@ -37,13 +37,13 @@ class WholeClusterSimulationTest {
         .parallel()
         .mapToObj(WholeClusterSimulationTest::run)
         .toList()
-        .forEach(life -> {
-          assertThat(life.finding()).as("%s, seed %d", life.profile(), life.seed()).isEmpty();
-          assertThat(life.steps())
-              .as("%s, seed %d", life.profile(), life.seed())
+        .forEach(result -> {
+          assertThat(result.finding()).as("%s, seed %d", result.profile(), result.seed()).isEmpty();
+          assertThat(result.steps())
+              .as("%s, seed %d", result.profile(), result.seed())
               .isGreaterThan(1000);
-          assertThat(life.faults())
-              .as("%s, seed %d", life.profile(), life.seed())
+          assertThat(result.faults())
+              .as("%s, seed %d", result.profile(), result.seed())
               .isGreaterThanOrEqualTo(3);
         });
   }
@@ -52,10 +52,10 @@ class WholeClusterSimulationTest {
   @Test
   void aSeedGivesTheSameRunRegardlessOfEarlierAndConcurrentRuns() {
     int last = Seeds.count(40) - 1;
-    long[] alone = LongStream.rangeClosed(0, last).map(seed -> run(seed).hash()).toArray();
-    long[] beside =
+    long[] sequential = LongStream.rangeClosed(0, last).map(seed -> run(seed).hash()).toArray();
+    long[] concurrent =
         LongStream.rangeClosed(0, last).parallel().map(seed -> run(last - seed).hash()).toArray();
-    assertThat(Longs.asList(alone)).doesNotHaveDuplicates();
-    assertThat(Longs.asList(beside).reversed()).isEqualTo(Longs.asList(alone));
+    assertThat(Longs.asList(sequential)).doesNotHaveDuplicates();
+    assertThat(Longs.asList(concurrent).reversed()).isEqualTo(Longs.asList(sequential));
   }
 }

@@ -24,35 +24,35 @@ abstract class CommitsContract extends StorePeers {
   @Test
   void aMissingEntryReadsAsEmptyAndHasNoChildren() {
     Peer a = peer();
-    assertThat(answer(a.store().read("/a/b"))).isEmpty();
-    assertThat(answer(a.store().children("/a/b"))).isEmpty();
-    assertThat(answer(a.store().children("/"))).isEmpty();
+    assertThat(awaitResult(a.store().read("/a/b"))).isEmpty();
+    assertThat(awaitResult(a.store().children("/a/b"))).isEmpty();
+    assertThat(awaitResult(a.store().children("/"))).isEmpty();
   }
 
   @Test
   void anEntryBeginsAtVersionZeroAndRisesByOne() {
     Peer a = peer();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"));
     assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(ONE, 0, 0));
-    done(a, new Put("/a", TWO, 0));
-    done(a, new Put("/a", TWO, 1));
+    assertCommitted(a, new Put("/a", TWO, 0));
+    assertCommitted(a, new Put("/a", TWO, 1));
     assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(TWO, 2, 0));
   }
 
   @Test
   void aRecreatedEntryBeginsAtVersionZeroAgain() {
     Peer a = peer();
-    done(a, create("/a"), new Put("/a", TWO, 0));
-    done(a, new Delete("/a", 1));
-    assertThat(answer(a.store().read("/a"))).isEmpty();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"), new Put("/a", TWO, 0));
+    assertCommitted(a, new Delete("/a", 1));
+    assertThat(awaitResult(a.store().read("/a"))).isEmpty();
+    assertCommitted(a, create("/a"));
     assertThat(entry(a, "/a").version()).isZero();
   }
 
   @Test
   void anEntryMayBeEmpty() {
     Peer a = peer();
-    done(a, new Create("/a", Bytes.EMPTY, Lifetime.PERSISTENT));
+    assertCommitted(a, new Create("/a", Bytes.EMPTY, Lifetime.PERSISTENT));
     assertThat(entry(a, "/a").data()).isEqualTo(Bytes.EMPTY);
   }
 
@@ -60,39 +60,40 @@ abstract class CommitsContract extends StorePeers {
   void anEphemeralEntryNamesItsSessionAlsoAfterAChange() {
     Peer a = peer();
     Peer b = peer();
-    done(a, ephemeral("/a"));
-    done(b, new Put("/a", TWO, 0));
+    assertCommitted(a, ephemeral("/a"));
+    assertCommitted(b, new Put("/a", TWO, 0));
     assertThat(entry(a, "/a").session()).isEqualTo(a.store().sessionId());
   }
 
   @Test
-  void childrenAreTheLastPartsOfThePathsRightBelow() {
+  void childrenListsTheNamesOfDirectDescendants() {
     Peer a = peer();
-    done(a, create("/a"), create("/a/x"), create("/a/x/deep"), create("/a/y"), create("/ab"));
-    assertThat(answer(a.store().children("/a"))).containsExactlyInAnyOrder("x", "y");
-    assertThat(answer(a.store().children("/"))).containsExactlyInAnyOrder("a", "ab");
+    assertCommitted(
+        a, create("/a"), create("/a/x"), create("/a/x/deep"), create("/a/y"), create("/ab"));
+    assertThat(awaitResult(a.store().children("/a"))).containsExactlyInAnyOrder("x", "y");
+    assertThat(awaitResult(a.store().children("/"))).containsExactlyInAnyOrder("a", "ab");
   }
 
   /** The list is larger than the response that ZooKeeper's client accepts by default. */
   @Test
   void allChildrenAreListedHoweverManyThereAre() {
     Peer a = peer();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"));
     int children = 16_000;
     for (int from = 0; from < children; from += 250) {
-      done(
+      assertCommitted(
           a,
           IntStream.range(from, from + 250)
               .mapToObj(number -> create("/a/%064d".formatted(number)))
               .toArray(StoreOp[]::new));
     }
-    assertThat(answer(a.store().children("/a"))).hasSize(children);
+    assertThat(awaitResult(a.store().children("/a"))).hasSize(children);
   }
 
   @Test
   void aRejectedCommitNamesTheFirstFailedOperationAndChangesNothing() {
     Peer a = peer();
-    done(a, create("/a"), create("/a/b"), ephemeral("/e"));
+    assertCommitted(a, create("/a"), create("/a/b"), ephemeral("/e"));
     StoreOp fine = new Put("/a", TWO, 0);
     assertThat(refused(a, fine, new Check("/a", 0)))
         .isEqualTo(new Refused(1, Reason.OTHER_VERSION));
@@ -110,13 +111,13 @@ abstract class CommitsContract extends StorePeers {
     assertThat(refused(a, fine, create("/x/y"))).isEqualTo(new Refused(1, Reason.NO_ENTRY));
     assertThat(refused(a, fine, create("/e/y"))).isEqualTo(new Refused(1, Reason.PARENT_EPHEMERAL));
     assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(ONE, 0, 0));
-    assertThat(answer(a.store().children("/"))).containsExactlyInAnyOrder("a", "e");
+    assertThat(awaitResult(a.store().children("/"))).containsExactlyInAnyOrder("a", "e");
   }
 
   @Test
   void operationsOfACommitSeeTheEarlierOperations() {
     Peer a = peer();
-    done(
+    assertCommitted(
         a,
         create("/a"),
         create("/a/b"),
@@ -125,8 +126,8 @@ abstract class CommitsContract extends StorePeers {
         new Delete("/a/b", 0),
         create("/a/b"));
     assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(TWO, 1, 0));
-    done(a, new Delete("/a/b", 0), new Delete("/a", 1));
-    assertThat(answer(a.store().children("/"))).isEmpty();
+    assertCommitted(a, new Delete("/a/b", 0), new Delete("/a", 1));
+    assertThat(awaitResult(a.store().children("/"))).isEmpty();
   }
 
   @Test
@@ -147,7 +148,7 @@ abstract class CommitsContract extends StorePeers {
   void aCommitMayBeLargeButNotLargerThanTheLimit() {
     Peer a = peer();
     Bytes half = Bytes.of(new byte[Store.COMMIT_BYTES / 2 - 300]);
-    done(
+    assertCommitted(
         a,
         new Create("/a", half, Lifetime.PERSISTENT),
         new Create("/b", half, Lifetime.PERSISTENT));
@@ -171,13 +172,13 @@ abstract class CommitsContract extends StorePeers {
   void commitsOfAllSessionsAreTotallyOrderedWhateverTheyContain() {
     Peer a = peer();
     Peer b = peer();
-    done(a, create("/n"), create("/still"));
+    assertCommitted(a, create("/n"), create("/still"));
     var orderOfVersion = new TreeMap<Integer, Long>();
     for (int i = 0; i < 20; i += 2) {
-      orderOfVersion.put(2 * i, done(a, new Put("/n", ONE, i)).order());
-      orderOfVersion.put(2 * i + 1, done(a, new Check("/n", i + 1)).order());
-      orderOfVersion.put(2 * i + 2, done(b, new Put("/n", ONE, i + 1)).order());
-      orderOfVersion.put(2 * i + 3, done(b, new Check("/still", 0)).order());
+      orderOfVersion.put(2 * i, assertCommitted(a, new Put("/n", ONE, i)).order());
+      orderOfVersion.put(2 * i + 1, assertCommitted(a, new Check("/n", i + 1)).order());
+      orderOfVersion.put(2 * i + 2, assertCommitted(b, new Put("/n", ONE, i + 1)).order());
+      orderOfVersion.put(2 * i + 3, assertCommitted(b, new Check("/still", 0)).order());
     }
     assertThat(List.copyOf(orderOfVersion.values())).isSorted().doesNotHaveDuplicates();
   }
@@ -185,14 +186,14 @@ abstract class CommitsContract extends StorePeers {
   @Test
   void aSessionReadsItsOwnCommitsWithoutWaitingForTheirResponses() {
     Peer a = peer();
-    done(a, create("/n"));
+    assertCommitted(a, create("/n"));
     var reads = new ArrayList<CompletableFuture<Optional<StoreEntry>>>();
     for (int i = 0; i < 50; i++) {
       var _ = a.store().commit(List.of(new Put("/n", ONE, i)));
       reads.add(a.store().read("/n"));
     }
     for (int i = 0; i < 50; i++) {
-      assertThat(answer(reads.get(i)).orElseThrow().version()).isGreaterThanOrEqualTo(i + 1);
+      assertThat(awaitResult(reads.get(i)).orElseThrow().version()).isGreaterThanOrEqualTo(i + 1);
     }
   }
 
@@ -200,7 +201,7 @@ abstract class CommitsContract extends StorePeers {
   void responsesArriveInOrderAndReadsAreMonotonic() {
     Peer a = peer();
     Peer b = peer();
-    done(b, create("/n"));
+    assertCommitted(b, create("/n"));
     var versions = new CopyOnWriteArrayList<Integer>();
     var last = new ArrayList<CompletableFuture<?>>();
     for (int i = 0; i < 50; i++) {
@@ -208,7 +209,7 @@ abstract class CommitsContract extends StorePeers {
       last.add(
           b.store().read("/n").thenAccept(entry -> versions.add(entry.orElseThrow().version())));
     }
-    last.forEach(this::answer);
+    last.forEach(this::awaitResult);
     assertThat(versions).isSorted();
   }
 }

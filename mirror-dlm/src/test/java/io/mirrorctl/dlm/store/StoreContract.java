@@ -27,18 +27,19 @@ public abstract class StoreContract extends WatchesContract {
         .execute(() -> {
           var _ = request.get().whenComplete((_, _) -> onLoop.complete(peer.loop().isCurrent()));
         });
-    assertThat(answer(onLoop)).isTrue();
+    assertThat(awaitResult(onLoop)).isTrue();
   }
 
   @Test
   void allEventsAndResponsesAreDeliveredOnTheLoop() {
     Peer a = peer();
     Store store = a.store();
-    var toldOnLoop = new CopyOnWriteArrayList<Boolean>();
+    var deliveredOnLoop = new CopyOnWriteArrayList<Boolean>();
     List<SessionEvent> events = events(a);
-    store.onSession(_ -> toldOnLoop.add(a.loop().isCurrent()));
+    store.onSession(_ -> deliveredOnLoop.add(a.loop().isCurrent()));
     assertRespondsOnTheLoop(
-        a, () -> store.watch("/", WatchDepth.SUBTREE, _ -> toldOnLoop.add(a.loop().isCurrent())));
+        a,
+        () -> store.watch("/", WatchDepth.SUBTREE, _ -> deliveredOnLoop.add(a.loop().isCurrent())));
     assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
     assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
     assertRespondsOnTheLoop(a, () -> store.read("/a"));
@@ -50,7 +51,7 @@ public abstract class StoreContract extends WatchesContract {
     a.restore();
     assertRespondsOnTheLoop(a, () -> store.read("/a"));
     assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/b"))));
-    assertThat(toldOnLoop).hasSize(3).doesNotContain(false);
+    assertThat(deliveredOnLoop).hasSize(3).doesNotContain(false);
   }
 
   @Test
@@ -64,8 +65,8 @@ public abstract class StoreContract extends WatchesContract {
   void aSessionSurvivesALostConnection() {
     Peer a = peer();
     Peer b = peer();
-    done(a, ephemeral("/mine"), create("/n"));
-    List<StoreChangeEvent> told = watch(a, "/n", WatchDepth.ENTRY);
+    assertCommitted(a, ephemeral("/mine"), create("/n"));
+    List<StoreChangeEvent> changes = watch(a, "/n", WatchDepth.ENTRY);
     List<SessionEvent> events = events(a);
     a.cut();
     assertThat(until(() -> events.contains(SessionEvent.SUSPENDED))).isTrue();
@@ -76,16 +77,16 @@ public abstract class StoreContract extends WatchesContract {
         a.store().watch("/n", WatchDepth.SUBTREE, lateChanges::add);
     assertThat(failure(a.store().commit(List.of(new Put("/n", TWO, 0)))))
         .isInstanceOf(OutcomeUnknownException.class);
-    done(b, new Put("/n", TWO, 0));
+    assertCommitted(b, new Put("/n", TWO, 0));
     a.restore();
-    assertThat(answer(read).orElseThrow().version()).isEqualTo(1);
-    assertThat(answer(children)).contains("mine", "n");
-    answer(watch);
+    assertThat(awaitResult(read).orElseThrow().version()).isEqualTo(1);
+    assertThat(awaitResult(children)).contains("mine", "n");
+    awaitResult(watch);
     assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.RECONNECTED);
-    assertThat(told).isEmpty();
-    done(b, new Put("/n", TWO, 1));
+    assertThat(changes).isEmpty();
+    assertCommitted(b, new Put("/n", TWO, 1));
     catchUp(a);
-    assertThat(told).containsExactly(new StoreChangeEvent("/n", StoreChangeEvent.Kind.CHANGED));
+    assertThat(changes).containsExactly(new StoreChangeEvent("/n", StoreChangeEvent.Kind.CHANGED));
     assertThat(lateChanges)
         .containsExactly(new StoreChangeEvent("/n", StoreChangeEvent.Kind.CHANGED));
     assertThat(entry(b, "/mine").session()).isEqualTo(a.store().sessionId());
@@ -95,7 +96,7 @@ public abstract class StoreContract extends WatchesContract {
   void commitsMadeDuringADisconnectionAreReadAfterReconnecting() {
     Peer a = peer();
     Peer b = peer();
-    done(b, create("/n"));
+    assertCommitted(b, create("/n"));
     var reads = new CopyOnWriteArrayList<CompletableFuture<Optional<StoreEntry>>>();
     List<SessionEvent> events = events(a);
     a.store()
@@ -108,11 +109,11 @@ public abstract class StoreContract extends WatchesContract {
       events.clear();
       a.cut();
       assertThat(until(() -> events.contains(SessionEvent.SUSPENDED))).isTrue();
-      done(b, new Put("/n", TWO, i));
+      assertCommitted(b, new Put("/n", TWO, i));
       a.restore();
       int reconnections = i + 1;
       assertThat(until(() -> reads.size() == reconnections)).isTrue();
-      assertThat(answer(reads.getLast()).orElseThrow().version()).isEqualTo(reconnections);
+      assertThat(awaitResult(reads.getLast()).orElseThrow().version()).isEqualTo(reconnections);
     }
   }
 
@@ -122,13 +123,13 @@ public abstract class StoreContract extends WatchesContract {
       Peer a = peer();
       List<SessionEvent> events = events(a);
       String path = "/" + done;
-      assertThat(answer(a.store().read(path))).as("no other answer is under way").isEmpty();
+      assertThat(awaitResult(a.store().read(path))).as("no other answer is under way").isEmpty();
       a.loseNextAnswer(done);
       assertThat(failure(a.store().commit(List.of(create(path)))))
           .isInstanceOf(OutcomeUnknownException.class);
       assertThat(until(() -> events.contains(SessionEvent.RECONNECTED))).isTrue();
       assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.RECONNECTED);
-      assertThat(answer(a.store().read(path)).isPresent()).isEqualTo(done);
+      assertThat(awaitResult(a.store().read(path)).isPresent()).isEqualTo(done);
     }
   }
 
@@ -136,8 +137,8 @@ public abstract class StoreContract extends WatchesContract {
   void aLostSessionFailsAllInFlightAndLaterRequests() {
     Peer a = peer();
     Peer b = peer();
-    done(a, ephemeral("/mine"), create("/n"));
-    List<StoreChangeEvent> told = watch(a, "/n", WatchDepth.ENTRY);
+    assertCommitted(a, ephemeral("/mine"), create("/n"));
+    List<StoreChangeEvent> changes = watch(a, "/n", WatchDepth.ENTRY);
     List<StoreChangeEvent> seen = watch(b, "/mine", WatchDepth.ENTRY);
     List<SessionEvent> events = events(a);
     a.cut();
@@ -155,11 +156,11 @@ public abstract class StoreContract extends WatchesContract {
         .isInstanceOf(SessionLostException.class);
     assertThat(failure(a.store().watch("/n", WatchDepth.ENTRY, _ -> {})))
         .isInstanceOf(SessionLostException.class);
-    done(b, new Put("/n", TWO, 0));
+    assertCommitted(b, new Put("/n", TWO, 0));
     assertThat(until(() -> !seen.isEmpty())).isTrue();
     assertThat(seen).containsExactly(new StoreChangeEvent("/mine", StoreChangeEvent.Kind.DELETED));
-    assertThat(answer(b.store().read("/x"))).isEmpty();
-    assertThat(told).isEmpty();
+    assertThat(awaitResult(b.store().read("/x"))).isEmpty();
+    assertThat(changes).isEmpty();
     assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.LOST);
     a.store().close();
   }
@@ -188,19 +189,19 @@ public abstract class StoreContract extends WatchesContract {
   void closingEndsTheSessionAndItsEphemeralEntriesWithoutAnEvent() {
     Peer a = peer();
     Peer b = peer();
-    done(a, ephemeral("/mine"), create("/kept"));
+    assertCommitted(a, ephemeral("/mine"), create("/kept"));
     List<StoreChangeEvent> seen = watch(b, "/", WatchDepth.SUBTREE);
-    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> changes = watch(a, "/", WatchDepth.SUBTREE);
     List<SessionEvent> events = events(a);
     a.store().close();
     assertThat(until(() -> !seen.isEmpty())).isTrue();
     assertThat(seen).containsExactly(new StoreChangeEvent("/mine", StoreChangeEvent.Kind.DELETED));
     assertThat(failure(a.store().read("/kept"))).isInstanceOf(SessionLostException.class);
-    assertThat(answer(b.store().read("/kept"))).isPresent();
+    assertThat(awaitResult(b.store().read("/kept"))).isPresent();
     a.store().close();
     catchUp(b);
     assertThat(events).isEmpty();
-    assertThat(told).isEmpty();
+    assertThat(changes).isEmpty();
   }
 
   @Test
@@ -220,14 +221,14 @@ public abstract class StoreContract extends WatchesContract {
   void theCostOfASessionIsCounted() {
     Peer a = peer();
     Peer b = peer();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"));
     watch(a, "/a", WatchDepth.ENTRY);
     StoreCounts before = a.store().counts();
-    done(a, new Put("/a", TWO, 0), new Check("/a", 1));
-    done(b, new Put("/a", TWO, 1));
+    assertCommitted(a, new Put("/a", TWO, 0), new Check("/a", 1));
+    assertCommitted(b, new Put("/a", TWO, 1));
     refused(a, new Check("/a", 0));
     entry(a, "/a");
-    answer(a.store().children("/a"));
+    awaitResult(a.store().children("/a"));
     assertThat(a.store().counts().since(before)).isEqualTo(new StoreCounts(2, 2, 2));
   }
 }

@@ -11,21 +11,22 @@ class StorePathTest {
   @ParameterizedTest
   @ValueSource(strings = {"/a", "/a/b", "/a-1/b_2/c.d", "/..a", "/a/..."})
   void validPathsAreAcceptedUnchanged(String path) {
-    assertThat(StorePath.entry(path)).isEqualTo(path);
+    assertThat(StorePath.checkEntry(path)).isEqualTo(path);
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"", "a", "a/b", "/a/", "//a", "/a//b", "/.", "/a/..", "/a b", "/ä"})
   void anInvalidPathIsRejectedAndNamed(String path) {
-    assertThatThrownBy(() -> StorePath.any(path))
+    assertThatThrownBy(() -> StorePath.checkPath(path))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("\"" + path + "\"");
   }
 
   @Test
   void theRootIsAPathButNotAnEntry() {
-    assertThat(StorePath.any("/")).isEqualTo("/");
-    assertThatThrownBy(() -> StorePath.entry("/")).isInstanceOf(IllegalArgumentException.class);
+    assertThat(StorePath.checkPath("/")).isEqualTo("/");
+    assertThatThrownBy(() -> StorePath.checkEntry("/"))
+        .isInstanceOf(IllegalArgumentException.class);
   }
 
   @Test

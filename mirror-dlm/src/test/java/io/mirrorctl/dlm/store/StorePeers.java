@@ -61,7 +61,7 @@ public abstract class StorePeers {
   /** Returns whether the condition becomes true before the timeout. */
   protected abstract boolean until(BooleanSupplier condition);
 
-  protected final <T> T answer(CompletableFuture<T> future) {
+  protected final <T> T awaitResult(CompletableFuture<T> future) {
     assertThat(until(future::isDone)).as("answered").isTrue();
     return future.join();
   }
@@ -71,20 +71,20 @@ public abstract class StorePeers {
     return future.handle((_, e) -> e).join();
   }
 
-  final Committed done(Peer peer, StoreOp... ops) {
-    CommitResult result = answer(peer.store().commit(List.of(ops)));
+  final Committed assertCommitted(Peer peer, StoreOp... ops) {
+    CommitResult result = awaitResult(peer.store().commit(List.of(ops)));
     assertThat(result).isInstanceOf(Committed.class);
     return (Committed) result;
   }
 
   final Refused refused(Peer peer, StoreOp... ops) {
-    CommitResult result = answer(peer.store().commit(List.of(ops)));
+    CommitResult result = awaitResult(peer.store().commit(List.of(ops)));
     assertThat(result).isInstanceOf(Refused.class);
     return (Refused) result;
   }
 
   final StoreEntry entry(Peer peer, String path) {
-    return answer(peer.store().read(path)).orElseThrow();
+    return awaitResult(peer.store().read(path)).orElseThrow();
   }
 
   static Create create(String path) {
@@ -98,7 +98,7 @@ public abstract class StorePeers {
   final List<StoreChangeEvent> watch(Peer peer, String path, WatchDepth depth) {
     catchUp(peer);
     var changes = new CopyOnWriteArrayList<StoreChangeEvent>();
-    answer(peer.store().watch(path, depth, changes::add));
+    awaitResult(peer.store().watch(path, depth, changes::add));
     return changes;
   }
 

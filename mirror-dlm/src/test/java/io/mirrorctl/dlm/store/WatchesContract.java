@@ -18,9 +18,9 @@ abstract class WatchesContract extends CommitsContract {
   void aChangeIsReportedBeforeTheResponseToAReadThatSawIt() {
     Peer a = peer();
     Peer b = peer();
-    done(b, create("/n"));
-    var told = new AtomicInteger();
-    answer(b.store().watch("/n", WatchDepth.ENTRY, _ -> told.incrementAndGet()));
+    assertCommitted(b, create("/n"));
+    var changes = new AtomicInteger();
+    awaitResult(b.store().watch("/n", WatchDepth.ENTRY, _ -> changes.incrementAndGet()));
     var late = new CopyOnWriteArrayList<String>();
     var reads = new ArrayList<CompletableFuture<?>>();
     for (int i = 0; i < 100; i++) {
@@ -30,12 +30,12 @@ abstract class WatchesContract extends CommitsContract {
               .read("/n")
               .thenAccept(entry -> {
                 int version = entry.orElseThrow().version();
-                if (version > told.get()) {
-                  late.add("version %d read, %d changes told".formatted(version, told.get()));
+                if (version > changes.get()) {
+                  late.add("version %d read, %d changes told".formatted(version, changes.get()));
                 }
               }));
     }
-    reads.forEach(this::answer);
+    reads.forEach(this::awaitResult);
     assertThat(late).isEmpty();
   }
 
@@ -43,13 +43,13 @@ abstract class WatchesContract extends CommitsContract {
   void aChangeIsReportedBeforeTheResponseToALaterCommit() {
     Peer a = peer();
     Peer b = peer();
-    done(b, create("/n"));
+    assertCommitted(b, create("/n"));
     for (int i = 0; i < 20; i++) {
-      List<StoreChangeEvent> told = watch(b, "/n", WatchDepth.ENTRY);
-      done(a, new Put("/n", ONE, i));
+      List<StoreChangeEvent> changes = watch(b, "/n", WatchDepth.ENTRY);
+      assertCommitted(a, new Put("/n", ONE, i));
       var behind = new ArrayList<Integer>();
       StoreOp op = i % 2 == 0 ? new Check("/n", i + 1) : new Check("/n", i);
-      answer(b.store().commit(List.of(op)).thenAccept(_ -> behind.add(told.size())));
+      awaitResult(b.store().commit(List.of(op)).thenAccept(_ -> behind.add(changes.size())));
       assertThat(behind).containsExactly(1);
     }
   }
@@ -57,12 +57,12 @@ abstract class WatchesContract extends CommitsContract {
   @Test
   void theChangesOfASessionsOwnCommitAreReportedInOrderBeforeItsResponse() {
     Peer a = peer();
-    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> changes = watch(a, "/", WatchDepth.SUBTREE);
     var before = new CopyOnWriteArrayList<StoreChangeEvent>();
-    answer(
+    awaitResult(
         a.store()
             .commit(List.of(create("/a"), create("/a/b"), new Put("/a", TWO, 0)))
-            .thenAccept(_ -> before.addAll(told)));
+            .thenAccept(_ -> before.addAll(changes)));
     assertThat(before)
         .containsExactly(
             new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
@@ -74,15 +74,15 @@ abstract class WatchesContract extends CommitsContract {
   void anEntryWatchReportsEveryChangeOfOnlyThatEntry() {
     Peer a = peer();
     Peer b = peer();
-    List<StoreChangeEvent> told = watch(b, "/a", WatchDepth.ENTRY);
-    done(a, create("/a"));
-    done(a, create("/a/b"), create("/ab"));
-    done(a, new Put("/a", TWO, 0), new Put("/a/b", TWO, 0));
-    done(a, new Put("/a", TWO, 1));
-    done(a, new Delete("/a/b", 1), new Delete("/a", 2));
-    done(a, create("/a"));
+    List<StoreChangeEvent> changes = watch(b, "/a", WatchDepth.ENTRY);
+    assertCommitted(a, create("/a"));
+    assertCommitted(a, create("/a/b"), create("/ab"));
+    assertCommitted(a, new Put("/a", TWO, 0), new Put("/a/b", TWO, 0));
+    assertCommitted(a, new Put("/a", TWO, 1));
+    assertCommitted(a, new Delete("/a/b", 1), new Delete("/a", 2));
+    assertCommitted(a, create("/a"));
     catchUp(b);
-    assertThat(told)
+    assertThat(changes)
         .containsExactly(
             new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
             new StoreChangeEvent("/a", StoreChangeEvent.Kind.CHANGED),
@@ -95,12 +95,12 @@ abstract class WatchesContract extends CommitsContract {
   void aSubtreeWatchReportsAllDescendantsAndNoSibling() {
     Peer a = peer();
     Peer b = peer();
-    List<StoreChangeEvent> told = watch(b, "/a", WatchDepth.SUBTREE);
-    done(a, create("/a"), create("/ab"), create("/a/b"), create("/a/b/c"));
-    done(a, new Put("/a/b/c", TWO, 0), new Put("/ab", TWO, 0));
-    done(a, new Delete("/a/b/c", 1));
+    List<StoreChangeEvent> changes = watch(b, "/a", WatchDepth.SUBTREE);
+    assertCommitted(a, create("/a"), create("/ab"), create("/a/b"), create("/a/b/c"));
+    assertCommitted(a, new Put("/a/b/c", TWO, 0), new Put("/ab", TWO, 0));
+    assertCommitted(a, new Delete("/a/b/c", 1));
     catchUp(b);
-    assertThat(told)
+    assertThat(changes)
         .containsExactly(
             new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
             new StoreChangeEvent("/a/b", StoreChangeEvent.Kind.CREATED),
@@ -112,26 +112,26 @@ abstract class WatchesContract extends CommitsContract {
   @Test
   void aCheckTriggersNoWatch() {
     Peer a = peer();
-    done(a, create("/a"));
-    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
-    done(a, new Check("/a", 0));
+    assertCommitted(a, create("/a"));
+    List<StoreChangeEvent> changes = watch(a, "/", WatchDepth.SUBTREE);
+    assertCommitted(a, new Check("/a", 0));
     refused(a, new Put("/a", TWO, 0), new Check("/a", 7));
-    assertThat(told).isEmpty();
+    assertThat(changes).isEmpty();
   }
 
   @Test
   void eachWatchOfOnePathIsNotifiedUntilItIsClosed() {
     Peer a = peer();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"));
     var first = new CopyOnWriteArrayList<StoreChangeEvent>();
     var second = new CopyOnWriteArrayList<StoreChangeEvent>();
-    StoreWatch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, first::add));
-    answer(a.store().watch("/a", WatchDepth.ENTRY, second::add));
+    StoreWatch watch = awaitResult(a.store().watch("/a", WatchDepth.ENTRY, first::add));
+    awaitResult(a.store().watch("/a", WatchDepth.ENTRY, second::add));
     List<StoreChangeEvent> subtree = watch(a, "/a", WatchDepth.SUBTREE);
     List<StoreChangeEvent> above = watch(a, "/", WatchDepth.SUBTREE);
-    done(a, new Put("/a", TWO, 0));
+    assertCommitted(a, new Put("/a", TWO, 0));
     watch.close();
-    done(a, new Put("/a", TWO, 1));
+    assertCommitted(a, new Put("/a", TWO, 1));
     assertThat(first).hasSize(1);
     assertThat(second).hasSize(2);
     assertThat(subtree).hasSize(2);
@@ -142,16 +142,16 @@ abstract class WatchesContract extends CommitsContract {
   void aClosedWatchReportsNothingNotEvenEventsInFlight() {
     Peer a = peer();
     Peer b = peer();
-    done(b, create("/n"));
-    var told = new CopyOnWriteArrayList<StoreChangeEvent>();
+    assertCommitted(b, create("/n"));
+    var changes = new CopyOnWriteArrayList<StoreChangeEvent>();
     var watch = new CompletableFuture<StoreWatch>();
-    answer(
+    awaitResult(
         b.store()
             .watch(
                 "/n",
                 WatchDepth.ENTRY,
                 change -> {
-                  told.add(change);
+                  changes.add(change);
                   watch.join().close();
                 })
             .thenAccept(watch::complete));
@@ -159,21 +159,21 @@ abstract class WatchesContract extends CommitsContract {
     for (int i = 0; i < 50; i++) {
       puts.add(a.store().commit(List.of(new Put("/n", ONE, i))));
     }
-    puts.forEach(this::answer);
+    puts.forEach(this::awaitResult);
     catchUp(b);
-    assertThat(told).hasSize(1);
+    assertThat(changes).hasSize(1);
   }
 
   @Test
   void aPathCanBeWatchedAgainAfterItsLastWatchWasClosed() {
     Peer a = peer();
-    done(a, create("/a"));
+    assertCommitted(a, create("/a"));
     for (int i = 0; i < 10; i++) {
-      var told = new CopyOnWriteArrayList<StoreChangeEvent>();
-      StoreWatch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, told::add));
-      done(a, new Put("/a", TWO, i));
+      var changes = new CopyOnWriteArrayList<StoreChangeEvent>();
+      StoreWatch watch = awaitResult(a.store().watch("/a", WatchDepth.ENTRY, changes::add));
+      assertCommitted(a, new Put("/a", TWO, i));
       watch.close();
-      assertThat(told).hasSize(1);
+      assertThat(changes).hasSize(1);
     }
   }
 }

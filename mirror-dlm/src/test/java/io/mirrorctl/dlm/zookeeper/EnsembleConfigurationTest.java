@@ -7,7 +7,7 @@ import java.util.Set;
 import org.junit.jupiter.api.Test;
 
 class EnsembleConfigurationTest {
-  private static final String TOLD =
+  private static final String CONFIGURATION =
       """
       server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181
       server.2=zk2:2888:3888:participant;10.1.0.2:2182
@@ -21,7 +21,7 @@ class EnsembleConfigurationTest {
 
   @Test
   void addressesThatClientsCannotUseAreOmitted() {
-    var configuration = EnsembleConfiguration.parse(TOLD, Optional.empty(), false);
+    var configuration = EnsembleConfiguration.parse(CONFIGURATION, Optional.empty(), false);
 
     assertThat(configuration.version()).isEqualTo(0x10000000aL);
     assertThat(configuration.members())
@@ -30,14 +30,14 @@ class EnsembleConfigurationTest {
 
   @Test
   void localServersAreIncludedIfTheOthersAreAlsoLocal() {
-    assertThat(EnsembleConfiguration.parse(TOLD, Optional.empty(), true).members())
+    assertThat(EnsembleConfiguration.parse(CONFIGURATION, Optional.empty(), true).members())
         .contains("127.0.0.1:2181")
         .doesNotContain("0.0.0.0:2181");
   }
 
   @Test
   void theTlsPortIsNotTheAdvertisedPort() {
-    assertThat(EnsembleConfiguration.parse(TOLD, Optional.of("2281"), false).members())
+    assertThat(EnsembleConfiguration.parse(CONFIGURATION, Optional.of("2281"), false).members())
         .contains("10.0.0.1:2281", "10.1.0.2:2281", "10.0.0.7:2281");
   }
 

@@ -12,26 +12,26 @@ import java.util.concurrent.CompletableFuture;
  * sessions when the machine stalls for a while.
  */
 public final class LongSession extends ForwardingStore {
-  private static final Duration LENGTH = Duration.ofSeconds(20);
+  private static final Duration REAL_TIMEOUT = Duration.ofSeconds(20);
 
   private final ZooKeeperStore session;
-  private final Duration believed;
+  private final Duration reportedTimeout;
 
-  private LongSession(ZooKeeperStore session, Duration believed) {
+  private LongSession(ZooKeeperStore session, Duration reportedTimeout) {
     super(session);
     this.session = session;
-    this.believed = believed;
+    this.reportedTimeout = reportedTimeout;
   }
 
   /**
    * Opens a session.
    *
-   * @param believed the session timeout that is reported to the node
+   * @param reportedTimeout the session timeout that is reported to the node
    */
   public static CompletableFuture<LongSession> connect(
-      ZooKeeperOptions options, Duration believed, Loop loop) {
-    return ZooKeeperStore.connect(options.withSessionTimeout(LENGTH), loop)
-        .thenApply(session -> new LongSession(session, believed));
+      ZooKeeperOptions options, Duration reportedTimeout, Loop loop) {
+    return ZooKeeperStore.connect(options.withSessionTimeout(REAL_TIMEOUT), loop)
+        .thenApply(session -> new LongSession(session, reportedTimeout));
   }
 
   public ZooKeeperStore session() {
@@ -40,6 +40,6 @@ public final class LongSession extends ForwardingStore {
 
   @Override
   public Duration sessionTimeout() {
-    return believed;
+    return reportedTimeout;
   }
 }

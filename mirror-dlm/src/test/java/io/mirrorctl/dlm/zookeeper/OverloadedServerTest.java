@@ -42,13 +42,13 @@ class OverloadedServerTest {
   @BeforeEach
   void start() throws Exception {
     EmbeddedZooKeeper server =
-        sessions.also(EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory)));
+        sessions.closeLater(EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory)));
     store = sessions.connect(ZooKeeperOptions.of(server.connectString(), "/busy"));
   }
 
   @AfterEach
   void stop() {
-    relieve();
+    endOverload();
     sessions.close();
   }
 
@@ -57,13 +57,13 @@ class OverloadedServerTest {
     ZooKeeperServer.setThrottledOpWaitTime(1);
   }
 
-  private static void relieve() {
+  private static void endOverload() {
     ZooKeeperServer.setThrottledOpWaitTime(0);
     RequestThrottler.setMaxRequests(0);
   }
 
-  private static <T> CompletableFuture<T> answered(CompletableFuture<T> asked) {
-    return asked.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS);
+  private static <T> CompletableFuture<T> withTimeout(CompletableFuture<T> request) {
+    return request.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 
   private CompletableFuture<CommitResult> create(String path) {
@@ -74,7 +74,7 @@ class OverloadedServerTest {
   @Tag("slow")
   @Test
   void readsAreRetried() {
-    assertThat(answered(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);
+    assertThat(withTimeout(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);
     overload();
     List<CompletableFuture<Optional<StoreEntry>>> reads = new ArrayList<>();
     for (int i = 0; i < BURST; i++) {
@@ -82,7 +82,7 @@ class OverloadedServerTest {
       reads.add(store.read("/there"));
     }
     for (var read : reads) {
-      assertThat(answered(read).join()).isPresent();
+      assertThat(withTimeout(read).join()).isPresent();
     }
   }
 
@@ -103,18 +103,18 @@ class OverloadedServerTest {
 
     int unknown = 0;
     for (var commit : commits.entrySet()) {
-      Throwable failure = answered(commit.getValue()).handle((_, e) -> e).join();
+      Throwable failure = withTimeout(commit.getValue()).handle((_, e) -> e).join();
       if (failure == null) {
-        assertThat(answered(store.read(commit.getKey())).join()).isPresent();
+        assertThat(withTimeout(store.read(commit.getKey())).join()).isPresent();
       } else {
         assertThat(failure).isInstanceOf(OutcomeUnknownException.class);
         unknown++;
       }
     }
     assertThat(unknown).isPositive();
-    relieve();
+    endOverload();
     await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> answered(create("/after")).handle((_, e) -> e).join() == null);
+        .until(() -> withTimeout(create("/after")).handle((_, e) -> e).join() == null);
   }
 }

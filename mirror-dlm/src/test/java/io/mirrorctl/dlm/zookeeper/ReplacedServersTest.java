@@ -71,7 +71,7 @@ class ReplacedServersTest {
                 "skipACL=yes",
                 "dataDir=" + home,
                 "dynamicConfigFile=" + members));
-    return sessions.also(
+    return sessions.closeLater(
         ChildJvm.start(
             home.resolve("output"),
             QuorumServer.class,
@@ -87,7 +87,7 @@ class ReplacedServersTest {
   @SuppressWarnings("try") // ZooKeeper declares that close can be interrupted.
   void existingAndLaterSessionsMoveToTheNewServer() throws Exception {
     Server old = Server.plan(1, "127.0.0.1");
-    Server young = Server.plan(2, "0.0.0.0"); // Servers use this address by default.
+    Server replacement = Server.plan(2, "0.0.0.0"); // Servers use this address by default.
     ChildJvm first = start(old, List.of(old));
     var options =
         ZooKeeperOptions.of(old.connectString(), "/followed")
@@ -98,17 +98,18 @@ class ReplacedServersTest {
         .atMost(TestTimeout.AFTER)
         .until(() -> EnsembleServerTracker.isKnown(old.connectString()));
 
-    start(young, List.of(old, young));
+    start(replacement, List.of(old, replacement));
     try (var administrator =
         new ZooKeeperAdmin(old.connectString(), (int) TestTimeout.AFTER.toMillis(), _ -> {})) {
       await()
           .atMost(TestTimeout.AFTER)
           .ignoreExceptionsInstanceOf(KeeperException.class)
-          .until(() -> change(administrator, young.line, null));
+          .until(() -> change(administrator, replacement.line, null));
       await()
           .atMost(TestTimeout.AFTER)
-          .until(
-              () -> EnsembleServerTracker.of(old.connectString()).contains(young.connectString()));
+          .until(() ->
+              EnsembleServerTracker.currentServers(old.connectString())
+                  .contains(replacement.connectString()));
       await()
           .atMost(TestTimeout.AFTER)
           .ignoreExceptionsInstanceOf(KeeperException.class)
@@ -116,7 +117,9 @@ class ReplacedServersTest {
     }
     await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> EnsembleServerTracker.of(old.connectString()).equals(young.connectString()));
+        .until(() ->
+            EnsembleServerTracker.currentServers(old.connectString())
+                .equals(replacement.connectString()));
     first.kill();
 
     await()
@@ -137,22 +140,22 @@ class ReplacedServersTest {
   void aQueryForTheServersIsRetriedAfterALostConnection() throws Exception {
     Server server = Server.plan(1, "127.0.0.1");
     start(server, List.of(server));
-    try (var way = new TcpProxy(server.connectString());
+    try (var proxy = new TcpProxy(server.connectString());
         var session =
-            new ZooKeeper(way.connectString(), (int) TestTimeout.AFTER.toMillis(), _ -> {})) {
+            new ZooKeeper(proxy.connectString(), (int) TestTimeout.AFTER.toMillis(), _ -> {})) {
       await().atMost(TestTimeout.AFTER).until(() -> session.getState().isConnected());
-      var options = ZooKeeperOptions.of(way.connectString(), "/asked");
+      var options = ZooKeeperOptions.of(proxy.connectString(), "/asked");
       var servers =
           new EnsembleServerTracker(
-              way.connectString(),
+              proxy.connectString(),
               session,
               options,
               new EnsembleDiagnosis(options, session.getClientConfig()));
-      way.loseNextAnswer();
-      servers.follow();
+      proxy.dropNextResponse();
+      servers.watchConfiguration();
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> EnsembleServerTracker.isKnown(way.connectString()));
+          .until(() -> EnsembleServerTracker.isKnown(proxy.connectString()));
     }
   }
 

@@ -60,23 +60,24 @@ class SaslTest {
             directory.resolve("server"),
             List.of("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
             List.of("-D%s=%s".formatted(JAAS, jaas("Server", "user_mirror=\"a long secret\""))))) {
-      var nobody =
+      var anonymous =
           ZooKeeperOptions.of(server.connectString(), "/sasl")
               .withConnectTimeout(TestTimeout.AFTER);
       logInWith(Path.of("../packaging/examples/zookeeper-jaas.conf"));
-      ZooKeeperStore store = sessions.connect(nobody.withSasl());
+      ZooKeeperStore store = sessions.connect(anonymous.withSasl());
 
       List<ACL> owners = store.session().getACL("/sasl", null);
       assertThat(owners)
           .singleElement()
           .matches(acl -> acl.getId().getScheme().equals("sasl"))
           .matches(acl -> acl.getId().getId().equals("mirror"));
-      assertRefused(nobody, "denies access to znode /sasl for a client without a user");
+      assertRefused(anonymous, "denies access to znode /sasl for a client without a user");
 
       logInWith(jaas("Client", "username=\"mirror\" password=\"wrong\""));
-      assertRefused(nobody.withSasl(), "refused to open a session for the login in section Client");
+      assertRefused(
+          anonymous.withSasl(), "refused to open a session for the login in section Client");
       logInWith(jaas("Other", "username=\"mirror\" password=\"secret\""));
-      assertRefused(nobody.withSasl(), "has no section Client");
+      assertRefused(anonymous.withSasl(), "has no section Client");
       store.close();
       store.closed().join();
     }

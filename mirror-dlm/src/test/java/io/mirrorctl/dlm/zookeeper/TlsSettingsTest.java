@@ -38,7 +38,7 @@ class TlsSettingsTest {
   }
 
   private static void assertRefused(ZooKeeperOptions.Tls tls, Path file, String why) {
-    assertThatThrownBy(() -> TlsSettings.set(new ZKClientConfig(), tls))
+    assertThatThrownBy(() -> TlsSettings.configure(new ZKClientConfig(), tls))
         .isInstanceOf(StoreException.class)
         .hasMessageContaining("TLS file %s %s", file, why)
         .extracting(e -> ((StoreException) e).kind())
@@ -50,14 +50,15 @@ class TlsSettingsTest {
   }
 
   @Test
-  void authoritiesThatCannotBeUsed() throws Exception {
+  void unusableCertificateAuthoritiesAreRejected() throws Exception {
     assertUntrusted(directory.resolve("absent.p12"), NONE, "cannot be read: no such file");
     assertUntrusted(trust, NONE, "needs a password");
     Path wrong = file("wrong-password", "wrong");
     assertUntrusted(trust, Optional.of(wrong), "cannot be opened with the given password");
     assertUntrusted(key, password, "has no certificate that Java would trust");
     assertUntrusted(file("text.pem", "-----BEGIN -----"), NONE, "has no certificate that Java");
-    assertUntrusted(file("ca.pfx", "0"), NONE, "has an unrecognized format; use a .pem, .p12 or .jks");
+    assertUntrusted(
+        file("ca.pfx", "0"), NONE, "has an unrecognized format; use a .pem, .p12 or .jks");
   }
 
   @ParameterizedTest
@@ -68,7 +69,7 @@ class TlsSettingsTest {
     "ENCRYPTED PRIVATE KEY, CERTIFICATE, has a key that is not in PKCS#8 format",
     "PRIVATE KEY,         CERTIFICATE, cannot be used: ",
   })
-  void keysThatCannotBeUsed(String first, String second, String why) throws Exception {
+  void unusableKeysAreRejected(String first, String second, String why) throws Exception {
     String block = "-----BEGIN %s-----\nAAAA\n-----END %1$s-----\n";
     Path file = file("node.key", block.formatted(first) + block.formatted(second));
 
@@ -86,7 +87,7 @@ class TlsSettingsTest {
             "-----BEGIN CERTIFICATE-----\n%s\n-----END CERTIFICATE-----\n".formatted(certificate));
     var config = new ZKClientConfig();
 
-    TlsSettings.set(config, new ZooKeeperOptions.Tls(file, NONE, Optional.of(key), password));
+    TlsSettings.configure(config, new ZooKeeperOptions.Tls(file, NONE, Optional.of(key), password));
 
     assertThat(config.getProperty("zookeeper.ssl.trustStore.location")).isEqualTo(file.toString());
     assertThat(config.getProperty("zookeeper.ssl.enabledProtocols")).isEqualTo("TLSv1.3,TLSv1.2");

@@ -23,7 +23,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests a server that accepts only TLS and requires a client certificate. */
 class TlsTest {
-  private static final Duration GIVE_UP = Duration.ofSeconds(2);
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(2);
   private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   @TempDir static Path directory;
@@ -70,10 +70,10 @@ class TlsTest {
   }
 
   private String refusal(Kind kind, ZooKeeperOptions options) {
-    Throwable cause = failure(options, GIVE_UP);
+    Throwable cause = failure(options, CONNECT_TIMEOUT);
     // A handshake takes longer on a busy machine.
     for (int more = 2; cause.getMessage().contains("no answer") && more < 100; more *= 2) {
-      cause = failure(options, GIVE_UP.multipliedBy(more));
+      cause = failure(options, CONNECT_TIMEOUT.multipliedBy(more));
     }
     return refusal(kind, cause);
   }
@@ -84,9 +84,9 @@ class TlsTest {
     return cause.getMessage();
   }
 
-  private Throwable failure(ZooKeeperOptions options, Duration giveUp) {
+  private Throwable failure(ZooKeeperOptions options, Duration connectTimeout) {
     CompletableFuture<Throwable> failure =
-        ZooKeeperStore.connect(options.withConnectTimeout(giveUp), sessions.loop("refused"))
+        ZooKeeperStore.connect(options.withConnectTimeout(connectTimeout), sessions.loop("refused"))
             .handle((_, e) -> e);
     return failure.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
@@ -156,7 +156,7 @@ class TlsTest {
   void theErrorOfAClientWithoutTlsSuggestsTls() {
     connect();
     var plain = ZooKeeperOptions.of(server.connectString(), "/tls");
-    assertThat(refusal(Kind.UNREACHABLE, failure(plain, GIVE_UP)))
+    assertThat(refusal(Kind.UNREACHABLE, failure(plain, CONNECT_TIMEOUT)))
         .contains("does this port require TLS?");
   }
 

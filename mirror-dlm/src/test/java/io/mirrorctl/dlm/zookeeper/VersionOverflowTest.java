@@ -34,8 +34,8 @@ class VersionOverflowTest {
     var listener =
         ServerCnxnFactory.createFactory(
             new InetSocketAddress(InetAddress.ofLiteral("127.0.0.1"), 0), 10);
-    sessions.<AutoCloseable>also(server.getTxnLogFactory()::close);
-    sessions.<AutoCloseable>also(listener::shutdown);
+    sessions.<AutoCloseable>closeLater(server.getTxnLogFactory()::close);
+    sessions.<AutoCloseable>closeLater(listener::shutdown);
     listener.startup(server);
     store =
         sessions.connect(

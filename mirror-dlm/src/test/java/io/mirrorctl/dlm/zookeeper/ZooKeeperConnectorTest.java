@@ -36,7 +36,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 class ZooKeeperConnectorTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Duration GIVE_UP = Duration.ofSeconds(2);
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(2);
   private static EmbeddedZooKeeper server;
 
   @TempDir Path files;
@@ -101,7 +101,7 @@ class ZooKeeperConnectorTest {
             refusal(
                 Kind.UNREACHABLE,
                 ZooKeeperOptions.of("127.0.0.1:1,no-such-host.invalid:2181", root)
-                    .withConnectTimeout(GIVE_UP)))
+                    .withConnectTimeout(CONNECT_TIMEOUT)))
         .contains("cannot be reached after 2000 ms")
         .contains("127.0.0.1:1: Connection refused")
         .contains("no-such-host.invalid:2181: unknown host");
@@ -113,7 +113,8 @@ class ZooKeeperConnectorTest {
       String address = "127.0.0.1:" + silent.getLocalPort();
       assertThat(
               refusal(
-                  Kind.UNREACHABLE, ZooKeeperOptions.of(address, root).withConnectTimeout(GIVE_UP)))
+                  Kind.UNREACHABLE,
+                  ZooKeeperOptions.of(address, root).withConnectTimeout(CONNECT_TIMEOUT)))
           .contains(address + ": no answer");
     }
   }
@@ -149,7 +150,7 @@ class ZooKeeperConnectorTest {
       stores.add(ZooKeeperStore.connect(deep, sessions.loop("one of many")));
     }
     for (var store : stores) {
-      sessions.also(store.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join());
+      sessions.closeLater(store.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join());
     }
   }
 
@@ -163,7 +164,7 @@ class ZooKeeperConnectorTest {
   }
 
   @Test
-  void aRootThatIsNotOursIsLeftAlone() throws Exception {
+  void aForeignRootIsLeftUnchanged() throws Exception {
     ZooKeeper foreign = foreign();
     create(foreign, root, "somebody's settings");
     assertThat(refusal(Kind.FOREIGN_ROOT, options()))
@@ -247,12 +248,12 @@ class ZooKeeperConnectorTest {
 
   @Test
   void aUserReconnectsAfterALostConnection() throws Exception {
-    TcpProxy proxy = sessions.also(new TcpProxy(server.connectString()));
+    TcpProxy proxy = sessions.closeLater(new TcpProxy(server.connectString()));
     ZooKeeperStore store =
         sessions.connect(
             ZooKeeperOptions.of(proxy.connectString(), root).withUser(user("alice:secret")));
     commit(store, entry("/n"));
-    proxy.loseNextAnswer();
+    proxy.dropNextResponse();
     assertThat(store.read("/n").orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
         .isPresent();
     assertThat(commit(store, new StoreOp.Delete("/n", 0)))
@@ -324,11 +325,13 @@ class ZooKeeperConnectorTest {
 
   @Test
   void aConnectionThatIsNoLongerWantedIsClosedAgain() {
-    TcpProxy proxy = sessions.also(new TcpProxy(server.connectString()));
+    TcpProxy proxy = sessions.closeLater(new TcpProxy(server.connectString()));
     CompletableFuture<ZooKeeperStore> unwanted =
         ZooKeeperStore.connect(
             ZooKeeperOptions.of(proxy.connectString(), root), sessions.loop("unwanted"));
     unwanted.cancel(false);
-    await().atMost(TestTimeout.AFTER).until(() -> proxy.connections() > 0 && !proxy.isUsed());
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> proxy.connections() > 0 && !proxy.hasConnections());
   }
 }

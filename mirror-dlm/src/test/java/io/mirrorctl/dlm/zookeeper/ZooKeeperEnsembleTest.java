@@ -50,7 +50,7 @@ class ZooKeeperEnsembleTest {
   }
 
   @BeforeEach
-  void allServe() {
+  void awaitAllServers() {
     ensemble.awaitAll();
   }
 
@@ -68,21 +68,21 @@ class ZooKeeperEnsembleTest {
         ZooKeeperOptions.of(servers, root).withSessionTimeout(session).withConnectTimeout(TIMEOUT));
   }
 
-  private static <T> T answer(CompletableFuture<T> future) {
+  private static <T> T resultOf(CompletableFuture<T> future) {
     return future.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
   private static Throwable failure(CompletableFuture<?> future) {
     CompletableFuture<Throwable> failure = future.handle((_, e) -> e);
-    return answer(failure);
+    return resultOf(failure);
   }
 
   private static StoreOp.Create create(String path) {
     return new StoreOp.Create(path, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private static void done(ZooKeeperStore store, StoreOp... ops) {
-    assertThat(answer(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
+  private static void assertCommits(ZooKeeperStore store, StoreOp... ops) {
+    assertThat(resultOf(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
   }
 
   private static List<SessionEvent> events(ZooKeeperStore store) {
@@ -92,13 +92,13 @@ class ZooKeeperEnsembleTest {
   }
 
   @Test
-  void changesAndAnswersKeepTheirOrderThroughDifferentServers() {
+  void eventsAndResponsesStayOrderedAcrossServers() {
     ZooKeeperStore writer = connect(ensemble.connectString(ensemble.leader()));
     ZooKeeperStore reader = connect(ensemble.connectString(ensemble.follower()));
-    done(writer, create("/n"));
-    var told = new CopyOnWriteArrayList<StoreChangeEvent>();
-    answer(reader.commit(List.of(new StoreOp.Check("/n", 0))));
-    answer(reader.watch("/n", WatchDepth.ENTRY, told::add));
+    assertCommits(writer, create("/n"));
+    var changes = new CopyOnWriteArrayList<StoreChangeEvent>();
+    resultOf(reader.commit(List.of(new StoreOp.Check("/n", 0))));
+    resultOf(reader.watch("/n", WatchDepth.ENTRY, changes::add));
     var late = new CopyOnWriteArrayList<String>();
     var reads = new CopyOnWriteArrayList<CompletableFuture<?>>();
     for (int i = 0; i < 100; i++) {
@@ -108,20 +108,21 @@ class ZooKeeperEnsembleTest {
               .read("/n")
               .thenAccept(entry -> {
                 int version = entry.orElseThrow().version();
-                if (version > told.size()) {
-                  late.add("version %d after %d changes".formatted(version, told.size()));
+                if (version > changes.size()) {
+                  late.add("version %d after %d changes".formatted(version, changes.size()));
                 }
               }));
     }
-    reads.forEach(ZooKeeperEnsembleTest::answer);
+    reads.forEach(ZooKeeperEnsembleTest::resultOf);
     assertThat(late).isEmpty();
   }
 
   @Test
-  void aSessionLivesThroughTheDeathOfTheLeader() {
+  void aSessionSurvivesTheDeathOfTheLeader() {
     ZooKeeperStore store = connect(ensemble.connectString(), TIMEOUT);
     List<SessionEvent> events = events(store);
-    done(store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL), create("/n"));
+    assertCommits(
+        store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL), create("/n"));
     int leader = ensemble.leader();
     ensemble.kill(leader);
     try {
@@ -129,7 +130,7 @@ class ZooKeeperEnsembleTest {
       await()
           .atMost(TIMEOUT)
           .until(() -> {
-            var entry = answer(store.read("/n")).orElseThrow();
+            var entry = resultOf(store.read("/n")).orElseThrow();
             version.set(entry.version());
             CommitResult result =
                 store
@@ -139,24 +140,25 @@ class ZooKeeperEnsembleTest {
             return result instanceof CommitResult.Committed && ensemble.leader() != leader;
           });
       assertThat(events).doesNotContain(SessionEvent.LOST);
-      assertThat(answer(store.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
+      assertThat(resultOf(store.read("/mine")).orElseThrow().session())
+          .isEqualTo(store.sessionId());
     } finally {
       ensemble.start(leader);
     }
   }
 
   @Test
-  void aCommitStuckInAStoppedServerDoesNotComeAfterTheReconnection() {
+  void aCommitStuckInAPausedServerIsNotAppliedAfterReconnecting() {
     int follower = ensemble.follower();
     int other = 3 - follower - ensemble.leader();
     ZooKeeperStore watcher = connect(ensemble.connectString(ensemble.leader()));
-    TcpProxy proxy = sessions.also(new TcpProxy(ensemble.connectString(follower)));
+    TcpProxy proxy = sessions.closeLater(new TcpProxy(ensemble.connectString(follower)));
     ZooKeeperStore store = connect(proxy.connectString() + "," + ensemble.connectString(other));
-    while (!proxy.isUsed()) {
+    while (!proxy.hasConnections()) {
       store.close();
       store = connect(proxy.connectString() + "," + ensemble.connectString(other));
     }
-    done(watcher, create("/n"));
+    assertCommits(watcher, create("/n"));
     List<SessionEvent> events = events(store);
     ensemble.pause(follower);
     try {
@@ -165,18 +167,18 @@ class ZooKeeperEnsembleTest {
       proxy.cut();
       assertThat(failure(stuck)).isInstanceOf(OutcomeUnknownException.class);
       await().atMost(TIMEOUT).until(() -> events.contains(SessionEvent.RECONNECTED));
-      assertThat(answer(store.read("/n")).orElseThrow().version()).isZero();
+      assertThat(resultOf(store.read("/n")).orElseThrow().version()).isZero();
     } finally {
       ensemble.resume(follower);
     }
     ensemble.awaitServing(follower);
-    done(watcher, new StoreOp.Check("/n", 0));
+    assertCommits(watcher, new StoreOp.Check("/n", 0));
     ZooKeeperStore late = connect(ensemble.connectString(follower));
-    done(late, new StoreOp.Check("/n", 0));
+    assertCommits(late, new StoreOp.Check("/n", 0));
   }
 
   @Test
-  void withoutAQuorumThereIsNoSessionAndTheMessageSaysSo() {
+  void connectingWithoutAQuorumFailsWithTheReason() {
     int first = ensemble.leader();
     int second = ensemble.follower();
     int alone = 3 - first - second;
@@ -204,7 +206,7 @@ class ZooKeeperEnsembleTest {
   }
 
   @Test
-  void serversAreChildrenThatCanBeStoppedAndGoOn() {
+  void serverProcessesCanBePausedAndResumed() {
     int follower = ensemble.follower();
     ZooKeeperStore store = connect(ensemble.connectString(follower));
     List<SessionEvent> events = events(store);

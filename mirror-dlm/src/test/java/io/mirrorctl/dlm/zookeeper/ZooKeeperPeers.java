@@ -56,7 +56,7 @@ public final class ZooKeeperPeers implements AutoCloseable {
 
   /** Returns a peer with the given session timeout. */
   StorePeers.Peer peer(Duration session) {
-    TcpProxy proxy = sessions.also(new TcpProxy(server));
+    TcpProxy proxy = sessions.closeLater(new TcpProxy(server));
     Loop loop = sessions.loop("peer");
     ZooKeeperStore store =
         sessions.connect(
@@ -85,9 +85,9 @@ public final class ZooKeeperPeers implements AutoCloseable {
       @Override
       public void loseNextAnswer(boolean done) {
         if (done) {
-          proxy.loseNextAnswer();
+          proxy.dropNextResponse();
         } else {
-          proxy.loseNextRequest();
+          proxy.dropNextRequest();
         }
       }
 

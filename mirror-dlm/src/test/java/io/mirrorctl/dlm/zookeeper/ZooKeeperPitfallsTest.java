@@ -66,7 +66,7 @@ class ZooKeeperPitfallsTest {
 
   private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private final String root = "/pitfalls/" + ROOTS.incrementAndGet();
-  private final TcpProxy proxy = sessions.also(new TcpProxy(server.connectString()));
+  private final TcpProxy proxy = sessions.closeLater(new TcpProxy(server.connectString()));
   private final ZooKeeperStore store = connect(proxy.connectString(), sessions.loop("store"));
   private final ZooKeeperStore other = connect(server.connectString(), sessions.loop("other"));
   private final List<SessionEvent> events = new CopyOnWriteArrayList<>();
@@ -100,21 +100,21 @@ class ZooKeeperPitfallsTest {
     return sessions.connect(ZooKeeperOptions.of(servers, root).withSessionTimeout(session), loop);
   }
 
-  private static <T> T answer(CompletableFuture<T> future) {
+  private static <T> T resultOf(CompletableFuture<T> future) {
     return future.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
   private static Throwable failure(CompletableFuture<?> future) {
     CompletableFuture<Throwable> failure = future.handle((_, e) -> e);
-    return answer(failure);
+    return resultOf(failure);
   }
 
-  private static void done(ZooKeeperStore store, StoreOp... ops) {
-    assertThat(answer(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
+  private static void assertCommits(ZooKeeperStore store, StoreOp... ops) {
+    assertThat(resultOf(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
   }
 
-  private static StoreOp.Create create(String path, StoreOp.Lifetime life) {
-    return new StoreOp.Create(path, Bytes.EMPTY, life);
+  private static StoreOp.Create create(String path, StoreOp.Lifetime lifetime) {
+    return new StoreOp.Create(path, Bytes.EMPTY, lifetime);
   }
 
   private void awaitEvent(SessionEvent event) {
@@ -128,8 +128,8 @@ class ZooKeeperPitfallsTest {
 
   /** R12. */
   @Test
-  void z1NothingOfALostSessionIsSentOnAnotherOrTakenForAnothersOwn() {
-    done(
+  void z1RequestsAndEntriesOfALostSessionDoNotCarryOverToTheNext() {
+    assertCommits(
         store,
         create("/mine", StoreOp.Lifetime.EPHEMERAL),
         create("/n", StoreOp.Lifetime.PERSISTENT));
@@ -145,25 +145,25 @@ class ZooKeeperPitfallsTest {
         .isInstanceOf(SessionLostException.class);
     ZooKeeperStore again = connect(proxy.connectString(), sessions.loop("again"));
     assertThat(again.sessionId()).isNotEqualTo(store.sessionId());
-    done(again, new StoreOp.Check("/n", 0));
-    assertThat(answer(again.read("/mine"))).isEmpty();
+    assertCommits(again, new StoreOp.Check("/n", 0));
+    assertThat(resultOf(again.read("/mine"))).isEmpty();
     assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.LOST);
   }
 
   @Test
-  void z1TheEntryOfAPreviousSessionThatHasNotGoneYetShowsThatSession() {
-    done(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
+  void z1ALeftoverEphemeralEntryIdentifiesItsOriginalSession() {
+    assertCommits(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
     proxy.cut();
     ZooKeeperStore again = connect(server.connectString(), sessions.loop("again"));
-    answer(again.commit(List.of(new StoreOp.Check("/mine", 0))));
-    assertThat(answer(again.read("/mine")).orElseThrow().session())
+    resultOf(again.commit(List.of(new StoreOp.Check("/mine", 0))));
+    assertThat(resultOf(again.read("/mine")).orElseThrow().session())
         .isEqualTo(store.sessionId())
         .isNotEqualTo(again.sessionId());
   }
 
   @Test
-  void z3WhileSuspendedACommitFailsAtOnceAndIsNotSentLater() {
-    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
+  void z3ACommitWhileSuspendedFailsImmediatelyAndIsNotSentLater() {
+    assertCommits(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     cutUntilSuspended();
     for (int i = 0; i < 10; i++) {
       assertThat(failure(store.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, 0)))))
@@ -171,25 +171,25 @@ class ZooKeeperPitfallsTest {
     }
     proxy.restore();
     awaitEvent(SessionEvent.RECONNECTED);
-    done(store, new StoreOp.Check("/n", 0));
+    assertCommits(store, new StoreOp.Check("/n", 0));
   }
 
   @Test
-  void z5WhetherARemovalWhoseAnswerWasLostWasDoneCanBeReadAfterwards() {
+  void z5AReadRevealsTheOutcomeOfADeleteWithALostResponse() {
     for (boolean done : List.of(true, false)) {
       events.clear();
-      done(store, create("/held", StoreOp.Lifetime.EPHEMERAL));
+      assertCommits(store, create("/held", StoreOp.Lifetime.EPHEMERAL));
       if (done) {
-        proxy.loseNextAnswer();
+        proxy.dropNextResponse();
       } else {
-        proxy.loseNextRequest();
+        proxy.dropNextRequest();
       }
       assertThat(failure(store.commit(List.of(new StoreOp.Delete("/held", 0)))))
           .isInstanceOf(OutcomeUnknownException.class);
       awaitEvent(SessionEvent.RECONNECTED);
-      assertThat(answer(store.read("/held")).isEmpty()).isEqualTo(done);
+      assertThat(resultOf(store.read("/held")).isEmpty()).isEqualTo(done);
     }
-    done(store, new StoreOp.Delete("/held", 0));
+    assertCommits(store, new StoreOp.Delete("/held", 0));
   }
 
   @Test
@@ -210,44 +210,44 @@ class ZooKeeperPitfallsTest {
   }
 
   @Test
-  void z7AClientKnowsTheEntryThatItCreatedWithoutHearingOfIt() {
-    proxy.loseNextAnswer();
+  void z7AClientRecognizesItsOwnEntryAfterALostResponse() {
+    proxy.dropNextResponse();
     assertThat(failure(store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)))))
         .isInstanceOf(OutcomeUnknownException.class);
     awaitEvent(SessionEvent.RECONNECTED);
-    assertThat(answer(store.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
+    assertThat(resultOf(store.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
   }
 
   @Test
-  void z8AChangeWakesThoseAloneWhoWatchItsEntry() {
+  void z8AChangeNotifiesOnlyTheWatchersOfItsEntry() {
     List<ZooKeeperStore> waiters = new ArrayList<>();
     for (int i = 0; i < 5; i++) {
       ZooKeeperStore waiter = connect(server.connectString(), sessions.loop("waiter"));
-      done(waiter, create("/n" + i, StoreOp.Lifetime.PERSISTENT));
-      answer(waiter.watch("/n" + i, WatchDepth.ENTRY, _ -> {}));
+      assertCommits(waiter, create("/n" + i, StoreOp.Lifetime.PERSISTENT));
+      resultOf(waiter.watch("/n" + i, WatchDepth.ENTRY, _ -> {}));
       waiters.add(waiter);
     }
-    done(store, new StoreOp.Put("/n3", Bytes.EMPTY, 0));
+    assertCommits(store, new StoreOp.Put("/n3", Bytes.EMPTY, 0));
     for (int i = 0; i < 5; i++) {
-      answer(waiters.get(i).commit(List.of(new StoreOp.Check("/n3", 0))));
+      resultOf(waiters.get(i).commit(List.of(new StoreOp.Check("/n3", 0))));
       assertThat(waiters.get(i).counts().changes()).isEqualTo(i == 3 ? 1 : 0);
     }
   }
 
   @Test
-  void z9WhatWasReadLateIsNoGroundForACommit() {
-    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
+  void z9ACommitBasedOnAStaleReadIsRejected() {
+    assertCommits(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     for (int i = 0; i < 50; i++) {
-      int version = answer(store.read("/n")).orElseThrow().version();
-      done(other, new StoreOp.Put("/n", Bytes.EMPTY, version));
-      assertThat(answer(store.commit(List.of(new StoreOp.Check("/n", version)))))
+      int version = resultOf(store.read("/n")).orElseThrow().version();
+      assertCommits(other, new StoreOp.Put("/n", Bytes.EMPTY, version));
+      assertThat(resultOf(store.commit(List.of(new StoreOp.Check("/n", version)))))
           .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
     }
   }
 
   @Test
-  void z9AReconnectionIsToldOnTheAnswerOfACommitOfItsOwn() {
-    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
+  void z9AReconnectionIsReportedAfterABarrierCommit() {
+    assertCommits(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     long before = order(other);
     assertThat(order(other)).isEqualTo(before + 1);
     cutUntilSuspended();
@@ -257,7 +257,7 @@ class ZooKeeperPitfallsTest {
   }
 
   private static long order(ZooKeeperStore store) {
-    CommitResult result = answer(store.commit(List.of(new StoreOp.Check("/n", 0))));
+    CommitResult result = resultOf(store.commit(List.of(new StoreOp.Check("/n", 0))));
     return ((CommitResult.Committed) result).order();
   }
 
@@ -267,13 +267,13 @@ class ZooKeeperPitfallsTest {
     // The session must also survive a machine that stalls for 5 s.
     ZooKeeperStore blocks = connect(server.connectString(), loop, Duration.ofSeconds(14));
     blocks.onSession(events::add);
-    done(
+    assertCommits(
         blocks,
         create("/n", StoreOp.Lifetime.PERSISTENT),
         create("/mine", StoreOp.Lifetime.EPHEMERAL));
     var blocked = new CountDownLatch(1);
     var free = new CountDownLatch(1);
-    answer(
+    resultOf(
         blocks.watch(
             "/n",
             WatchDepth.ENTRY,
@@ -281,14 +281,14 @@ class ZooKeeperPitfallsTest {
               blocked.countDown();
               awaitQuietly(free);
             }));
-    done(other, new StoreOp.Put("/n", Bytes.EMPTY, 0));
+    assertCommits(other, new StoreOp.Put("/n", Bytes.EMPTY, 0));
     assertThat(blocked.await(TIMEOUT.toSeconds(), TimeUnit.SECONDS)).isTrue();
     var gone = new CopyOnWriteArrayList<StoreChangeEvent>();
-    answer(other.watch("/mine", WatchDepth.ENTRY, gone::add));
+    resultOf(other.watch("/mine", WatchDepth.ENTRY, gone::add));
     boolean ended = free.await(blocks.sessionTimeout().toSeconds() + 2, TimeUnit.SECONDS);
     free.countDown();
     assertThat(ended).isFalse();
-    done(blocks, new StoreOp.Check("/mine", 0));
+    assertCommits(blocks, new StoreOp.Check("/mine", 0));
     assertThat(gone).isEmpty();
     assertThat(events).isEmpty();
   }
@@ -302,8 +302,8 @@ class ZooKeeperPitfallsTest {
   }
 
   @Test
-  void z11ABlipSuspendsAndResumesButEndsNothing() {
-    done(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
+  void z11ABriefDisconnectionSuspendsTheSessionWithoutEndingIt() {
+    assertCommits(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
     for (int i = 0; i < 3; i++) {
       events.clear();
       cutUntilSuspended();
@@ -311,7 +311,7 @@ class ZooKeeperPitfallsTest {
       awaitEvent(SessionEvent.RECONNECTED);
       assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.RECONNECTED);
     }
-    assertThat(answer(other.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
+    assertThat(resultOf(other.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
   }
 
   @Test

@@ -53,7 +53,7 @@ public final class ZooKeeperTestSessions implements AutoCloseable {
   }
 
   /** Registers another resource to be closed at the end of the test. */
-  public <T extends AutoCloseable> T also(T resource) {
+  public <T extends AutoCloseable> T closeLater(T resource) {
     open.push(resource);
     return resource;
   }
@@ -73,9 +73,9 @@ public final class ZooKeeperTestSessions implements AutoCloseable {
               },
               store.sessionId(),
               store.session().getSessionPasswd());
-      boolean letIn = connected.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean accepted = connected.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
       twin.close();
-      if (!letIn) {
+      if (!accepted) {
         throw new AssertionError("the twin of the session was not let in");
       }
     } catch (IOException e) {

@@ -60,12 +60,12 @@ public final class BenchCommand extends Subcommand {
       throw usage(
           "--size %s: specify a size of at least %s that fits in the free space", size, MIN_SIZE);
     }
-    Duration turn = time("--time", time);
+    Duration duration = parseDuration("--time", time);
     Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
     try (var _ = new ShutdownHook("mirror-bench-cleaner", () -> removeLeftover(files))) {
       long bytes = size.bytes() / MIN_SIZE.bytes() * MIN_SIZE.bytes();
       List<MirrorBenchmark.Result> results =
-          new MirrorBenchmark(Env.system()).run(files, bytes, turn);
+          new MirrorBenchmark(Env.system()).run(files, bytes, duration);
       console.print(
           CommandOutputReport.builder()
               .table("loads", results.stream().map(BenchCommand::row).toList())
@@ -87,7 +87,7 @@ public final class BenchCommand extends Subcommand {
   }
 
   private static CommandOutputReport row(MirrorBenchmark.Result result) {
-    MirrorBenchmark.Load load = result.load();
+    MirrorBenchmark.Workload load = result.load();
     String kind =
         switch (load.kind()) {
           case READ -> "read";
@@ -96,8 +96,8 @@ public final class BenchCommand extends Subcommand {
         };
     return CommandOutputReport.builder()
         .field("request", "Requests", kind)
-        .field("bytes", "Size", load.bytes(), ByteSize.text(load.bytes()))
-        .field("atOnce", "Depth", load.atOnce())
+        .field("bytes", "Size", load.bytes(), ByteSize.format(load.bytes()))
+        .field("atOnce", "Depth", load.queueDepth())
         .field("plainPerSecond", "Plain/s", Math.round(result.plain()))
         .field("mirrorPerSecond", "Mirror/s", Math.round(result.mirror()))
         .field(

@@ -27,18 +27,18 @@ import java.util.random.RandomGenerator;
 final class LoadGenerator {
   private final BlockDevice device;
   private final long bytes;
-  private final MirrorBenchmark.Load load;
+  private final MirrorBenchmark.Workload load;
   private final RandomGenerator random;
   private final Env env;
   private final Thread caller = Thread.currentThread();
-  private final Runnable wakingUp;
+  private final Runnable wakeCaller;
 
   /** The buffers whose requests have completed. */
-  private final Queue<ByteBuffer> free = new ConcurrentLinkedQueue<>();
+  private final Queue<ByteBuffer> freeBuffers = new ConcurrentLinkedQueue<>();
 
   private final AtomicReference<IOException> failure = new AtomicReference<>();
   private final Batch batch =
-      AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
+      AioEngine.ofProcess().map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles);
 
   /**
    * How long the calling thread waits for I/O completions. Another thread takes over waiting for
@@ -55,28 +55,32 @@ final class LoadGenerator {
    * @param bytes the number of bytes of the device that are used
    */
   LoadGenerator(
-      BlockDevice device, long bytes, MirrorBenchmark.Load load, RandomGenerator random, Env env) {
+      BlockDevice device,
+      long bytes,
+      MirrorBenchmark.Workload load,
+      RandomGenerator random,
+      Env env) {
     this.device = device;
     this.bytes = bytes;
     this.load = load;
     this.random = random;
     this.env = env;
-    this.wakingUp = () -> LockSupport.unpark(caller);
+    this.wakeCaller = () -> LockSupport.unpark(caller);
   }
 
   /**
    * Issues requests until the given time, and waits for all of them to complete. Returns the number
    * of requests, which is at least one.
    */
-  long run(long untilMillis) throws IOException {
-    for (int i = 0; i < load.atOnce(); i++) {
-      free.add(MirrorBenchmark.buffer(load.bytes(), random));
+  long run(long deadlineMillis) throws IOException {
+    for (int i = 0; i < load.queueDepth(); i++) {
+      freeBuffers.add(MirrorBenchmark.randomBuffer(load.bytes(), random));
     }
-    long begun = 0;
+    long issued = 0;
     do {
-      begun += begin();
-    } while (env.millis() < untilMillis && failure.get() == null);
-    for (int i = 0; i < load.atOnce(); i++) {
+      issued += issue();
+    } while (env.millis() < deadlineMillis && failure.get() == null);
+    for (int i = 0; i < load.queueDepth(); i++) {
       AlignedBuffers.shared().release(awaitFree());
     }
     while (hasPendingCompletions) {
@@ -85,75 +89,75 @@ final class LoadGenerator {
     if (failure.get() != null) {
       throw failure.get();
     }
-    return begun;
+    return issued;
   }
 
   /**
    * Waits for a free buffer, starts a request with each free buffer, and returns the number of
    * requests started.
    */
-  private int begin() {
-    int begun = 0;
+  private int issue() {
+    int issued = 0;
     ByteBuffer data = awaitFree();
     while (data != null) {
-      long at = random.nextLong(bytes / load.bytes()) * load.bytes();
-      begin(at, data.clear().limit(load.bytes()));
+      long offset = random.nextLong(bytes / load.bytes()) * load.bytes();
+      issue(offset, data.clear().limit(load.bytes()));
       // Some requests may already have completed.
-      data = ++begun < load.atOnce() ? free.poll() : null;
+      data = ++issued < load.queueDepth() ? freeBuffers.poll() : null;
     }
     hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
-    return begun;
+    return issued;
   }
 
-  private void begin(long at, ByteBuffer data) {
-    Consumer<Transfer.Outcome> end =
+  private void issue(long offset, ByteBuffer data) {
+    Consumer<Transfer.Outcome> completion =
         outcome -> {
           if (outcome.equals(Transfer.Outcome.DONE)) {
-            ended(data);
+            onComplete(data);
           } else {
             // Retry with a blocking call, which either succeeds or reports the error.
-            env.io().execute(() -> execute(at, data));
+            env.io().execute(() -> execute(offset, data));
           }
         };
     boolean started =
         switch (load.kind()) {
-          case READ -> device.start(batch, at, data, Transfer.read(end));
-          case WRITE -> device.start(batch, at, data, Transfer.write(false, end));
+          case READ -> device.start(batch, offset, data, Transfer.read(completion));
+          case WRITE -> device.start(batch, offset, data, Transfer.write(false, completion));
           case WRITE_AND_FLUSH -> false;
         };
-    if (!started && load.atOnce() == 1) {
-      execute(at, data);
+    if (!started && load.queueDepth() == 1) {
+      execute(offset, data);
     } else if (!started) {
-      env.io().execute(() -> execute(at, data));
+      env.io().execute(() -> execute(offset, data));
     }
   }
 
-  private void execute(long at, ByteBuffer data) {
+  private void execute(long offset, ByteBuffer data) {
     try {
       data.clear().limit(load.bytes());
-      if (load.kind() == MirrorBenchmark.Load.Kind.READ) {
-        device.read(at, data);
+      if (load.kind() == MirrorBenchmark.Workload.Kind.READ) {
+        device.read(offset, data);
       } else {
-        device.write(at, data);
+        device.write(offset, data);
       }
-      if (load.kind() == MirrorBenchmark.Load.Kind.WRITE_AND_FLUSH) {
+      if (load.kind() == MirrorBenchmark.Workload.Kind.WRITE_AND_FLUSH) {
         device.flush();
       }
     } catch (IOException e) {
       failure.compareAndSet(null, e);
     } finally {
-      ended(data);
+      onComplete(data);
     }
   }
 
-  private void ended(ByteBuffer data) {
-    free.add(data);
-    IoCompletionGroup.afterwards(wakingUp);
+  private void onComplete(ByteBuffer data) {
+    freeBuffers.add(data);
+    IoCompletionGroup.defer(wakeCaller);
   }
 
   private ByteBuffer awaitFree() {
     boolean interrupted = false;
-    ByteBuffer data = free.poll();
+    ByteBuffer data = freeBuffers.poll();
     while (data == null) {
       if (hasPendingCompletions) {
         hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
@@ -162,7 +166,7 @@ final class LoadGenerator {
         // Clear the interrupt status, because park does not block while it is set.
         interrupted |= Thread.interrupted();
       }
-      data = free.poll();
+      data = freeBuffers.poll();
     }
     if (interrupted) {
       caller.interrupt();

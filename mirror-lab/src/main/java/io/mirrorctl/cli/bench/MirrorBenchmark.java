@@ -27,14 +27,14 @@ import java.util.random.RandomGenerator.SplittableGenerator;
 public final class MirrorBenchmark {
   private static final int ROUNDS = 5;
   private static final int FILL_BYTES = 1 << 20;
-  private static final long METADATA_ROOM = 32L << 20;
+  private static final long METADATA_BYTES = 32L << 20;
 
   /**
    * A workload of requests of one kind at random offsets.
    *
-   * @param atOnce the number of requests in flight
+   * @param queueDepth the number of requests in flight
    */
-  public record Load(Kind kind, int bytes, int atOnce) {
+  public record Workload(Kind kind, int bytes, int queueDepth) {
     /** The kind of request. */
     public enum Kind {
       READ,
@@ -50,7 +50,7 @@ public final class MirrorBenchmark {
    * @param plain the rate of the plain file
    * @param ratio the ratio of the mirror's rate to the plain file's rate in the same round
    */
-  public record Result(Load load, double plain, double mirror, double ratio) {}
+  public record Result(Workload load, double plain, double mirror, double ratio) {}
 
   private record Round(double plain, double mirror) {
     double ratio() {
@@ -58,14 +58,14 @@ public final class MirrorBenchmark {
     }
   }
 
-  private static final List<Load> LOADS =
+  private static final List<Workload> WORKLOADS =
       List.of(
-          new Load(Load.Kind.WRITE, 4 << 10, 1),
-          new Load(Load.Kind.WRITE, 4 << 10, 16),
-          new Load(Load.Kind.WRITE_AND_FLUSH, 4 << 10, 1),
-          new Load(Load.Kind.READ, 4 << 10, 16),
-          new Load(Load.Kind.WRITE, 1 << 20, 4),
-          new Load(Load.Kind.READ, 1 << 20, 4));
+          new Workload(Workload.Kind.WRITE, 4 << 10, 1),
+          new Workload(Workload.Kind.WRITE, 4 << 10, 16),
+          new Workload(Workload.Kind.WRITE_AND_FLUSH, 4 << 10, 1),
+          new Workload(Workload.Kind.READ, 4 << 10, 16),
+          new Workload(Workload.Kind.WRITE, 1 << 20, 4),
+          new Workload(Workload.Kind.READ, 1 << 20, 4));
 
   private final Env env;
 
@@ -77,12 +77,12 @@ public final class MirrorBenchmark {
    * Creates the files and runs the measurements. The files are not removed.
    *
    * @param directory the directory for the three files, each of which has at least the given size
-   * @param turn the duration of each of the five measurements per workload on each device
+   * @param duration the duration of each of the five measurements per workload on each device
    */
-  public List<Result> run(Path directory, long bytes, Duration turn)
+  public List<Result> run(Path directory, long bytes, Duration duration)
       throws IOException, InterruptedException {
     List<Path> members = List.of(directory.resolve("member-a"), directory.resolve("member-b"));
-    new NewFiles(members, bytes + METADATA_ROOM, bytes, 0)
+    new NewFiles(members, bytes + METADATA_BYTES, bytes, 0)
         .make("bench", BitmapKind.INTERNAL, "", 0, env);
     Path plainFile = directory.resolve("plain");
     try (var file = new RandomAccessFile(plainFile.toFile(), "rw")) {
@@ -94,13 +94,13 @@ public final class MirrorBenchmark {
         LocalMirror mirror = LocalMirror.assemble(members.getFirst(), members.getLast())) {
       fill(plain, bytes, random);
       fill(mirror.device(), bytes, random);
-      for (Load load : LOADS) {
+      for (Workload load : WORKLOADS) {
         List<Round> rounds = new ArrayList<>();
         for (int i = 0; i < ROUNDS; i++) {
           rounds.add(
               new Round(
-                  rate(plain, bytes, load, turn, random),
-                  rate(mirror.device(), bytes, load, turn, random)));
+                  measureRate(plain, bytes, load, duration, random),
+                  measureRate(mirror.device(), bytes, load, duration, random)));
         }
         results.add(
             new Result(
@@ -121,7 +121,7 @@ public final class MirrorBenchmark {
   /** Writes the whole device, so that its sparse files are fully allocated. */
   private static void fill(BlockDevice device, long bytes, RandomGenerator random)
       throws IOException {
-    ByteBuffer data = buffer(FILL_BYTES, random);
+    ByteBuffer data = randomBuffer(FILL_BYTES, random);
     try {
       for (long at = 0; at < bytes; at += FILL_BYTES) {
         device.write(at, data.clear().limit((int) Math.min(FILL_BYTES, bytes - at)));
@@ -133,7 +133,7 @@ public final class MirrorBenchmark {
   }
 
   /** Returns a buffer filled with random data, which the caller must release. */
-  static ByteBuffer buffer(int bytes, RandomGenerator random) {
+  static ByteBuffer randomBuffer(int bytes, RandomGenerator random) {
     ByteBuffer buffer = AlignedBuffers.shared().acquire(bytes);
     while (buffer.remaining() >= Long.BYTES) {
       buffer.putLong(random.nextLong());
@@ -145,12 +145,13 @@ public final class MirrorBenchmark {
    * Measures how many requests per second a device completes, using the given number of bytes of
    * the device.
    */
-  public double rate(
-      BlockDevice device, long bytes, Load load, Duration turn, SplittableGenerator random)
+  public double measureRate(
+      BlockDevice device, long bytes, Workload load, Duration duration, SplittableGenerator random)
       throws IOException {
     long start = env.millis();
     long done =
-        new LoadGenerator(device, bytes, load, random.split(), env).run(start + turn.toMillis());
+        new LoadGenerator(device, bytes, load, random.split(), env)
+            .run(start + duration.toMillis());
     return done * 1000.0 / Math.max(1, env.millis() - start);
   }
 }

@@ -20,60 +20,60 @@ import java.util.stream.LongStream;
  * The checksum demo. The demo corrupts bytes of one disk, and shows that the client reads the
  * correct data and that the disk is repaired.
  */
-record ChecksumScenario(DemoInputFile input, DemoSteps scenes) {
+record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
 
   CommandOutputReport run() throws IOException, InterruptedException {
     long chunks = Math.ceilDiv(input.bytes(), MemberFilePair.CHUNK_BYTES);
     DemoNode node = start(chunks * MemberFilePair.CHUNK_BYTES);
     String sha256 = input.sha256(input.bytes());
-    long byReads;
-    try (NbdDevice mirror = scenes.connect(node)) {
+    long repairedByReads;
+    try (NbdDevice mirror = steps.connect(node)) {
       write(mirror, sha256);
       corrupt(chunks);
-      byReads = read(node, mirror, sha256, chunks);
+      repairedByReads = read(node, mirror, sha256, chunks);
     }
-    long byCheck = mend(node, chunks, byReads);
-    scenes.end();
+    long repairedByCheck = repairByCheck(node, chunks, repairedByReads);
+    steps.stopAndVerify();
     return CommandOutputReport.builder()
         .data("bytes", input.bytes())
         .data("sha256", sha256)
         .data("changedBlocks", chunks)
-        .data("mendedByReads", byReads)
-        .data("mendedByCheck", byCheck)
+        .data("mendedByReads", repairedByReads)
+        .data("mendedByCheck", repairedByCheck)
         .build();
   }
 
   private DemoNode start(long bytes) throws IOException, InterruptedException {
-    MemberFilePair disks = scenes.disks();
+    MemberFilePair disks = steps.disks();
     disks.createWithChecksums(ARRAY, bytes);
-    DemoNode node = scenes.startAlone();
+    DemoNode node = steps.startStandalone();
     node.client()
-        .ask(new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.CHECKSUMS, OptionalLong.empty()));
-    scenes.step(
+        .call(new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.CHECKSUMS, OptionalLong.empty()));
+    steps.printStep(
         "Two files act as disks: %s and %s. They form a %s mirror with checksums, which"
             + " node n1 (process %d) serves.",
         disks.files().getFirst(),
         disks.files().getLast(),
-        ByteSize.text(bytes),
+        ByteSize.format(bytes),
         node.process().pid());
     return node;
   }
 
   private void write(NbdDevice mirror, String sha256) throws IOException {
-    new DemoDataWriter(input, input.bytes(), scenes.env()).finish(mirror::write);
+    new DemoDataWriter(input, input.bytes(), steps.env()).writeRemaining(mirror::write);
     mirror.flush();
-    scenes.step(
+    steps.printStep(
         "A client writes %s of %s over NBD (SHA-256 %s).",
-        ByteSize.text(input.bytes()), input.path(), sha256);
+        ByteSize.format(input.bytes()), input.path(), sha256);
   }
 
   private void corrupt(long chunks) throws IOException {
-    MemberFilePair disks = scenes.disks();
+    MemberFilePair disks = steps.disks();
     disks.corruptFirst(
         LongStream.range(0, chunks).map(i -> i * MemberFilePair.CHUNK_BYTES).toArray());
     int differing = disks.inspect().differing().cardinality();
     require(differing == chunks, "the disks differ in %d places, not %d", differing, chunks);
-    scenes.step(
+    steps.printStep(
         "The demo corrupts one byte in each MiB of %s, bypassing the node. The disks"
             + " differ in %d places, but neither reports an error, so a mirror without"
             + " checksums could not identify the correct copy.",
@@ -81,38 +81,38 @@ record ChecksumScenario(DemoInputFile input, DemoSteps scenes) {
   }
 
   /** Reads all data back, and returns the number of blocks that the reads have repaired. */
-  private long read(DemoNode node, NbdDevice mirror, String wanted, long changed)
+  private long read(DemoNode node, NbdDevice mirror, String expected, long corrupted)
       throws IOException, InterruptedException {
-    DemoDataSource text = mirror::read;
-    String found = text.sha256(input.bytes());
+    DemoDataSource source = mirror::read;
+    String found = source.sha256(input.bytes());
     require(
-        found.equals(wanted),
+        found.equals(expected),
         "the data read through n1 has SHA-256 %s instead of %s",
         found,
-        wanted);
-    long mended = wrongBlocks(node);
-    int left = scenes.disks().inspect().differing().cardinality();
+        expected);
+    long repaired = corruptBlocks(node);
+    int left = steps.disks().inspect().differing().cardinality();
     require(
-        left == changed - mended,
+        left == corrupted - repaired,
         "%d blocks were reported as repaired, but %d still differ",
-        mended,
+        repaired,
         left);
-    scenes.step(
+    steps.printStep(
         "The client reads everything back and gets the correct data: the SHA-256"
             + " matches. %d reads hit a corrupt block; each time, n1 used the copy on the"
             + " other disk and repaired the block.",
-        mended);
-    return mended;
+        repaired);
+    return repaired;
   }
 
   /** Runs a repairing check, and returns the number of blocks that it has repaired. */
-  private long mend(DemoNode node, long changed, long before)
+  private long repairByCheck(DemoNode node, long corrupted, long before)
       throws IOException, InterruptedException {
-    ScrubResult result = node.client().ask(NodeRequest.Scrub.checking(ARRAY).withMend(true));
-    long all = wrongBlocks(node);
+    ScrubResult result = node.client().call(NodeRequest.Scrub.checking(ARRAY).withMend(true));
+    long all = corruptBlocks(node);
     require(result.complete() && !result.leavesFaults(), "the check returned %s", result);
-    require(all == changed, "%d blocks were corrupted, but %d were detected", changed, all);
-    scenes.step(
+    require(all == corrupted, "%d blocks were corrupted, but %d were detected", corrupted, all);
+    steps.printStep(
         "The other reads went to the intact disk. mirrorctl check %s --mend, which a"
             + " timer can run monthly, repairs the remaining %d blocks.",
         ARRAY, all - before);
@@ -123,8 +123,8 @@ record ChecksumScenario(DemoInputFile input, DemoSteps scenes) {
    * Returns the number of corrupt blocks found on the corrupted disk. The other disk must have
    * none.
    */
-  private static long wrongBlocks(DemoNode node) throws IOException, InterruptedException {
-    List<ArrayDetail.Member> disks = node.client().ask(new NodeRequest.Detail(ARRAY)).members();
+  private static long corruptBlocks(DemoNode node) throws IOException, InterruptedException {
+    List<ArrayDetail.Member> disks = node.client().call(new NodeRequest.Detail(ARRAY)).members();
     require(
         disks.getLast().wrongBlocks() == 0,
         "the intact disk was reported as corrupt: %s",

@@ -20,7 +20,7 @@ import picocli.CommandLine.Option;
           + " every byte."
     })
 public final class DemoCommand extends Subcommand {
-  private static final String NEXT =
+  private static final String NEXT_STEPS =
       """
 
       Now try it yourself. These commands create and serve a mirror of two files:
@@ -56,7 +56,7 @@ public final class DemoCommand extends Subcommand {
       names = "--size",
       paramLabel = "SIZE",
       description = "The maximum amount of input to copy (default: 128M, or 32M with --checksums).")
-  private Optional<ByteSize> most;
+  private Optional<ByteSize> maxSize;
 
   @Option(
       names = "--keep",
@@ -68,7 +68,7 @@ public final class DemoCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    ByteSize size = most.orElseGet(() -> new ByteSize(checksums ? 32 << 20 : 128 << 20));
+    ByteSize size = maxSize.orElseGet(() -> new ByteSize(checksums ? 32 << 20 : 128 << 20));
     if (size.bytes() < 1) {
       throw usage("--size %s: the size must be greater than 0", size);
     }
@@ -78,19 +78,23 @@ public final class DemoCommand extends Subcommand {
     logErrorsOnly(); // Warnings about the killed node are expected here.
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
     CommandOutputReport report;
-    try (DemoInputFile text = DemoInputFile.open(file.toAbsolutePath().normalize(), size.bytes())) {
+    try (DemoInputFile inputFile =
+        DemoInputFile.open(file.toAbsolutePath().normalize(), size.bytes())) {
       var demo =
           new DemoScenarioRunner(
-              text, keep.map(path -> path.toAbsolutePath().normalize()), console);
+              inputFile, keep.map(path -> path.toAbsolutePath().normalize()), console);
       report =
           checksums
-              ? demo.run(1, scenes -> new ChecksumScenario(text, scenes).run())
+              ? demo.run(1, steps -> new ChecksumScenario(inputFile, steps).run())
               : ha
-                  ? demo.run(2, scenes -> new IscsiFailoverScenario(text, scenes).run())
-                  : demo.run(2, scenes -> new NodeFailureScenario(text, scenes).run());
+                  ? demo.run(2, steps -> new IscsiFailoverScenario(inputFile, steps).run())
+                  : demo.run(2, steps -> new NodeFailureScenario(inputFile, steps).run());
     }
     if (console.isHumanReadable()) {
-      console.out().print(checksums ? NEXT.replace("create vol", "create --checksums vol") : NEXT);
+      console
+          .out()
+          .print(
+              checksums ? NEXT_STEPS.replace("create vol", "create --checksums vol") : NEXT_STEPS);
       console.out().flush();
     } else {
       console.print(report);

@@ -17,9 +17,9 @@ interface DemoDataSource {
    * The granularity of requests in bytes. Every mirror accepts this granularity, whatever the
    * sector size of its disks.
    */
-  int UNIT = 4096;
+  int UNIT_BYTES = 4096;
 
-  int PIECE = 1 << 20;
+  int PIECE_BYTES = 1 << 20;
 
   /** Fills the buffer from the given offset. */
   void read(long offset, ByteBuffer into) throws IOException;
@@ -41,34 +41,36 @@ interface DemoDataSource {
 
   /** A consumer of the pieces of the data. */
   @FunctionalInterface
-  interface Pieces {
+  interface PieceConsumer {
     /**
      * Accepts one piece.
      *
      * @param piece the piece, from its position to its limit
      */
-    void take(long offset, ByteBuffer piece) throws IOException;
+    void accept(long offset, ByteBuffer piece) throws IOException;
   }
 
   /**
    * Reads the data in whole units, and passes its first {@code length} bytes to the consumer in
    * order.
    */
-  default void each(long length, Pieces pieces) throws IOException {
-    ByteBuffer block = ByteBuffer.allocateDirect(PIECE);
-    for (long at = 0; at < length; at += PIECE) {
+  default void forEachPiece(long length, PieceConsumer consumer) throws IOException {
+    ByteBuffer block = ByteBuffer.allocateDirect(PIECE_BYTES);
+    for (long at = 0; at < length; at += PIECE_BYTES) {
       long left = length - at;
-      block.clear().limit((int) Math.min(PIECE, Math.ceilDiv(left, (long) UNIT) * UNIT));
+      block
+          .clear()
+          .limit((int) Math.min(PIECE_BYTES, Math.ceilDiv(left, (long) UNIT_BYTES) * UNIT_BYTES));
       read(at, block);
       block.flip().limit((int) Math.min(block.limit(), left));
-      pieces.take(at, block);
+      consumer.accept(at, block);
     }
   }
 
   /** Returns the SHA-256 of the first {@code length} bytes. */
   default String sha256(long length) throws IOException {
     MessageDigest digest = sha256();
-    each(length, (_, piece) -> digest.update(piece));
+    forEachPiece(length, (_, piece) -> digest.update(piece));
     return HexFormat.of().formatHex(digest.digest());
   }
 

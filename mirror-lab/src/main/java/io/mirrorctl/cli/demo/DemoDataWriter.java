@@ -19,7 +19,7 @@ final class DemoDataWriter {
   static final int BLOCK = 256 << 10;
   private static final int MAX_IN_FLIGHT = 4;
 
-  private final DemoDataSource text;
+  private final DemoDataSource source;
   private final long bytes;
   private final Env env;
   private final BitSet sent = new BitSet();
@@ -33,8 +33,8 @@ final class DemoDataWriter {
    *
    * @param bytes the number of bytes to write
    */
-  DemoDataWriter(DemoDataSource text, long bytes, Env env) {
-    this.text = text;
+  DemoDataWriter(DemoDataSource source, long bytes, Env env) {
+    this.source = source;
     this.bytes = bytes;
     this.env = env;
   }
@@ -47,7 +47,7 @@ final class DemoDataWriter {
   }
 
   /** Writes all blocks that have not been acknowledged yet. */
-  void finish(Sink mirror) throws IOException {
+  void writeRemaining(Sink mirror) throws IOException {
     write(mirror, () -> {});
   }
 
@@ -57,7 +57,7 @@ final class DemoDataWriter {
    *
    * @param killAt the number of acknowledged bytes at which {@code killer} runs
    */
-  void finish(Sink mirror, long killAt, Runnable killer) throws IOException {
+  void writeRemaining(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();
     write(
         mirror,
@@ -75,7 +75,7 @@ final class DemoDataWriter {
   void writeUntilKilled(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();
     try {
-      finish(
+      writeRemaining(
           mirror,
           killAt,
           () -> {
@@ -95,7 +95,7 @@ final class DemoDataWriter {
   }
 
   /** Returns the number of bytes that were sent and never acknowledged. */
-  synchronized long unansweredBytes() {
+  synchronized long unacknowledgedBytes() {
     return sent.stream().filter(block -> !acknowledged.get(block)).mapToLong(this::length).sum();
   }
 
@@ -136,16 +136,16 @@ final class DemoDataWriter {
     for (int i = 0; i < MAX_IN_FLIGHT; i++) {
       writers.add(CompletableFuture.runAsync(() -> writeBlocks(mirror, afterEach), env.io()));
     }
-    Await.joined(CompletableFuture.allOf(writers.toArray(CompletableFuture[]::new)));
+    Await.join(CompletableFuture.allOf(writers.toArray(CompletableFuture[]::new)));
   }
 
   private void writeBlocks(Sink mirror, Runnable afterEach) {
     ByteBuffer buffer = ByteBuffer.allocateDirect(BLOCK);
     for (int block = next(); block >= 0; block = next()) {
       try {
-        long units = Math.ceilDiv(length(block), (long) DemoDataSource.UNIT);
-        buffer.clear().limit((int) units * DemoDataSource.UNIT);
-        text.read((long) block * BLOCK, buffer);
+        long units = Math.ceilDiv(length(block), (long) DemoDataSource.UNIT_BYTES);
+        buffer.clear().limit((int) units * DemoDataSource.UNIT_BYTES);
+        source.read((long) block * BLOCK, buffer);
         mirror.write((long) block * BLOCK, buffer.flip());
       } catch (IOException e) {
         throw new UncheckedIOException(e);

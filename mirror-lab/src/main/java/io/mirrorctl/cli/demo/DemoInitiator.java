@@ -19,7 +19,7 @@ import java.time.Duration;
  */
 final class DemoInitiator implements Closeable {
   /** The block size of the LUN, in bytes. */
-  static final int BLOCK = DemoDataSource.UNIT;
+  static final int BLOCK = DemoDataSource.UNIT_BYTES;
 
   /** The maximum size of a write. */
   static final int MAX_WRITE_BYTES = 256 << 10;
@@ -48,7 +48,7 @@ final class DemoInitiator implements Closeable {
   private static final int WRITES = 0x20;
   private static final int HAS_STATUS = 0x01;
 
-  private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
+  private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
   private final Socket socket;
   private final DataInputStream in;
@@ -66,7 +66,7 @@ final class DemoInitiator implements Closeable {
    * @param sense the sense key, code and qualifier, as in {@code 2/040a}; empty if there is no
    *     sense data
    */
-  record Answer(int status, String sense) {
+  record CommandResult(int status, String sense) {
     boolean isGood() {
       return status == 0;
     }
@@ -77,7 +77,7 @@ final class DemoInitiator implements Closeable {
     }
   }
 
-  private record Message(ByteBuffer header, ByteBuffer data) {
+  private record Pdu(ByteBuffer header, ByteBuffer data) {
     int opcode() {
       return header.get(0) & 0x3f;
     }
@@ -132,32 +132,33 @@ final class DemoInitiator implements Closeable {
     ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
     header.put(8, (byte) 0x80).put(13, (byte) path).putInt(24, commandNumber);
     send(header, ByteBuffer.wrap(keys.getBytes(UTF_8)));
-    Message answer = receive();
-    int status = answer.header.getShort(36);
-    if (answer.opcode() != LOGIN_RESPONSE || status != 0 || !answer.has(FINAL)) {
+    Pdu response = receive();
+    int status = response.header.getShort(36);
+    if (response.opcode() != LOGIN_RESPONSE || status != 0 || !response.has(FINAL)) {
       throw new IOException("the target rejected the login with status %04x".formatted(status));
     }
-    expectedStatus = answer.header.getInt(24) + 1;
-    String agreed = UTF_8.decode(answer.data).toString();
-    maxImmediateBytes = Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
+    expectedStatus = response.header.getInt(24) + 1;
+    String negotiated = UTF_8.decode(response.data).toString();
+    maxImmediateBytes =
+        Integer.parseInt(negotiated.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
   }
 
   /** Sends TEST UNIT READY. */
-  Answer testReady() throws IOException {
-    return command(ByteBuffer.allocate(16), NOTHING, NOTHING);
+  CommandResult testUnitReady() throws IOException {
+    return command(ByteBuffer.allocate(16), NO_DATA, NO_DATA);
   }
 
   /** Sends READ(16), which fills the buffer if the status is GOOD. */
-  Answer read(long offset, ByteBuffer into) throws IOException {
-    return command(blocks(0x88, offset, into.remaining()), NOTHING, into);
+  CommandResult read(long offset, ByteBuffer into) throws IOException {
+    return command(readWriteCdb(0x88, offset, into.remaining()), NO_DATA, into);
   }
 
   /** Sends WRITE(16) with the content of the buffer. */
-  Answer write(long offset, ByteBuffer from) throws IOException {
-    return command(blocks(0x8a, offset, from.remaining()), from, NOTHING);
+  CommandResult write(long offset, ByteBuffer from) throws IOException {
+    return command(readWriteCdb(0x8a, offset, from.remaining()), from, NO_DATA);
   }
 
-  private static ByteBuffer blocks(int operation, long offset, int length) {
+  private static ByteBuffer readWriteCdb(int operation, long offset, int length) {
     return ByteBuffer.allocate(16)
         .put(0, (byte) operation)
         .putLong(2, offset / BLOCK)
@@ -165,15 +166,16 @@ final class DemoInitiator implements Closeable {
   }
 
   /** Executes a command. The positions of the buffers are not changed. */
-  private Answer command(ByteBuffer cdb, ByteBuffer out, ByteBuffer into) throws IOException {
+  private CommandResult command(ByteBuffer cdb, ByteBuffer out, ByteBuffer into)
+      throws IOException {
     int tag = commandNumber++;
     int direction = into.hasRemaining() ? READS : out.hasRemaining() ? WRITES : 0;
     ByteBuffer header = header(COMMAND, FINAL | direction, tag);
     header.putInt(20, Math.max(out.remaining(), into.remaining())).putInt(24, tag);
-    int along = Math.min(maxImmediateBytes, out.remaining());
-    send(header.put(32, cdb, 0, cdb.capacity()), out.slice(out.position(), along));
+    int immediateBytes = Math.min(maxImmediateBytes, out.remaining());
+    send(header.put(32, cdb, 0, cdb.capacity()), out.slice(out.position(), immediateBytes));
     while (true) {
-      Message message = receive();
+      Pdu message = receive();
       switch (message.opcode()) {
         case NOP_IN -> answerPing(message.header);
         case READY_TO_TRANSFER -> sendRest(message.header, out);
@@ -181,11 +183,11 @@ final class DemoInitiator implements Closeable {
           int at = into.position() + message.header.getInt(40);
           into.put(at, message.data, 0, message.data.remaining());
           if (message.has(HAS_STATUS)) {
-            return answer(message.header, "");
+            return toResult(message.header, "");
           }
         }
         case RESPONSE -> {
-          return answer(message.header, sense(message.data));
+          return toResult(message.header, sense(message.data));
         }
         default -> throw new IOException("the target closed the session");
       }
@@ -203,9 +205,9 @@ final class DemoInitiator implements Closeable {
     send(header, out.slice(out.position() + offset, ready.getInt(44)));
   }
 
-  private Answer answer(ByteBuffer header, String sense) {
+  private CommandResult toResult(ByteBuffer header, String sense) {
     expectedStatus = header.getInt(24) + 1;
-    return new Answer(Byte.toUnsignedInt(header.get(3)), sense);
+    return new CommandResult(Byte.toUnsignedInt(header.get(3)), sense);
   }
 
   /** Decodes fixed-format sense data from a buffer that starts with the sense length field. */
@@ -221,7 +223,7 @@ final class DemoInitiator implements Closeable {
     if (tag != NO_TAG) {
       ByteBuffer header = header(IMMEDIATE | NOP_OUT, FINAL, NO_TAG);
       header.putLong(8, ping.getLong(8)).putInt(20, tag).putInt(24, commandNumber);
-      send(header, NOTHING);
+      send(header, NO_DATA);
     }
   }
 
@@ -241,10 +243,10 @@ final class DemoInitiator implements Closeable {
     socket.getOutputStream().write(message);
   }
 
-  private Message receive() throws IOException {
+  private Pdu receive() throws IOException {
     ByteBuffer header = ByteBuffer.wrap(receive(HEADER));
     int length = header.getInt(4) & 0xffffff;
-    return new Message(header, ByteBuffer.wrap(receive(length + (-length & 3))).limit(length));
+    return new Pdu(header, ByteBuffer.wrap(receive(length + (-length & 3))).limit(length));
   }
 
   private byte[] receive(int length) throws IOException {

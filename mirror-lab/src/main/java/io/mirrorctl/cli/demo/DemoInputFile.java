@@ -27,12 +27,12 @@ final class DemoInputFile implements DemoDataSource, Closeable {
   }
 
   /** Opens a file, of which at most the given number of bytes is used. */
-  static DemoInputFile open(Path path, long most) throws IOException {
+  static DemoInputFile open(Path path, long maxBytes) throws IOException {
     if (!Files.isRegularFile(path)) {
       throw new CommandException(ExitCode.FAILED, path + ": the input must be a readable file");
     }
     FileChannel channel = FileChannel.open(path, StandardOpenOption.READ);
-    long bytes = Math.min(channel.size(), most);
+    long bytes = Math.min(channel.size(), maxBytes);
     if (bytes == 0) {
       channel.close();
       throw new CommandException(ExitCode.FAILED, path + ": the input file is empty");

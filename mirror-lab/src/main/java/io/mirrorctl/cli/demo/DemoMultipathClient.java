@@ -21,11 +21,12 @@ import java.util.Optional;
  */
 final class DemoMultipathClient implements Closeable {
   /**
-   * How long to wait after a connection breaks before retrying its command on another path. The mirrorctl manual requires initiators to wait this long.
+   * How long to wait after a connection breaks before retrying its command on another path. The
+   * mirrorctl manual requires initiators to wait this long.
    */
-  private static final Duration RECOVERY = Duration.ofSeconds(5);
+  private static final Duration FAILOVER_DELAY = Duration.ofSeconds(5);
 
-  private static final Duration PAUSE = Duration.ofMillis(100);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(100);
   private static final long TIMEOUT_MILLIS = 120_000;
 
   private static final int BUSY = 0x08;
@@ -39,7 +40,7 @@ final class DemoMultipathClient implements Closeable {
   /** A command to execute in a session. */
   @FunctionalInterface
   private interface Command {
-    DemoInitiator.Answer in(DemoInitiator session) throws IOException;
+    DemoInitiator.CommandResult execute(DemoInitiator session) throws IOException;
   }
 
   /** One path to the LUN. */
@@ -82,12 +83,12 @@ final class DemoMultipathClient implements Closeable {
     /**
      * Sends a command. Returns an empty result if the path had broken before the command was sent.
      */
-    synchronized Optional<DemoInitiator.Answer> send(Command command) throws IOException {
+    synchronized Optional<DemoInitiator.CommandResult> send(Command command) throws IOException {
       if (session.isEmpty()) {
         return Optional.empty();
       }
       try {
-        return Optional.of(command.in(session.get()));
+        return Optional.of(command.execute(session.get()));
       } catch (IOException e) {
         close();
         throw e;
@@ -127,14 +128,16 @@ final class DemoMultipathClient implements Closeable {
   private void awaitReady(Path path) throws IOException {
     long since = env.millis();
     while (!isReady(path)) {
-      pause(since, "the disk is still not ready at %s".formatted(path.portal));
+      pauseOrTimeOut(since, "the disk is still not ready at %s".formatted(path.portal));
     }
   }
 
   private static boolean isReady(Path path) {
     try {
       return path.open()
-          && path.send(DemoInitiator::testReady).filter(DemoInitiator.Answer::isGood).isPresent();
+          && path.send(DemoInitiator::testUnitReady)
+              .filter(DemoInitiator.CommandResult::isGood)
+              .isPresent();
     } catch (IOException e) {
       return false;
     }
@@ -155,38 +158,38 @@ final class DemoMultipathClient implements Closeable {
   private void execute(Command command) throws IOException {
     long since = env.millis();
     while (true) {
-      Optional<DemoInitiator.Answer> answer = tryOnce(command);
-      if (answer.isPresent()) {
-        if (answer.get().isGood()) {
+      Optional<DemoInitiator.CommandResult> result = tryOnce(command);
+      if (result.isPresent()) {
+        if (result.get().isGood()) {
           return;
         }
-        if (!isTransient(answer.get())) {
-          throw new IOException("the disk rejected a command: " + answer.get());
+        if (!isTransient(result.get())) {
+          throw new IOException("the disk rejected a command: " + result.get());
         }
-        pause(since, "the disk still returns " + answer.get());
-      } else if (!hasPath()) {
-        pause(since, "no path to the disk is left");
+        pauseOrTimeOut(since, "the disk still returns " + result.get());
+      } else if (!ensurePath()) {
+        pauseOrTimeOut(since, "no path to the disk is left");
       }
     }
   }
 
   /** Makes one attempt. Returns an empty result if the command must be retried on another path. */
-  private Optional<DemoInitiator.Answer> tryOnce(Command command) throws IOException {
-    Optional<Path> path = take();
+  private Optional<DemoInitiator.CommandResult> tryOnce(Command command) throws IOException {
+    Optional<Path> path = acquirePath();
     if (path.isEmpty()) {
       return Optional.empty();
     }
     try {
       return path.get().send(command);
     } catch (IOException e) {
-      sleep(RECOVERY);
+      sleep(FAILOVER_DELAY);
       return Optional.empty();
     } finally {
       release(path.get());
     }
   }
 
-  private synchronized Optional<Path> take() {
+  private synchronized Optional<Path> acquirePath() {
     Optional<Path> best =
         paths.stream()
             .filter(path -> path.session.isPresent())
@@ -200,28 +203,28 @@ final class DemoMultipathClient implements Closeable {
   }
 
   /** Logs in again if all paths have broken. Returns false if no head accepts the login. */
-  private boolean hasPath() {
-    boolean isThere = paths.stream().anyMatch(path -> path.session.isPresent());
-    if (!isThere) {
+  private boolean ensurePath() {
+    boolean connected = paths.stream().anyMatch(path -> path.session.isPresent());
+    if (!connected) {
       for (Path path : paths) {
-        isThere |= path.open();
+        connected |= path.open();
       }
     }
-    return isThere;
+    return connected;
   }
 
-  private static boolean isTransient(DemoInitiator.Answer answer) {
-    return answer.status() == BUSY
-        || answer.status() == TASK_SET_FULL
-        || answer.sense().startsWith(NOT_READY)
-        || answer.sense().startsWith(UNIT_ATTENTION);
+  private static boolean isTransient(DemoInitiator.CommandResult result) {
+    return result.status() == BUSY
+        || result.status() == TASK_SET_FULL
+        || result.sense().startsWith(NOT_READY)
+        || result.sense().startsWith(UNIT_ATTENTION);
   }
 
-  private void pause(long since, String trouble) throws IOException {
+  private void pauseOrTimeOut(long since, String reason) throws IOException {
     if (env.millis() - since > TIMEOUT_MILLIS) {
-      throw new IOException("%s after %d s".formatted(trouble, TIMEOUT_MILLIS / 1000));
+      throw new IOException("%s after %d s".formatted(reason, TIMEOUT_MILLIS / 1000));
     }
-    sleep(PAUSE);
+    sleep(RETRY_DELAY);
   }
 
   private void sleep(Duration time) throws IOException {

@@ -34,13 +34,13 @@ record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console cons
 
   /** JVM options that make the nodes start quickly. */
   private static final List<String> JAVA_OPTIONS =
-      List.of("-XX:TieredStopAtLevel=1", JavaCommandLine.SERIAL);
+      List.of("-XX:TieredStopAtLevel=1", JavaCommandLine.SERIAL_GC);
 
   /** A demo scenario. */
   @FunctionalInterface
   interface Scenario {
     /** Runs the scenario, and returns a machine-readable report of its results. */
-    CommandOutputReport play(DemoSteps scenes) throws IOException, InterruptedException;
+    CommandOutputReport run(DemoSteps steps) throws IOException, InterruptedException;
   }
 
   /**
@@ -49,22 +49,22 @@ record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console cons
    *
    * @param nodes the number of nodes that use the mirror
    */
-  CommandOutputReport run(int nodes, Scenario story) throws IOException, InterruptedException {
+  CommandOutputReport run(int nodes, Scenario scenario) throws IOException, InterruptedException {
     Path scratch = Files.createTempDirectory("mirrorctl-demo-");
-    Path place = keep.orElse(scratch);
+    Path directory = keep.orElse(scratch);
     var servers = new LocalTestServers(scratch, JAVA_OPTIONS);
     var hook = new ShutdownHook("mirror-demo-cleaner", () -> clean(servers, scratch));
     try {
-      createDirectory(place);
-      checkRoom(place, input.bytes());
-      var disks = new MemberFilePair(place, nodes);
+      createDirectory(directory);
+      checkFreeSpace(directory, input.bytes());
+      var disks = new MemberFilePair(directory, nodes);
       for (Path file : disks.files()) {
-        checkFree(file);
+        checkAbsent(file);
       }
       for (String node : DemoSteps.NODES) {
-        checkFree(DemoSteps.log(place, node));
+        checkAbsent(DemoSteps.log(directory, node));
       }
-      return story.play(new DemoSteps(disks, servers, place, console, Env.system()));
+      return scenario.run(new DemoSteps(disks, servers, directory, console, Env.system()));
     } catch (IOException | RuntimeException | Error e) {
       if (servers.isClosed()) {
         // A signal is terminating this process, so the resulting failures are not reported.
@@ -89,19 +89,19 @@ record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console cons
     }
   }
 
-  private static void checkRoom(Path place, long bytes) throws IOException {
+  private static void checkFreeSpace(Path directory, long bytes) throws IOException {
     // Use File instead of FileStore, because a FileStore is not available in a chroot.
-    long room = place.toFile().getUsableSpace();
+    long freeBytes = directory.toFile().getUsableSpace();
     long needed = 2 * bytes + 16 * MIB;
-    if (room < needed) {
+    if (freeBytes < needed) {
       throw new CommandException(
           ExitCode.FAILED,
           "%s has %s free, but the two disks need %s; use a smaller --size, or choose another directory with --keep"
-              .formatted(place, ByteSize.text(room), ByteSize.text(needed)));
+              .formatted(directory, ByteSize.format(freeBytes), ByteSize.format(needed)));
     }
   }
 
-  private static void checkFree(Path file) throws IOException {
+  private static void checkAbsent(Path file) throws IOException {
     if (Files.exists(file, LinkOption.NOFOLLOW_LINKS)) {
       throw new CommandException(
           ExitCode.PROTECTED,

@@ -52,9 +52,9 @@ final class DemoSteps {
   private final Console console;
   private final Env env;
   private final List<DemoNode> nodes = new ArrayList<>();
-  private final long began;
+  private final long startMillis;
   private volatile FutureTask<Long> takeover; // Null until the node is killed.
-  private int steps;
+  private int stepNumber;
 
   /**
    * A running node of the demo.
@@ -74,7 +74,7 @@ final class DemoSteps {
     this.logs = logs;
     this.console = console;
     this.env = env;
-    this.began = env.millis();
+    this.startMillis = env.millis();
   }
 
   Env env() {
@@ -89,7 +89,7 @@ final class DemoSteps {
     return nodes.getFirst();
   }
 
-  DemoNode second() {
+  DemoNode last() {
     return nodes.getLast();
   }
 
@@ -97,9 +97,9 @@ final class DemoSteps {
   void createDisks(long bytes) throws IOException {
     long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
     disks.create(ARRAY, CLUSTER, arrayBytes, env);
-    step(
+    printStep(
         "Two files act as shared disks: %s and %s. They form a %s mirror.",
-        disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
+        disks.files().getFirst(), disks.files().getLast(), ByteSize.format(arrayBytes));
   }
 
   /** A supplier of the options that a node needs in addition to the common options. */
@@ -116,10 +116,10 @@ final class DemoSteps {
   void startNodes(Options options, boolean coherent) throws IOException, InterruptedException {
     String zookeeper = servers.startZooKeeper();
     for (String name : NODES) {
-      start(name, Iterables.concat(servers.joining(CLUSTER), options.of(name)));
+      start(name, Iterables.concat(servers.joinOptions(CLUSTER), options.of(name)));
     }
     assemble(coherent);
-    step(
+    printStep(
         "Nodes n1 (process %d) and n2 (process %d) use the mirror concurrently, as two"
             + " hosts would. They coordinate through a ZooKeeper server, which the demo runs"
             + " at %s.",
@@ -127,7 +127,7 @@ final class DemoSteps {
   }
 
   /** Starts one standalone node, which assembles the mirror. */
-  DemoNode startAlone() throws IOException, InterruptedException {
+  DemoNode startStandalone() throws IOException, InterruptedException {
     start(NODES.getFirst(), List.of());
     assemble(false);
     return first();
@@ -136,7 +136,8 @@ final class DemoSteps {
   private void start(String name, Iterable<String> options) throws IOException {
     ChildServerProcess process = servers.startNode(name, options, log(logs, name));
     nodes.add(
-        new DemoNode(name, process, new NodeClient(servers.control(name)), servers.nbd(name)));
+        new DemoNode(
+            name, process, new NodeClient(servers.controlSocket(name)), servers.nbdSocket(name)));
   }
 
   static Path log(Path directory, String node) {
@@ -147,7 +148,7 @@ final class DemoSteps {
     List<String> paths = disks.files().stream().map(Path::toString).toList();
     for (DemoNode node : nodes) {
       node.process().awaitReady(env);
-      node.client().ask(NodeRequest.Assemble.of(ARRAY, paths).withCoherent(coherent));
+      node.client().call(NodeRequest.Assemble.of(ARRAY, paths).withCoherent(coherent));
     }
   }
 
@@ -169,7 +170,7 @@ final class DemoSteps {
   }
 
   private long timeTakeover(long killed) throws IOException, InterruptedException {
-    while (!hasTakenOver(first(), second())) {
+    while (!hasTakenOver(first(), last())) {
       require(
           env.millis() - killed < TAKEOVER_TIMEOUT_MILLIS,
           "n2 did not take over within %d s after n1 was killed",
@@ -184,23 +185,23 @@ final class DemoSteps {
    * kill and the takeover.
    */
   long awaitTakeover() throws IOException, InterruptedException {
-    long took;
+    long elapsedMillis;
     try {
-      took = takeover.get();
+      elapsedMillis = takeover.get();
     } catch (ExecutionException e) {
       throw e.getCause() instanceof IOException io ? io : new IOException(e.getCause());
     }
-    step(
+    printStep(
         "n2 took over from n1 %s after the kill. It first waited for n1's lease to"
             + " expire, so that n1 could no longer write (the demo uses a session timeout of"
             + " %d s).",
-        seconds(took), LocalTestServers.SESSION.toSeconds());
-    return took;
+        seconds(elapsedMillis), LocalTestServers.SESSION_TIMEOUT.toSeconds());
+    return elapsedMillis;
   }
 
   private static boolean hasTakenOver(DemoNode dead, DemoNode survivor)
       throws IOException, InterruptedException {
-    return survivor.client().ask(new NodeRequest.Detail(ARRAY)).slots().stream()
+    return survivor.client().call(new NodeRequest.Detail(ARRAY)).slots().stream()
         .noneMatch(slot -> slot.node().equals(dead.name()));
   }
 
@@ -209,30 +210,36 @@ final class DemoSteps {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
     ArrayDetail array =
-        SyncProgressDisplay.follow(console.progress(env).withoutDelay(), second().client(), wait);
+        SyncProgressDisplay.follow(console.progress(env).withoutDelay(), last().client(), wait);
     require(
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
         "after the resync, the members are %s",
         array.members());
-    MemberFilePair.Inspection left = disks.inspect();
-    require(left.differing().isEmpty(), "the disks still differ in chunks %s", left.differing());
+    MemberFilePair.Inspection inspection = disks.inspect();
+    require(
+        inspection.differing().isEmpty(),
+        "the disks still differ in chunks %s",
+        inspection.differing());
   }
 
   /** Stops the last node, verifies the disks, and ends the scenario. */
-  void end() throws IOException, InterruptedException {
-    int status = second().process().terminate(STOP_TIMEOUT).orElse(-1);
-    require(status == 0, "node %s exited with status %d", second().name(), status);
-    MemberFilePair.Inspection traces = disks.inspect();
-    require(traces.differing().isEmpty(), "the disks differ in chunks %s", traces.differing());
+  void stopAndVerify() throws IOException, InterruptedException {
+    int status = last().process().terminate(STOP_TIMEOUT).orElse(-1);
+    require(status == 0, "node %s exited with status %d", last().name(), status);
+    MemberFilePair.Inspection inspection = disks.inspect();
     require(
-        traces.dirty().isEmpty(),
+        inspection.differing().isEmpty(), "the disks differ in chunks %s", inspection.differing());
+    require(
+        inspection.dirty().isEmpty(),
         "chunks %s are still marked dirty after the array was stopped",
-        traces.dirty());
-    step(
+        inspection.dirty());
+    printStep(
         "The demo stops %s and compares the disks byte by byte. Their data is"
             + " identical, and their bitmaps are clean.",
-        second().name());
-    print(console, "All checks passed. The demo took %s.".formatted(seconds(env.millis() - began)));
+        last().name());
+    print(
+        console,
+        "All checks passed. The demo took %s.".formatted(seconds(env.millis() - startMillis)));
   }
 
   static String seconds(long millis) {
@@ -241,9 +248,9 @@ final class DemoSteps {
 
   /** Prints a numbered step that describes what has just been shown. */
   @FormatMethod
-  void step(@FormatString String text, Object... arguments) {
-    steps++;
-    print(console, "%2d. ".formatted(steps) + text.formatted(arguments));
+  void printStep(@FormatString String text, Object... arguments) {
+    stepNumber++;
+    print(console, "%2d. ".formatted(stepNumber) + text.formatted(arguments));
   }
 
   /**
@@ -251,9 +258,9 @@ final class DemoSteps {
    * standard error otherwise.
    */
   static void print(Console console, String line) {
-    PrintWriter to = console.isHumanReadable() ? console.out() : console.err();
-    to.println(TextWrapper.of(TerminalTextEscaper.of(line)));
-    to.flush();
+    PrintWriter out = console.isHumanReadable() ? console.out() : console.err();
+    out.println(TextWrapper.wrap(TerminalTextEscaper.escape(line)));
+    out.flush();
   }
 
   /** Ends the scenario with an exception if a condition does not hold. */

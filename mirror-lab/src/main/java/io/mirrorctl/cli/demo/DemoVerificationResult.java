@@ -11,51 +11,53 @@ import java.util.HexFormat;
  * Each unit that was in flight must be entirely old or entirely new.
  *
  * @param sha256 the hash of all data that was read
- * @param wrongAt the offset of the first unit that violates these rules, or -1
- * @param unansweredNew the number of bytes that were in flight and are new
+ * @param firstBadOffset the offset of the first unit that violates these rules, or -1
+ * @param unacknowledgedNewBytes the number of bytes that were in flight and are new
  */
-record DemoVerificationResult(String sha256, long wrongAt, long unansweredNew) {
+record DemoVerificationResult(String sha256, long firstBadOffset, long unacknowledgedNewBytes) {
 
   /**
    * Verifies all data.
    *
-   * @param after the writer's record of sent and acknowledged blocks
+   * @param writer the writer's record of sent and acknowledged blocks
    */
   static DemoVerificationResult verify(
       DemoDataSource mirror,
       long bytes,
-      DemoDataSource before,
-      DemoDataSource then,
-      DemoDataWriter after)
+      DemoDataSource oldData,
+      DemoDataSource newData,
+      DemoDataWriter writer)
       throws IOException {
-    var eye = new Verifier(before, then, after);
-    mirror.each(bytes, eye::take);
+    var verifier = new Verifier(oldData, newData, writer);
+    mirror.forEachPiece(bytes, verifier::verifyPiece);
     return new DemoVerificationResult(
-        HexFormat.of().formatHex(eye.digest.digest()), eye.wrongAt, eye.unansweredNew);
+        HexFormat.of().formatHex(verifier.digest.digest()),
+        verifier.firstBadOffset,
+        verifier.unacknowledgedNewBytes);
   }
 
   private static final class Verifier {
-    private final DemoDataSource before;
-    private final DemoDataSource then;
-    private final DemoDataWriter copy;
+    private final DemoDataSource oldData;
+    private final DemoDataSource newData;
+    private final DemoDataWriter writer;
     private final MessageDigest digest = DemoDataSource.sha256();
-    private final ByteBuffer oldPiece = ByteBuffer.allocate(DemoDataSource.PIECE);
-    private final ByteBuffer newPiece = ByteBuffer.allocate(DemoDataSource.PIECE);
-    private long wrongAt = -1;
-    private long unansweredNew;
+    private final ByteBuffer oldPiece = ByteBuffer.allocate(DemoDataSource.PIECE_BYTES);
+    private final ByteBuffer newPiece = ByteBuffer.allocate(DemoDataSource.PIECE_BYTES);
+    private long firstBadOffset = -1;
+    private long unacknowledgedNewBytes;
 
-    Verifier(DemoDataSource before, DemoDataSource then, DemoDataWriter copy) {
-      this.before = before;
-      this.then = then;
-      this.copy = copy;
+    Verifier(DemoDataSource oldData, DemoDataSource newData, DemoDataWriter writer) {
+      this.oldData = oldData;
+      this.newData = newData;
+      this.writer = writer;
     }
 
-    void take(long offset, ByteBuffer found) throws IOException {
+    void verifyPiece(long offset, ByteBuffer found) throws IOException {
       int length = found.remaining();
-      before.read(offset, oldPiece.clear().limit(length));
-      then.read(offset, newPiece.clear().limit(length));
-      for (int at = 0; at < length; at += DemoDataSource.UNIT) {
-        int unit = Math.min(DemoDataSource.UNIT, length - at);
+      oldData.read(offset, oldPiece.clear().limit(length));
+      newData.read(offset, newPiece.clear().limit(length));
+      for (int at = 0; at < length; at += DemoDataSource.UNIT_BYTES) {
+        int unit = Math.min(DemoDataSource.UNIT_BYTES, length - at);
         classify(
             offset + at,
             found.slice(at, unit).equals(oldPiece.slice(at, unit)),
@@ -66,17 +68,17 @@ record DemoVerificationResult(String sha256, long wrongAt, long unansweredNew) {
     }
 
     private void classify(long at, boolean isOld, boolean isNew, int bytes) {
-      boolean right;
-      if (copy.isAcknowledged(at)) {
-        right = isNew;
-      } else if (copy.isSent(at)) {
-        right = isOld || isNew;
-        unansweredNew += isNew ? bytes : 0;
+      boolean valid;
+      if (writer.isAcknowledged(at)) {
+        valid = isNew;
+      } else if (writer.isSent(at)) {
+        valid = isOld || isNew;
+        unacknowledgedNewBytes += isNew ? bytes : 0;
       } else {
-        right = isOld;
+        valid = isOld;
       }
-      if (!right && wrongAt < 0) {
-        wrongAt = at;
+      if (!valid && firstBadOffset < 0) {
+        firstBadOffset = at;
       }
     }
   }

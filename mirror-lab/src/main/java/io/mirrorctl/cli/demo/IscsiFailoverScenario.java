@@ -27,40 +27,40 @@ final class IscsiFailoverScenario {
   private static final String INITIATOR = "iqn.2026-01.com.example:demo-writer";
 
   private final DemoInputFile input;
-  private final DemoSteps scenes;
+  private final DemoSteps steps;
   private final Env env;
   private final List<InetSocketAddress> portals = new ArrayList<>();
   private final AtomicLong longestWrite = new AtomicLong();
   private final AtomicLong acknowledged = new AtomicLong();
-  private final AtomicLong unanswered = new AtomicLong();
+  private final AtomicLong unacknowledged = new AtomicLong();
 
-  IscsiFailoverScenario(DemoInputFile input, DemoSteps scenes) {
+  IscsiFailoverScenario(DemoInputFile input, DemoSteps steps) {
     this.input = input;
-    this.scenes = scenes;
-    this.env = scenes.env();
+    this.steps = steps;
+    this.env = steps.env();
   }
 
   CommandOutputReport run() throws IOException, InterruptedException {
-    scenes.createDisks(input.bytes());
-    scenes.startNodes(_ -> List.of("--iscsi", portal()), true);
-    offer();
+    steps.createDisks(input.bytes());
+    steps.startNodes(_ -> List.of("--iscsi", allocatePortal()), true);
+    createTarget();
     String sha256;
     try (DemoMultipathClient disk = DemoMultipathClient.connect(portals, TARGET, INITIATOR, env)) {
-      scenes.step(
+      steps.printStep(
           "Both nodes serve the mirror as one iSCSI disk: n1 at %s and n2 at %s. An"
               + " initiator has logged in to both.",
           text(portals.getFirst()), text(portals.getLast()));
       write(disk);
       sha256 = compare(disk);
     }
-    long takeover = scenes.awaitTakeover();
-    scenes.awaitEqualDisks();
-    scenes.end();
+    long takeover = steps.awaitTakeover();
+    steps.awaitEqualDisks();
+    steps.stopAndVerify();
     return CommandOutputReport.builder()
         .data("bytes", input.bytes())
         .data("sha256", sha256)
         .data("acknowledgedBytes", acknowledged.get())
-        .data("unansweredBytes", unanswered.get())
+        .data("unansweredBytes", unacknowledged.get())
         .data("longestWriteMillis", longestWrite.get())
         .data("takeoverMillis", takeover)
         .build();
@@ -71,15 +71,15 @@ final class IscsiFailoverScenario {
    * iSCSI target exists. The random address makes it unlikely that another process takes the port
    * before the node opens it.
    */
-  private String portal() throws IOException {
-    byte[] address = {127, part(), part(), part()};
+  private String allocatePortal() throws IOException {
+    byte[] address = {127, randomOctet(), randomOctet(), randomOctet()};
     try (var free = new ServerSocket(0, 1, InetAddress.getByAddress(address))) {
       portals.add(new InetSocketAddress(free.getInetAddress(), free.getLocalPort()));
     }
     return text(portals.getLast());
   }
 
-  private byte part() {
+  private byte randomOctet() {
     return (byte) env.random().nextInt(1, 255);
   }
 
@@ -87,7 +87,7 @@ final class IscsiFailoverScenario {
     return "%s:%d".formatted(portal.getAddress().getHostAddress(), portal.getPort());
   }
 
-  private void offer() throws IOException, InterruptedException {
+  private void createTarget() throws IOException, InterruptedException {
     change(new TargetChangeRequest.Create(TARGET, Optional.of(IscsiTargetMultipathMode.BALANCED)));
     change(
         TargetChangeRequest.Map.builder(TARGET, DemoSteps.ARRAY)
@@ -98,12 +98,12 @@ final class IscsiFailoverScenario {
   }
 
   private void change(TargetChangeRequest change) throws IOException, InterruptedException {
-    scenes.first().client().ask(new NodeRequest.ChangeTarget(change));
+    steps.first().client().call(new NodeRequest.ChangeTarget(change));
   }
 
   private void write(DemoMultipathClient disk) throws IOException {
-    var copy = new DemoDataWriter(input, input.bytes(), env);
-    copy.finish(
+    var writer = new DemoDataWriter(input, input.bytes(), env);
+    writer.writeRemaining(
         (offset, from) -> {
           long start = env.millis();
           disk.write(offset, from);
@@ -111,36 +111,36 @@ final class IscsiFailoverScenario {
         },
         input.bytes() / 10 * (3 + env.random().nextInt(5)),
         () -> {
-          acknowledged.set(copy.acknowledgedBytes());
-          unanswered.set(copy.unansweredBytes());
-          scenes.killFirst();
-          scenes.step(
+          acknowledged.set(writer.acknowledgedBytes());
+          unacknowledged.set(writer.unacknowledgedBytes());
+          steps.killFirst();
+          steps.printStep(
               "The initiator writes %s of %s over both paths. The demo kills n1 with SIGKILL"
                   + " in mid-write, with %s acknowledged and %s in flight.",
-              ByteSize.text(input.bytes()),
+              ByteSize.format(input.bytes()),
               input.path(),
-              ByteSize.text(acknowledged.get()),
-              ByteSize.text(unanswered.get()));
+              ByteSize.format(acknowledged.get()),
+              ByteSize.format(unacknowledged.get()));
         });
-    scenes.step(
+    steps.printStep(
         "The initiator continued through n2, and every write succeeded. The slowest"
             + " write took %s.",
         seconds(longestWrite.get()));
   }
 
   private String compare(DemoMultipathClient disk) throws IOException {
-    String wanted = input.sha256(input.bytes());
-    DemoDataSource text = disk::read;
-    String found = text.sha256(input.bytes());
+    String expected = input.sha256(input.bytes());
+    DemoDataSource source = disk::read;
+    String found = source.sha256(input.bytes());
     require(
-        found.equals(wanted),
+        found.equals(expected),
         "the data read through n2 has SHA-256 %s instead of %s",
         found,
-        wanted);
-    scenes.step(
+        expected);
+    steps.printStep(
         "n2 returns every acknowledged block, whichever node wrote it. The SHA-256"
             + " matches the input: %s.",
-        wanted);
-    return wanted;
+        expected);
+    return expected;
   }
 }

@@ -18,11 +18,11 @@ final class SeedRangeRunner {
   private final long end;
   private final ExecutorService threads;
   private long next;
-  private long done;
+  private long completedRuns;
   private long steps;
   private long faults;
-  private Duration time = Duration.ZERO;
-  private Optional<RunResult> finding = Optional.empty();
+  private Duration virtualTime = Duration.ZERO;
+  private Optional<RunResult> failedRun = Optional.empty();
 
   /**
    * Starts the simulations.
@@ -44,33 +44,34 @@ final class SeedRangeRunner {
   }
 
   private void work() {
-    for (Optional<Long> taken = take(); taken.isPresent(); taken = take()) {
+    for (Optional<Long> taken = nextSeed(); taken.isPresent(); taken = nextSeed()) {
       long seed = taken.get();
       add(WholeClusterSimulation.run(profile.orElseGet(() -> SimulationProfile.of(seed)), seed));
     }
   }
 
-  private synchronized Optional<Long> take() {
-    return next == end || finding.isPresent() ? Optional.empty() : Optional.of(next++);
+  private synchronized Optional<Long> nextSeed() {
+    return next == end || failedRun.isPresent() ? Optional.empty() : Optional.of(next++);
   }
 
-  private synchronized void add(RunResult life) {
-    done++;
-    steps += life.steps();
-    faults += life.faults();
-    time = time.plus(life.time());
-    if (life.finding().isPresent() && finding.filter(one -> one.seed() < life.seed()).isEmpty()) {
-      finding = Optional.of(life);
+  private synchronized void add(RunResult result) {
+    completedRuns++;
+    steps += result.steps();
+    faults += result.faults();
+    virtualTime = virtualTime.plus(result.time());
+    if (result.finding().isPresent()
+        && failedRun.filter(one -> one.seed() < result.seed()).isEmpty()) {
+      failedRun = Optional.of(result);
     }
   }
 
   /** Waits for at most the given time, and returns whether all runs have ended. */
-  boolean awaitEnd(Duration limit) throws InterruptedException {
-    return threads.awaitTermination(limit.toMillis(), TimeUnit.MILLISECONDS);
+  boolean awaitCompletion(Duration timeout) throws InterruptedException {
+    return threads.awaitTermination(timeout.toMillis(), TimeUnit.MILLISECONDS);
   }
 
-  synchronized long done() {
-    return done;
+  synchronized long completedRuns() {
+    return completedRuns;
   }
 
   synchronized long steps() {
@@ -82,11 +83,11 @@ final class SeedRangeRunner {
   }
 
   /** Returns the total virtual time of all runs. */
-  synchronized Duration time() {
-    return time;
+  synchronized Duration virtualTime() {
+    return virtualTime;
   }
 
-  synchronized Optional<RunResult> finding() {
-    return finding;
+  synchronized Optional<RunResult> failedRun() {
+    return failedRun;
   }
 }

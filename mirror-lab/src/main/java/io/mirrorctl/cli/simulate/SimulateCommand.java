@@ -70,23 +70,24 @@ public final class SimulateCommand extends Subcommand {
           "the simulation needs access to Java's thread scheduling; start it with"
               + " bin/mirrorctl, or pass --add-opens=java.base/java.lang=ALL-UNNAMED to Java");
     }
-    Optional<SimulationProfile> chosen = profile.map(this::named);
+    Optional<SimulationProfile> chosen = profile.map(this::findProfile);
     if (trace) {
       if (count > 1) {
         throw usage("--trace shows a single run; omit --seeds or set it to 1");
       }
-      RunResult life =
+      RunResult result =
           WholeClusterSimulation.run(
               chosen.orElseGet(() -> SimulationProfile.of(first)),
               first,
-              line -> console.out().println(TerminalTextEscaper.of(line)));
+              line -> console.out().println(TerminalTextEscaper.escape(line)));
       console.out().flush();
-      return verdict(console, life.finding().isPresent() ? Optional.of(life) : Optional.empty());
+      return reportResult(
+          console, result.finding().isPresent() ? Optional.of(result) : Optional.empty());
     }
     return runAll(console, chosen, first, count);
   }
 
-  private SimulationProfile named(String name) {
+  private SimulationProfile findProfile(String name) {
     return SimulationProfile.find(name)
         .orElseThrow(() ->
             usage(
@@ -98,70 +99,77 @@ public final class SimulateCommand extends Subcommand {
       Console console, Optional<SimulationProfile> chosen, long first, long count)
       throws InterruptedException {
     Env env = Env.system();
-    long begin = env.ticker().read();
-    var lives = new SeedRangeRunner(chosen, first, count);
+    long startNanos = env.ticker().read();
+    var runner = new SeedRangeRunner(chosen, first, count);
     try (ConsoleProgressBar progress = console.progress(env)) {
-      while (!lives.awaitEnd(Duration.ofMillis(200))) {
-        progress.at("simulating", 100.0 * lives.done() / count, progressText(lives, begin, env));
+      while (!runner.awaitCompletion(Duration.ofMillis(200))) {
+        progress.update(
+            "simulating",
+            100.0 * runner.completedRuns() / count,
+            progressText(runner, startNanos, env));
       }
     }
-    double seconds = seconds(begin, env);
+    double seconds = seconds(startNanos, env);
     console.print(
         CommandOutputReport.builder()
-            .field("seeds", "runs", lives.done())
-            .field("steps", "steps", lives.steps())
-            .field("faults", "faults", lives.faults())
-            .field("virtualSeconds", "virtual time", lives.time().toSeconds(), hours(lives.time()))
+            .field("seeds", "runs", runner.completedRuns())
+            .field("steps", "steps", runner.steps())
+            .field("faults", "faults", runner.faults())
+            .field(
+                "virtualSeconds",
+                "virtual time",
+                runner.virtualTime().toSeconds(),
+                hours(runner.virtualTime()))
             .field("seconds", "took", seconds, "%.1f s".formatted(seconds))
-            .data("finding", lives.finding().map(RunResult::seed))
+            .data("finding", runner.failedRun().map(RunResult::seed))
             .build());
-    return verdict(console, lives.finding());
+    return reportResult(console, runner.failedRun());
   }
 
-  private static String progressText(SeedRangeRunner lives, long begin, Env env) {
+  private static String progressText(SeedRangeRunner runner, long startNanos, Env env) {
     return "%d runs, %d faults, %s, %.0f steps/s"
         .formatted(
-            lives.done(),
-            lives.faults(),
-            hours(lives.time()),
-            lives.steps() / Math.max(0.001, seconds(begin, env)));
+            runner.completedRuns(),
+            runner.faults(),
+            hours(runner.virtualTime()),
+            runner.steps() / Math.max(0.001, seconds(startNanos, env)));
   }
 
-  private static double seconds(long begin, Env env) {
-    return (env.ticker().read() - begin) / (double) TimeUnit.SECONDS.toNanos(1);
+  private static double seconds(long startNanos, Env env) {
+    return (env.ticker().read() - startNanos) / (double) TimeUnit.SECONDS.toNanos(1);
   }
 
   private static String hours(Duration time) {
     return "%.1f h".formatted(time.toSeconds() / 3600.0);
   }
 
-  private static ExitCode verdict(Console console, Optional<RunResult> finding) {
-    if (finding.isEmpty()) {
+  private static ExitCode reportResult(Console console, Optional<RunResult> failedRun) {
+    if (failedRun.isEmpty()) {
       return ExitCode.DONE;
     }
-    long found = finding.get().seed();
+    long failedSeed = failedRun.get().seed();
     Deque<String> last = new ArrayDeque<>();
-    RunResult again =
+    RunResult replay =
         WholeClusterSimulation.run(
-            finding.get().profile(),
-            found,
+            failedRun.get().profile(),
+            failedSeed,
             line -> {
               if (last.size() == LAST_EVENTS) {
                 last.removeFirst();
               }
               last.addLast(line);
             });
-    last.forEach(line -> console.err().println(TerminalTextEscaper.of(line)));
+    last.forEach(line -> console.err().println(TerminalTextEscaper.escape(line)));
     console
         .err()
         .println(
-            TerminalTextEscaper.of(
+            TerminalTextEscaper.escape(
                 "mirrorctl: seed %d: %s; mirrorctl simulate --profile %s --seed %d --trace prints the full trace"
                     .formatted(
-                        found,
-                        again.finding().or(finding.get()::finding).orElseThrow().getMessage(),
-                        again.profile(),
-                        found)));
+                        failedSeed,
+                        replay.finding().or(failedRun.get()::finding).orElseThrow().getMessage(),
+                        replay.profile(),
+                        failedSeed)));
     console.err().flush();
     return ExitCode.FAILED;
   }

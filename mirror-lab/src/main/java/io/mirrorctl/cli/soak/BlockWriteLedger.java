@@ -65,15 +65,15 @@ public final class BlockWriteLedger {
   }
 
   /** A write of some blocks of one stripe, with the sequence number for each block. */
-  public record Write(int first, ImmutableLongArray numbers) {}
+  public record Write(int first, ImmutableLongArray sequences) {}
 
   /** Assigns the sequence numbers for a write. Must be called before the write is sent. */
-  public Write write(int first, int count) {
-    long[] numbers = new long[count];
+  public Write beginWrite(int first, int count) {
+    long[] sequences = new long[count];
     for (int i = 0; i < count; i++) {
-      numbers[i] = sent.incrementAndGet(first + i);
+      sequences[i] = sent.incrementAndGet(first + i);
     }
-    return new Write(first, ImmutableLongArray.copyOf(numbers));
+    return new Write(first, ImmutableLongArray.copyOf(sequences));
   }
 
   /**
@@ -81,10 +81,10 @@ public final class BlockWriteLedger {
    * sequence number.
    */
   public byte[] data(Write write) {
-    ByteBuffer data = ByteBuffer.allocate(write.numbers.length() * BLOCK);
+    ByteBuffer data = ByteBuffer.allocate(write.sequences.length() * BLOCK);
     long start = offset(write.first) / SECTOR;
     while (data.hasRemaining()) {
-      long number = write.numbers.get(data.position() / BLOCK);
+      long number = write.sequences.get(data.position() / BLOCK);
       long sector = start + data.position() / SECTOR;
       data.putLong(MAGIC).putLong(number).putLong(sector).putLong(~number ^ sector);
     }
@@ -92,9 +92,9 @@ public final class BlockWriteLedger {
   }
 
   /** Records that a node has acknowledged the write. */
-  public void acknowledged(Write write) {
-    for (int i = 0; i < write.numbers.length(); i++) {
-      acknowledged.accumulateAndGet(write.first + i, write.numbers.get(i), Math::max);
+  public void acknowledge(Write write) {
+    for (int i = 0; i < write.sequences.length(); i++) {
+      acknowledged.accumulateAndGet(write.first + i, write.sequences.get(i), Math::max);
     }
   }
 
@@ -103,43 +103,43 @@ public final class BlockWriteLedger {
    * starts now.
    */
   public Floor floor(int first, int count) {
-    long[] numbers = new long[count * SECTORS];
-    for (int i = 0; i < numbers.length; i++) {
-      numbers[i] = Math.max(acknowledged.get(first + i / SECTORS), seen.get(first * SECTORS + i));
+    long[] sequences = new long[count * SECTORS];
+    for (int i = 0; i < sequences.length; i++) {
+      sequences[i] = Math.max(acknowledged.get(first + i / SECTORS), seen.get(first * SECTORS + i));
     }
-    return new Floor(first, ImmutableLongArray.copyOf(numbers));
+    return new Floor(first, ImmutableLongArray.copyOf(sequences));
   }
 
   /** The oldest sequence number that each sector may hold. */
-  public record Floor(int first, ImmutableLongArray numbers) {}
+  public record Floor(int first, ImmutableLongArray sequences) {}
 
   /**
    * Verifies the data from a read.
    *
    * @param floor the oldest permitted sequence numbers, obtained before the read started
-   * @param through the node through which the data was read, for the error message
+   * @param nodeName the node through which the data was read, for the error message
    * @throws GuaranteeViolation if the data is incorrect
    */
-  public void check(Floor floor, byte[] found, String through) {
+  public void check(Floor floor, byte[] found, String nodeName) {
     ByteBuffer data = ByteBuffer.wrap(found);
-    for (int i = 0; i < floor.numbers.length(); i++) {
+    for (int i = 0; i < floor.sequences.length(); i++) {
       int block = floor.first + i / SECTORS;
       long sector = offset(floor.first) / SECTOR + i;
-      long number = number(data.slice(i * SECTOR, SECTOR), sector, through);
-      if (number < floor.numbers.get(i) || number > sent.get(block)) {
+      long number = decodeSequence(data.slice(i * SECTOR, SECTOR), sector, nodeName);
+      if (number < floor.sequences.get(i) || number > sent.get(block)) {
         throw new GuaranteeViolation(
             "%s: sector %d holds write %d of block %d; write %d was already"
                 + " acknowledged or read, and write %d was the last one sent",
-            through, sector, number, block, floor.numbers.get(i), sent.get(block));
+            nodeName, sector, number, block, floor.sequences.get(i), sent.get(block));
       }
       seen.accumulateAndGet(floor.first * SECTORS + i, number, Math::max);
     }
   }
 
-  private static long number(ByteBuffer data, long sector, String through) {
+  private static long decodeSequence(ByteBuffer data, long sector, String nodeName) {
     long number = data.getLong(8);
     for (int at = 0; at < SECTOR; at += TAG_BYTES) {
-      boolean tag =
+      boolean valid =
           number == 0
               ? data.getLong(at) == 0
                   && data.getLong(at + 8) == 0
@@ -149,12 +149,12 @@ public final class BlockWriteLedger {
                   && data.getLong(at + 8) == number
                   && data.getLong(at + 16) == sector
                   && data.getLong(at + 24) == (~number ^ sector);
-      if (!tag) {
+      if (!valid) {
         byte[] bytes = new byte[TAG_BYTES];
         data.get(at, bytes);
         throw new GuaranteeViolation(
             "%s: sector %d does not hold a complete write; at byte %d %s",
-            through, sector, at, HexFormat.of().formatHex(bytes));
+            nodeName, sector, at, HexFormat.of().formatHex(bytes));
       }
     }
     return number;

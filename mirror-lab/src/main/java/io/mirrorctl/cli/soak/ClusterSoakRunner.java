@@ -29,11 +29,12 @@ final class ClusterSoakRunner {
   /**
    * The parameters of a run.
    *
-   * @param length how long faults are injected; the final verification takes about one more minute
+   * @param duration how long faults are injected; the final verification takes about one more
+   *     minute
    * @param seed the seed for the choice of faults
    * @param directory an existing, empty directory for disks, sockets and logs
    */
-  record Parameters(Duration length, long seed, Path directory) {}
+  record Parameters(Duration duration, long seed, Path directory) {}
 
   /**
    * The result of a run.
@@ -54,10 +55,10 @@ final class ClusterSoakRunner {
   /**
    * Creates the test.
    *
-   * @param teller receives a line for each fault
+   * @param faultLog receives a line for each fault
    */
-  ClusterSoakRunner(Consumer<String> teller, Env env) {
-    this.faultLog = teller;
+  ClusterSoakRunner(Consumer<String> faultLog, Env env) {
+    this.faultLog = faultLog;
     this.env = env;
   }
 
@@ -65,17 +66,17 @@ final class ClusterSoakRunner {
    * Runs the test to the end or to the first violation. All processes have exited when this method
    * returns.
    */
-  Outcome run(Parameters wish) throws IOException, InterruptedException {
-    var cluster = new SoakCluster(wish.directory(), env);
+  Outcome run(Parameters parameters) throws IOException, InterruptedException {
+    var cluster = new SoakCluster(parameters.directory(), env);
     try (var _ = new ShutdownHook("soak-cleaner", cluster::close);
         cluster) {
-      return run(cluster, wish);
+      return run(cluster, parameters);
     }
   }
 
-  private Outcome run(SoakCluster cluster, Parameters wish)
+  private Outcome run(SoakCluster cluster, Parameters parameters)
       throws IOException, InterruptedException {
-    SplittableGenerator random = Env.seeded(wish.seed());
+    SplittableGenerator random = Env.seeded(parameters.seed());
     cluster.start(ARRAY_BYTES);
     var faults = new SoakFaultInjector(cluster, random.split(), faultLog);
     List<SoakWriteClient> clients = new ArrayList<>();
@@ -86,7 +87,7 @@ final class ClusterSoakRunner {
         clients.add(new SoakWriteClient(cluster, "ledger" + i, ledger, random.split()));
       }
       var reader = new SoakVerifyingReader(cluster, clients, random.split());
-      long end = env.millis() + wish.length().toMillis();
+      long end = env.millis() + parameters.duration().toMillis();
       while (env.millis() < end) {
         env.sleep(Duration.ofMillis(random.nextInt(MAX_PAUSE_MILLIS)));
         faults.injectFault();
@@ -103,7 +104,7 @@ final class ClusterSoakRunner {
     }
     return new Outcome(
         violation,
-        faults.count(),
+        faults.faultCounts(),
         clients.stream().mapToLong(SoakWriteClient::writes).sum(),
         clients.stream().mapToLong(SoakWriteClient::reads).sum(),
         faults.takeovers());
@@ -125,13 +126,14 @@ final class ClusterSoakRunner {
         client.check(node);
       }
     }
-    cluster.endCleanly();
-    MemberFilePair.Inspection traces = cluster.files().inspect();
-    if (!traces.differing().isEmpty()) {
-      throw new GuaranteeViolation("the disks differ in chunks %s", traces.differing());
+    cluster.shutDownCleanly();
+    MemberFilePair.Inspection inspection = cluster.files().inspect();
+    if (!inspection.differing().isEmpty()) {
+      throw new GuaranteeViolation("the disks differ in chunks %s", inspection.differing());
     }
-    if (!traces.dirty().isEmpty()) {
-      throw new GuaranteeViolation("the array is stopped, and chunks %s are dirty", traces.dirty());
+    if (!inspection.dirty().isEmpty()) {
+      throw new GuaranteeViolation(
+          "the array is stopped, and chunks %s are dirty", inspection.dirty());
     }
   }
 }

@@ -10,7 +10,9 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. If its requests fail on one node, it waits until the other nodes report that the failed node has left the cluster, and then switches to one of them. Until the failed node has left, it may still execute the client's last requests.
+ * A test client that moves from node to node. If its requests fail on one node, it waits until the
+ * other nodes report that the failed node has left the cluster, and then switches to one of them.
+ * Until the failed node has left, it may still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -19,7 +21,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
    * How long the client stays connected to a node before it starts checking whether the node has
    * left the cluster.
    */
-  private static final long LONG_VISIT_MILLIS = 5_000;
+  private static final long MEMBERSHIP_CHECK_DELAY_MILLIS = 5_000;
 
   /** The nodes to which the client can connect. */
   protected final SoakNodeConnections nodes;
@@ -27,9 +29,9 @@ public abstract class FailoverTestClient implements AutoCloseable {
   private final Env env;
   private final String name;
   private final SplittableGenerator random;
-  private final CompletableFuture<Void> ended = new CompletableFuture<>();
+  private final CompletableFuture<Void> completion = new CompletableFuture<>();
   private volatile boolean stopped;
-  private int losses;
+  private int nodeLosses;
   private int checks;
 
   protected FailoverTestClient(SoakNodeConnections nodes, String name, SplittableGenerator random) {
@@ -46,18 +48,16 @@ public abstract class FailoverTestClient implements AutoCloseable {
         .name(name)
         .start(() -> {
           try {
-            moveAround();
-            ended.complete(null);
+            runSessions();
+            completion.complete(null);
           } catch (IOException | InterruptedException | RuntimeException | Error e) {
-            ended.completeExceptionally(e);
+            completion.completeExceptionally(e);
           }
         });
   }
 
-  /**
-   * The test client's connection to one incarnation of a node.
-   */
-  public interface Visit extends AutoCloseable {
+  /** The test client's connection to one incarnation of a node. */
+  public interface NodeSession extends AutoCloseable {
     /**
      * Runs the client's workload. Returns false if the node failed, and true if the work is
      * complete. Closing this connection ends the work.
@@ -76,7 +76,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
    *
    * @throws IOException if the node is unavailable
    */
-  protected abstract Visit visit(int node, SplittableGenerator chance)
+  protected abstract NodeSession connect(int node, SplittableGenerator sessionRandom)
       throws IOException, InterruptedException;
 
   /**
@@ -87,56 +87,56 @@ public abstract class FailoverTestClient implements AutoCloseable {
   public abstract void check(int node) throws IOException, InterruptedException;
 
   /** Returns a human-readable summary of the client's work. */
-  public abstract String account();
+  public abstract String summary();
 
-  private void moveAround() throws IOException, InterruptedException {
+  private void runSessions() throws IOException, InterruptedException {
     while (!stopped) {
       Optional<Incarnation> host = nodes.incarnation(random.nextInt(nodes.count()));
       if (host.isEmpty()) {
         env.sleep(POLL_INTERVAL);
         continue;
       }
-      stayWith(host.get());
+      runSession(host.get());
       checkThroughAnother(host.get().node());
     }
   }
 
-  private void stayWith(Incarnation host) throws IOException, InterruptedException {
-    Visit visit;
+  private void runSession(Incarnation host) throws IOException, InterruptedException {
+    NodeSession session;
     try {
-      visit = visit(host.node(), random.split());
+      session = connect(host.node(), random.split());
     } catch (IOException e) {
       env.sleep(POLL_INTERVAL); // The node is down, or has not assembled the array yet.
       return;
     }
-    try (visit) {
+    try (session) {
       if (!nodes.incarnation(host.node()).equals(Optional.of(host))) {
         // The node's incarnation may have changed while the client was connecting. Nothing has been
         // sent yet.
         return;
       }
-      var working = CompletableFuture.supplyAsync(() -> work(visit), env.io());
+      var working = CompletableFuture.supplyAsync(() -> work(session), env.io());
       long since = env.millis();
-      boolean out = false;
-      while (!working.isDone() && !out) {
+      boolean hasLeft = false;
+      while (!working.isDone() && !hasLeft) {
         env.sleep(POLL_INTERVAL);
-        out = env.millis() - since > LONG_VISIT_MILLIS && nodes.isOut(host);
+        hasLeft = env.millis() - since > MEMBERSHIP_CHECK_DELAY_MILLIS && nodes.hasLeft(host);
       }
-      if (out && !working.isDone()) {
-        losses++;
-        visit.abandon();
+      if (hasLeft && !working.isDone()) {
+        nodeLosses++;
+        session.abandon();
       } else if (!working.join()) {
-        losses++;
+        nodeLosses++;
         nodes.await(
             "%s is out of the cluster, because it failed the requests of %s".formatted(host, name),
-            () -> stopped || nodes.isOut(host));
+            () -> stopped || nodes.hasLeft(host));
       }
     }
   }
 
-  private static boolean work(Visit visit) {
+  private static boolean work(NodeSession session) {
     try {
-      return visit.work();
+      return session.work();
     } catch (IOException e) {
       return false;
     } catch (InterruptedException e) {
@@ -145,16 +145,16 @@ public abstract class FailoverTestClient implements AutoCloseable {
   }
 
   private void checkThroughAnother(int host) throws InterruptedException {
-    int[] turn = {host};
+    int[] candidate = {host};
     nodes.await(
         "%s finds a node to read through".formatted(name),
         () -> {
-          turn[0] = (turn[0] + 1) % nodes.count();
-          return stopped || (turn[0] != host && isChecked(turn[0]));
+          candidate[0] = (candidate[0] + 1) % nodes.count();
+          return stopped || (candidate[0] != host && tryCheck(candidate[0]));
         });
   }
 
-  private boolean isChecked(int node) throws InterruptedException {
+  private boolean tryCheck(int node) throws InterruptedException {
     try {
       check(node);
       checks++;
@@ -165,8 +165,8 @@ public abstract class FailoverTestClient implements AutoCloseable {
   }
 
   /** Returns how often the client lost a node. Must be called only after the client has stopped. */
-  public final int losses() {
-    return losses;
+  public final int nodeLosses() {
+    return nodeLosses;
   }
 
   /**
@@ -184,21 +184,21 @@ public abstract class FailoverTestClient implements AutoCloseable {
 
   /** Throws the client's failure, if it has failed. */
   public final void rethrowFailure() {
-    if (ended.isCompletedExceptionally()) {
-      rethrow(ended);
+    if (completion.isCompletedExceptionally()) {
+      rethrow(completion);
     }
   }
 
   /** Stops the client and waits until it has finished. */
   public final void stop() throws InterruptedException {
     stopped = true;
-    nodes.await(name + " has ended", ended::isDone);
-    rethrow(ended);
+    nodes.await(name + " has ended", completion::isDone);
+    rethrow(completion);
   }
 
-  static void rethrow(CompletableFuture<Void> ended) {
+  static void rethrow(CompletableFuture<Void> completion) {
     try {
-      ended.join();
+      completion.join();
     } catch (CompletionException e) {
       if (e.getCause() instanceof RuntimeException cause) {
         throw cause;

@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: any thread. Nothing can be started after the set is closed.
  */
 public final class LocalTestServers implements AutoCloseable {
-  public static final Duration SESSION = Duration.ofSeconds(5);
+  public static final Duration SESSION_TIMEOUT = Duration.ofSeconds(5);
   private static final Duration TICK = Duration.ofSeconds(1);
 
   private final Path directory;
@@ -70,23 +70,23 @@ public final class LocalTestServers implements AutoCloseable {
   }
 
   /** Returns the options with which a node joins a cluster. ZooKeeper must have been started. */
-  public synchronized List<String> joining(String cluster) {
+  public synchronized List<String> joinOptions(String cluster) {
     return List.of(
         "--cluster",
         cluster,
         "--zookeeper",
         connectString,
         "--session-timeout",
-        SESSION.toSeconds() + "s");
+        SESSION_TIMEOUT.toSeconds() + "s");
   }
 
   /** Returns the control socket of a node. */
-  public Path control(String node) {
+  public Path controlSocket(String node) {
     return directory.resolve(node + ".sock");
   }
 
   /** Returns the Unix domain socket at which a node serves its arrays. */
-  public Path nbd(String node) {
+  public Path nbdSocket(String node) {
     return directory.resolve(node + ".nbd");
   }
 
@@ -96,8 +96,8 @@ public final class LocalTestServers implements AutoCloseable {
     return start(
         ImmutableList.<String>builder()
             .add("node", "--name", name)
-            .add("--socket", control(name).toString())
-            .add("--nbd", "unix:" + nbd(name))
+            .add("--socket", controlSocket(name).toString())
+            .add("--nbd", "unix:" + nbdSocket(name))
             .addAll(options)
             .build(),
         log);

@@ -29,7 +29,7 @@ public final class MemberFilePair {
   /** The chunk size of the bitmap. */
   public static final int CHUNK_BYTES = 1 << 20;
 
-  private static final long METADATA_ROOM = 32L << 20;
+  private static final long METADATA_BYTES = 32L << 20;
 
   private final List<Path> files;
   private final int nodes;
@@ -51,7 +51,7 @@ public final class MemberFilePair {
 
   /** Creates the sparse files, and a clustered array of the given size on them. */
   public void create(String array, String cluster, long arrayBytes, Env env) throws IOException {
-    new NewFiles(files, arrayBytes + METADATA_ROOM, arrayBytes, CHUNK_BYTES)
+    new NewFiles(files, arrayBytes + METADATA_BYTES, arrayBytes, CHUNK_BYTES)
         .make(array, BitmapKind.CLUSTERED, cluster, nodes, env);
   }
 
@@ -59,7 +59,7 @@ public final class MemberFilePair {
   public void createWithChecksums(String array, long arrayBytes) throws IOException {
     for (Path path : files) {
       try (var file = new RandomAccessFile(path.toFile(), "rw")) {
-        file.setLength(arrayBytes + arrayBytes / 100 + 5 * METADATA_ROOM);
+        file.setLength(arrayBytes + arrayBytes / 100 + 5 * METADATA_BYTES);
       }
     }
     NewArray wanted =
@@ -100,9 +100,9 @@ public final class MemberFilePair {
      * indicates a bug.
      */
     public BitSet unmarkedMismatches() {
-      BitSet forgotten = (BitSet) differing.clone();
-      forgotten.andNot(dirty);
-      return forgotten;
+      BitSet unmarked = (BitSet) differing.clone();
+      unmarked.andNot(dirty);
+      return unmarked;
     }
   }
 
@@ -115,11 +115,11 @@ public final class MemberFilePair {
         BlockDevice b = FileDevice.open(files.get(1), new DeviceAccess.ReadOnly())) {
       BitSet dirty = dirty(a);
       dirty.or(dirty(b));
-      Superblock own = superblock(a);
+      Superblock superblock = superblock(a);
       return new Inspection(
-          Math.ceilDiv(own.size() * SectorRange.SECTOR_BYTES, (long) CHUNK_BYTES),
+          Math.ceilDiv(superblock.size() * SectorRange.SECTOR_BYTES, (long) CHUNK_BYTES),
           dirty,
-          differing(a, b, own));
+          differing(a, b, superblock));
     }
   }
 
@@ -141,10 +141,11 @@ public final class MemberFilePair {
         .orElseThrow(() -> new IOException(disk.name() + " has lost its superblock"));
   }
 
-  private static BitSet differing(BlockDevice a, BlockDevice b, Superblock own) throws IOException {
+  private static BitSet differing(BlockDevice a, BlockDevice b, Superblock superblock)
+      throws IOException {
     BitSet differing = new BitSet();
-    long start = own.dataOffset() * SectorRange.SECTOR_BYTES;
-    long bytes = own.size() * SectorRange.SECTOR_BYTES;
+    long start = superblock.dataOffset() * SectorRange.SECTOR_BYTES;
+    long bytes = superblock.size() * SectorRange.SECTOR_BYTES;
     ByteBuffer left = AlignedBuffers.shared().acquire(CHUNK_BYTES);
     ByteBuffer right = AlignedBuffers.shared().acquire(CHUNK_BYTES);
     try {

@@ -51,13 +51,13 @@ final class SoakCluster extends SoakNodeConnections {
       diskServers.add(servers.start(serve, Path.of(disk + ".log")));
       diskServers.getLast().awaitReady(env());
     }
-    List<String> options = new ArrayList<>(servers.joining(ARRAY));
+    List<String> options = new ArrayList<>(servers.joinOptions(ARRAY));
     options.add("--assemble=" + ARRAY + "=" + String.join(",", disks()));
     for (int node = 0; node < NODES; node++) {
       nodes.add(servers.startNode(name(node), options, directory.resolve(name(node) + ".log")));
       nodes.getLast().awaitReady(env());
     }
-    awaitAll();
+    awaitAllServing();
   }
 
   private static String socket(Path disk) {
@@ -82,13 +82,13 @@ final class SoakCluster extends SoakNodeConnections {
   }
 
   @Override
-  protected Path control(int node) {
-    return servers.control(name(node));
+  protected Path controlSocket(int node) {
+    return servers.controlSocket(name(node));
   }
 
   @Override
-  protected Path nbd(int node) {
-    return servers.nbd(name(node));
+  protected Path nbdSocket(int node) {
+    return servers.nbdSocket(name(node));
   }
 
   ChildServerProcess node(int node) {
@@ -132,9 +132,9 @@ final class SoakCluster extends SoakNodeConnections {
   }
 
   /** Shuts down all processes gracefully, so that they hand over their work. */
-  void endCleanly() throws InterruptedException {
-    for (List<ChildServerProcess> some : List.of(nodes, diskServers)) {
-      for (ChildServerProcess process : some) {
+  void shutDownCleanly() throws InterruptedException {
+    for (List<ChildServerProcess> group : List.of(nodes, diskServers)) {
+      for (ChildServerProcess process : group) {
         int status = process.terminate(TIMEOUT).orElse(-1);
         if (status != 0) {
           throw new GuaranteeViolation(

@@ -67,7 +67,7 @@ public final class SoakCommand extends Subcommand {
 
   private void printFault(Console console, long millis, String line) {
     if (verbose) {
-      console.err().printf("%6.1f s  %s%n", millis / 1000.0, TerminalTextEscaper.of(line));
+      console.err().printf("%6.1f s  %s%n", millis / 1000.0, TerminalTextEscaper.escape(line));
       console.err().flush();
     }
   }

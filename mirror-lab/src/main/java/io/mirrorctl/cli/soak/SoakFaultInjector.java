@@ -22,12 +22,12 @@ import java.util.random.RandomGenerator;
  * and in random order.
  */
 final class SoakFaultInjector {
-  private static final int SESSION_MILLIS = (int) LocalTestServers.SESSION.toMillis();
+  private static final int SESSION_MILLIS = (int) LocalTestServers.SESSION_TIMEOUT.toMillis();
 
   private final SoakCluster cluster;
   private final RandomGenerator random;
   private final Consumer<String> faultLog;
-  private final Map<Fault, Integer> count = new EnumMap<>(Fault.class);
+  private final Map<Fault, Integer> faultCounts = new EnumMap<>(Fault.class);
   private final Map<Integer, Incarnation> incarnations = new HashMap<>();
   private int takeovers;
 
@@ -56,12 +56,12 @@ final class SoakFaultInjector {
   /**
    * Creates the injector.
    *
-   * @param teller receives a line for each fault
+   * @param faultLog receives a line for each fault
    */
-  SoakFaultInjector(SoakCluster cluster, RandomGenerator random, Consumer<String> teller) {
+  SoakFaultInjector(SoakCluster cluster, RandomGenerator random, Consumer<String> faultLog) {
     this.cluster = cluster;
     this.random = random;
-    this.faultLog = teller;
+    this.faultLog = faultLog;
   }
 
   /**
@@ -83,36 +83,36 @@ final class SoakFaultInjector {
                 SoakNodeConnections.name(other),
                 disk + 1,
                 millis));
-    count.merge(fault, 1, Integer::sum);
+    faultCounts.merge(fault, 1, Integer::sum);
     switch (fault) {
       case NODE_KILLED -> kill(millis, node);
       case TWO_NODES_KILLED -> kill(millis, node, other);
       case ALL_NODES_KILLED -> kill(millis, 0, 1, 2);
-      case NODE_ASLEEP -> sleep(node, SESSION_MILLIS * 3 / 2 + millis / 2);
-      case NODE_NAPS -> sleep(node, millis / 2);
+      case NODE_ASLEEP -> pauseNode(node, SESSION_MILLIS * 3 / 2 + millis / 2);
+      case NODE_NAPS -> pauseNode(node, millis / 2);
       case NODE_ASLEEP_ANOTHER_KILLED -> {
         cluster.node(node).pause();
         kill(millis, other);
-        rest(SESSION_MILLIS);
+        sleepMillis(SESSION_MILLIS);
         cluster.node(node).resume();
       }
       case NODE_LEAVES -> leave(node);
       case NODE_EJECTED ->
-          command(other, new NodeRequest.Eject(SoakNodeConnections.name(node), false));
+          trySend(other, new NodeRequest.Eject(SoakNodeConnections.name(node), false));
       case ZOOKEEPER_AWAY -> cluster.interruptZooKeeper(Duration.ofMillis(millis));
       case DISK_BLINKS -> interruptDiskServer(disk, millis / 4);
-      case DISK_FAILS -> fail(node, disk);
+      case DISK_FAILS -> failDisk(node, disk);
       case DISK_TAKEN_OUT -> {
         awaitRecovery();
         String url = cluster.disks().get(disk);
-        command(node, new NodeRequest.Fail(SoakCluster.ARRAY, url));
-        rest(millis / 2);
+        trySend(node, new NodeRequest.Fail(SoakCluster.ARRAY, url));
+        sleepMillis(millis / 2);
       }
       case SCRUB -> scrub(node);
     }
   }
 
-  private void rest(int millis) throws InterruptedException {
+  private void sleepMillis(int millis) throws InterruptedException {
     cluster.env().sleep(Duration.ofMillis(millis));
   }
 
@@ -121,15 +121,15 @@ final class SoakFaultInjector {
     for (int victim : victims) {
       cluster.node(victim).kill();
     }
-    rest(millis);
+    sleepMillis(millis);
     for (int victim : victims) {
       cluster.restart(cluster.node(victim));
     }
   }
 
-  private void sleep(int node, int millis) throws IOException, InterruptedException {
+  private void pauseNode(int node, int millis) throws IOException, InterruptedException {
     cluster.node(node).pause();
-    rest(millis);
+    sleepMillis(millis);
     cluster.node(node).resume();
   }
 
@@ -152,7 +152,7 @@ final class SoakFaultInjector {
   private void interruptDiskServer(int disk, int millis) throws IOException, InterruptedException {
     awaitRecovery();
     cluster.diskServer(disk).kill();
-    rest(millis);
+    sleepMillis(millis);
     cluster.restart(cluster.diskServer(disk));
   }
 
@@ -161,16 +161,16 @@ final class SoakFaultInjector {
    * outage, the nodes may also lose their ZooKeeper connection and stop the array. An array that
    * has stopped does not start again until all its disks are back.
    */
-  private void fail(int node, int disk) throws IOException, InterruptedException {
+  private void failDisk(int node, int disk) throws IOException, InterruptedException {
     awaitRecovery();
     cluster.diskServer(disk).kill();
     cluster.await(
         "disk %d, whose server was killed, is marked faulty".formatted(disk + 1),
-        () -> !isInSync(node, cluster.disks().get(disk)) || !isInUse());
+        () -> !isInSync(node, cluster.disks().get(disk)) || !isArrayRunning());
     cluster.restart(cluster.diskServer(disk));
   }
 
-  private boolean isInUse() throws InterruptedException {
+  private boolean isArrayRunning() throws InterruptedException {
     for (int node = 0; node < cluster.count(); node++) {
       try {
         ArrayDetail _ = cluster.detail(node);
@@ -193,7 +193,7 @@ final class SoakFaultInjector {
 
   private void scrub(int node) throws IOException, InterruptedException {
     awaitRecovery();
-    Optional<ScrubResult> found = command(node, NodeRequest.Scrub.checking(SoakCluster.ARRAY));
+    Optional<ScrubResult> found = trySend(node, NodeRequest.Scrub.checking(SoakCluster.ARRAY));
     if (found.isPresent() && found.get().mismatchBytes() > 0) {
       throw new GuaranteeViolation("members differ: %s", found.get().mismatches());
     }
@@ -203,7 +203,7 @@ final class SoakFaultInjector {
    * Sends a command that may be refused because of the injected faults. The command's effects are
    * verified later.
    */
-  private <T> Optional<T> command(int node, NodeRequest<T> request) throws InterruptedException {
+  private <T> Optional<T> trySend(int node, NodeRequest<T> request) throws InterruptedException {
     try {
       return Optional.of(cluster.change(node, request));
     } catch (IOException e) {
@@ -222,12 +222,12 @@ final class SoakFaultInjector {
   }
 
   private boolean tryRecover() throws InterruptedException {
-    cluster.awaitAll();
+    cluster.awaitAllServing();
     for (int node = 0; node < cluster.count(); node++) {
       countTakeover(node);
     }
     for (String disk : cluster.disks()) {
-      cluster.await(disk + " is a member", () -> isMember(disk));
+      cluster.await(disk + " is a member", () -> ensureMember(disk));
     }
     try {
       for (int node = 0; node < cluster.count(); node++) {
@@ -249,7 +249,7 @@ final class SoakFaultInjector {
     }
   }
 
-  private boolean isMember(String disk) throws InterruptedException {
+  private boolean ensureMember(String disk) throws InterruptedException {
     List<String> members;
     try {
       members =
@@ -261,14 +261,14 @@ final class SoakFaultInjector {
       return false;
     }
     return members.contains(disk)
-        || command(0, new NodeRequest.ReAdd(SoakCluster.ARRAY, disk)).isPresent();
+        || trySend(0, new NodeRequest.ReAdd(SoakCluster.ARRAY, disk)).isPresent();
   }
 
   /** Returns how often each fault was injected. */
-  ImmutableMap<String, Integer> count() {
-    var told = ImmutableMap.<String, Integer>builder();
-    count.forEach((fault, times) -> told.put(fault.text(), times));
-    return told.buildOrThrow();
+  ImmutableMap<String, Integer> faultCounts() {
+    var counts = ImmutableMap.<String, Integer>builder();
+    faultCounts.forEach((fault, times) -> counts.put(fault.text(), times));
+    return counts.buildOrThrow();
   }
 
   /** Returns how often a node rejoined as a new incarnation after a takeover. */

@@ -30,7 +30,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   public static final Duration TIMEOUT = Duration.ofMinutes(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
-  private static final long ANSWER_SECONDS = 5;
+  private static final long QUERY_TIMEOUT_SECONDS = 5;
 
   private final String array;
   private final Env env;
@@ -58,10 +58,10 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   public abstract int count();
 
   /** Returns the control socket of a node. */
-  protected abstract Path control(int node);
+  protected abstract Path controlSocket(int node);
 
   /** Returns the Unix socket at which a node exports the array. */
-  protected abstract Path nbd(int node);
+  protected abstract Path nbdSocket(int node);
 
   @Override
   public abstract void close();
@@ -77,11 +77,12 @@ public abstract class SoakNodeConnections implements AutoCloseable {
 
   /** Returns the NBD URI of the array at a node. */
   public final String uri(int node) {
-    return "nbd+unix:///%s?socket=%s".formatted(array, nbd(node));
+    return "nbd+unix:///%s?socket=%s".formatted(array, nbdSocket(node));
   }
 
   /**
-   * Connects to the array through a node. The connection does not retry, so a request fails if the node does not serve it.
+   * Connects to the array through a node. The connection does not retry, so a request fails if the
+   * node does not serve it.
    */
   public final NbdDevice open(int node) throws IOException {
     return NbdDevice.connect(
@@ -96,15 +97,15 @@ public abstract class SoakNodeConnections implements AutoCloseable {
    * Sends a query to a node. Throws an {@link IOException} if the node is down, is stalled or
    * refuses the query.
    */
-  public final <T> T ask(int node, NodeRequest<T> request)
+  public final <T> T query(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     // The query needs a timeout, because a stalled node does not even close its socket.
-    var asking = new FutureTask<>(() -> new NodeClient(control(node)).ask(request));
-    Thread.ofVirtual().start(asking);
+    var task = new FutureTask<>(() -> new NodeClient(controlSocket(node)).call(request));
+    Thread.ofVirtual().start(task);
     try {
-      return asking.get(ANSWER_SECONDS, TimeUnit.SECONDS);
+      return task.get(QUERY_TIMEOUT_SECONDS, TimeUnit.SECONDS);
     } catch (ExecutionException | TimeoutException e) {
-      asking.cancel(true);
+      task.cancel(true);
       throw new IOException("%s does not answer: %s".formatted(name(node), e), e);
     }
   }
@@ -115,12 +116,12 @@ public abstract class SoakNodeConnections implements AutoCloseable {
    */
   public final <T> T change(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    return new NodeClient(control(node)).ask(request);
+    return new NodeClient(controlSocket(node)).call(request);
   }
 
   /** Returns the array's details as a node sees them. */
   public final ArrayDetail detail(int node) throws IOException, InterruptedException {
-    return ask(node, new NodeRequest.Detail(array));
+    return query(node, new NodeRequest.Detail(array));
   }
 
   /**
@@ -129,7 +130,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
    */
   public final Optional<Incarnation> incarnation(int node) throws InterruptedException {
     try {
-      ClusterMembers members = ask(node, new NodeRequest.Members());
+      ClusterMembers members = query(node, new NodeRequest.Members());
       return members.nodes().stream()
           .filter(member -> member.name().equals(name(node)) && member.state().equals("up"))
           .map(member -> new Incarnation(node, member.incarnation()))
@@ -141,21 +142,20 @@ public abstract class SoakNodeConnections implements AutoCloseable {
 
   /**
    * Returns whether another node reports that the given incarnation of a node no longer accesses
-   * the array. A node stops accessing the array when it leaves the cluster or abandons the
-   * array.
+   * the array. A node stops accessing the array when it leaves the cluster or abandons the array.
    */
-  public final boolean isOut(Incarnation incarnation) throws InterruptedException {
+  public final boolean hasLeft(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
-      if (other != incarnation.node && isOut(incarnation, other)) {
+      if (other != incarnation.node && hasLeft(incarnation, other)) {
         return true;
       }
     }
     return false;
   }
 
-  private boolean isOut(Incarnation incarnation, int asked) throws InterruptedException {
+  private boolean hasLeft(Incarnation incarnation, int observer) throws InterruptedException {
     try {
-      ClusterMembers members = ask(asked, new NodeRequest.Members());
+      ClusterMembers members = query(observer, new NodeRequest.Members());
       String name = name(incarnation.node);
       if (members.epoch() == 0) {
         return false;
@@ -163,7 +163,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
       return members.nodes().stream()
               .noneMatch(member ->
                   member.name().equals(name) && member.incarnation() == incarnation.number)
-          || detail(asked).slots().stream().noneMatch(slot -> slot.node().equals(name));
+          || detail(observer).slots().stream().noneMatch(slot -> slot.node().equals(name));
     } catch (IOException e) {
       return false; // The state is unknown.
     }
@@ -173,7 +173,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
    * Returns whether a node reports that {@code count} nodes share the array and that no slot awaits
    * a takeover. The count includes the reporting node.
    */
-  public final boolean sharesWith(int node, int count) throws InterruptedException {
+  public final boolean seesActiveNodes(int node, int count) throws InterruptedException {
     try {
       List<ArrayDetail.Slot> slots = detail(node).slots();
       return slots.size() == count
@@ -184,7 +184,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /** Waits until all nodes serve the array and no dead node's slot is waiting for a takeover. */
-  public final void awaitAll() throws InterruptedException {
+  public final void awaitAllServing() throws InterruptedException {
     await("all nodes share the array", this::isSharedByAll);
   }
 
@@ -194,7 +194,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
    */
   private boolean isSharedByAll() throws InterruptedException {
     for (int node = 0; node < count(); node++) {
-      if (!sharesWith(node, count()) || !isServedBy(node)) {
+      if (!seesActiveNodes(node, count()) || !isServedBy(node)) {
         return false;
       }
     }

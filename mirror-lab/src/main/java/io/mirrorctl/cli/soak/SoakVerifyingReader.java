@@ -8,17 +8,18 @@ import java.util.concurrent.CompletableFuture;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test client that reads and verifies all data that the other clients write. It repeatedly connects to a random node.
+ * A soak test client that reads and verifies all data that the other clients write. It repeatedly
+ * connects to a random node.
  */
 public final class SoakVerifyingReader {
-  private static final int READS_PER_VISIT = 200;
+  private static final int READS_PER_CONNECTION = 200;
   private static final Duration RETRY_DELAY = Duration.ofMillis(50);
   private static final Duration READ_INTERVAL = Duration.ofMillis(5);
 
   private final SoakNodeConnections nodes;
   private final List<SoakWriteClient> writers;
   private final SplittableGenerator random;
-  private final CompletableFuture<Void> ended = new CompletableFuture<>();
+  private final CompletableFuture<Void> completion = new CompletableFuture<>();
   private volatile boolean stopped;
 
   /** Creates the reader and starts reading. */
@@ -33,18 +34,18 @@ public final class SoakVerifyingReader {
         .start(() -> {
           try {
             while (!stopped) {
-              visit(random.nextInt(nodes.count()));
+              readThrough(random.nextInt(nodes.count()));
             }
-            ended.complete(null);
+            completion.complete(null);
           } catch (InterruptedException | RuntimeException | Error e) {
-            ended.completeExceptionally(e);
+            completion.completeExceptionally(e);
           }
         });
   }
 
-  private void visit(int node) throws InterruptedException {
+  private void readThrough(int node) throws InterruptedException {
     try (NbdDevice connection = nodes.open(node)) {
-      for (int read = 0; read < READS_PER_VISIT && !stopped; read++) {
+      for (int read = 0; read < READS_PER_CONNECTION && !stopped; read++) {
         SoakWriteClient writer = writers.get(random.nextInt(writers.size()));
         int stripes = writer.ledger().blocks() / BlockWriteLedger.STRIPE_BLOCKS;
         int first = random.nextInt(stripes) * BlockWriteLedger.STRIPE_BLOCKS;
@@ -58,15 +59,15 @@ public final class SoakVerifyingReader {
 
   /** Throws the reader's failure, if it has failed. */
   public void rethrowFailure() {
-    if (ended.isCompletedExceptionally()) {
-      FailoverTestClient.rethrow(ended);
+    if (completion.isCompletedExceptionally()) {
+      FailoverTestClient.rethrow(completion);
     }
   }
 
   /** Stops the reader and waits until it has finished. */
   public void stop() throws InterruptedException {
     stopped = true;
-    nodes.await("the reader has ended", ended::isDone);
-    FailoverTestClient.rethrow(ended);
+    nodes.await("the reader has ended", completion::isDone);
+    FailoverTestClient.rethrow(completion);
   }
 }

@@ -13,12 +13,14 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test client that writes its blocks from several threads over one connection. It sends plain writes, durable writes and flushes, and records which writes were acknowledged. After disconnecting from a node, the client reads all its blocks through another node.
+ * A soak test client that writes its blocks from several threads over one connection. It sends
+ * plain writes, durable writes and flushes, and records which writes were acknowledged. After
+ * disconnecting from a node, the client reads all its blocks through another node.
  */
 public final class SoakWriteClient extends FailoverTestClient {
   private static final int THREADS = 4;
   private static final int MAX_WRITE_BLOCKS = 8;
-  private static final int MAX_VISIT_MILLIS = 20_000;
+  private static final int MAX_SESSION_MILLIS = 20_000;
   private static final int MAX_PAUSE_MILLIS = 40;
 
   private final BlockWriteLedger ledger;
@@ -48,38 +50,40 @@ public final class SoakWriteClient extends FailoverTestClient {
   }
 
   @Override
-  protected Visit visit(int node, SplittableGenerator chance) throws IOException {
-    return new Writing(nodes.open(node), chance);
+  protected NodeSession connect(int node, SplittableGenerator sessionRandom) throws IOException {
+    return new WriteSession(nodes.open(node), sessionRandom);
   }
 
-  private final class Writing implements Visit {
+  private final class WriteSession implements NodeSession {
     private final NbdDevice connection;
-    private final SplittableGenerator chance;
-    private final long end;
+    private final SplittableGenerator sessionRandom;
+    private final long deadlineMillis;
 
     /**
      * The pause between two requests, in milliseconds. The pause is zero for a random quarter of
      * the connections.
      */
-    private final int restMillis;
+    private final int pauseMillis;
 
     private volatile boolean failed;
     private volatile boolean abandoned;
 
-    Writing(NbdDevice connection, SplittableGenerator chance) {
+    WriteSession(NbdDevice connection, SplittableGenerator sessionRandom) {
       this.connection = connection;
-      this.chance = chance;
-      this.end = nodes.env().millis() + chance.nextInt(MAX_VISIT_MILLIS);
-      this.restMillis = chance.nextInt(4) == 0 ? 0 : chance.nextInt(MAX_PAUSE_MILLIS);
+      this.sessionRandom = sessionRandom;
+      this.deadlineMillis = nodes.env().millis() + sessionRandom.nextInt(MAX_SESSION_MILLIS);
+      this.pauseMillis =
+          sessionRandom.nextInt(4) == 0 ? 0 : sessionRandom.nextInt(MAX_PAUSE_MILLIS);
     }
 
     @Override
     public boolean work() {
       List<CompletableFuture<Void>> threads = new ArrayList<>();
       for (int thread = 0; thread < THREADS; thread++) {
-        int own = thread;
-        SplittableGenerator ownChance = chance.split();
-        threads.add(CompletableFuture.runAsync(() -> write(own, ownChance), nodes.env().io()));
+        int threadIndex = thread;
+        SplittableGenerator threadRandom = sessionRandom.split();
+        threads.add(
+            CompletableFuture.runAsync(() -> write(threadIndex, threadRandom), nodes.env().io()));
       }
       CompletableFuture.allOf(threads.toArray(CompletableFuture[]::new)).join();
       if (abandoned) {
@@ -92,17 +96,17 @@ public final class SoakWriteClient extends FailoverTestClient {
      * Writes random blocks. Each thread writes only its own stripes, so two writes to the same
      * block are never in flight together.
      */
-    private void write(int thread, SplittableGenerator ownChance) {
+    private void write(int thread, SplittableGenerator threadRandom) {
       int stripes = ledger.blocks() / BlockWriteLedger.STRIPE_BLOCKS / THREADS;
       try {
-        while (!failed && !abandoned && !isStopped() && nodes.env().millis() < end) {
-          int stripe = ownChance.nextInt(stripes) * THREADS + thread;
-          int count = 1 + ownChance.nextInt(MAX_WRITE_BLOCKS);
+        while (!failed && !abandoned && !isStopped() && nodes.env().millis() < deadlineMillis) {
+          int stripe = threadRandom.nextInt(stripes) * THREADS + thread;
+          int count = 1 + threadRandom.nextInt(MAX_WRITE_BLOCKS);
           int first =
               stripe * BlockWriteLedger.STRIPE_BLOCKS
-                  + ownChance.nextInt(BlockWriteLedger.STRIPE_BLOCKS - count + 1);
-          step(first, count, ownChance.nextInt(20));
-          nodes.env().sleep(Duration.ofMillis(restMillis));
+                  + threadRandom.nextInt(BlockWriteLedger.STRIPE_BLOCKS - count + 1);
+          step(first, count, threadRandom.nextInt(20));
+          nodes.env().sleep(Duration.ofMillis(pauseMillis));
         }
       } catch (IOException | InterruptedException e) {
         failed = true;
@@ -114,10 +118,10 @@ public final class SoakWriteClient extends FailoverTestClient {
         connection.flush();
         return;
       }
-      BlockWriteLedger.Write write = ledger.write(first, count);
+      BlockWriteLedger.Write write = ledger.beginWrite(first, count);
       Set<WriteOption> options = choice < 3 ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
       connection.write(ledger.offset(first), ByteBuffer.wrap(ledger.data(write)), options);
-      ledger.acknowledged(write);
+      ledger.acknowledge(write);
       writes.incrementAndGet();
     }
 
@@ -148,17 +152,17 @@ public final class SoakWriteClient extends FailoverTestClient {
   }
 
   /** Reads and verifies one stripe. */
-  void readStripe(NbdDevice connection, int first, String through) throws IOException {
+  void readStripe(NbdDevice connection, int first, String nodeName) throws IOException {
     byte[] found = new byte[BlockWriteLedger.STRIPE_BLOCKS * BlockWriteLedger.BLOCK];
     BlockWriteLedger.Floor floor = ledger.floor(first, BlockWriteLedger.STRIPE_BLOCKS);
     connection.read(ledger.offset(first), ByteBuffer.wrap(found));
-    ledger.check(floor, found, through);
+    ledger.check(floor, found, nodeName);
     reads.incrementAndGet();
   }
 
   @Override
-  public String account() {
+  public String summary() {
     return "%d writes acknowledged, %d stripes read, %d nodes lost"
-        .formatted(writes.get(), reads.get(), losses());
+        .formatted(writes.get(), reads.get(), nodeLosses());
   }
 }

@@ -9,12 +9,12 @@ class BlockWriteLedgerTest {
   private final BlockWriteLedger ledger = new BlockWriteLedger(1, 3, 32);
 
   @Test
-  void anAcknowledgedWriteMustBeReadOrANewerOne() {
-    var old = ledger.write(3, 1);
-    ledger.acknowledged(old);
-    var acknowledged = ledger.write(3, 1);
-    ledger.acknowledged(acknowledged);
-    var onItsWay = ledger.write(3, 1);
+  void aReadMustReturnTheAcknowledgedWriteOrANewerOne() {
+    var old = ledger.beginWrite(3, 1);
+    ledger.acknowledge(old);
+    var acknowledged = ledger.beginWrite(3, 1);
+    ledger.acknowledge(acknowledged);
+    var onItsWay = ledger.beginWrite(3, 1);
 
     assertThatCode(() -> read(3, ledger.data(acknowledged))).doesNotThrowAnyException();
     assertThatCode(() -> read(3, ledger.data(onItsWay))).doesNotThrowAnyException();
@@ -25,9 +25,9 @@ class BlockWriteLedgerTest {
 
   @Test
   void dataThatWasReadOnceMustNotRevert() {
-    var acknowledged = ledger.write(0, 1);
-    ledger.acknowledged(acknowledged);
-    var unanswered = ledger.write(0, 1);
+    var acknowledged = ledger.beginWrite(0, 1);
+    ledger.acknowledge(acknowledged);
+    var unanswered = ledger.beginWrite(0, 1);
     read(0, ledger.data(unanswered));
 
     assertThatThrownBy(() -> read(0, ledger.data(acknowledged)))
@@ -35,22 +35,22 @@ class BlockWriteLedgerTest {
   }
 
   @Test
-  void aReadMayReturnWhatWasTheLastWhenItBegan() {
-    var first = ledger.write(0, 2);
-    ledger.acknowledged(first);
+  void aReadMayReturnTheDataThatWasCurrentWhenItBegan() {
+    var first = ledger.beginWrite(0, 2);
+    ledger.acknowledge(first);
     var floor = ledger.floor(0, 2);
-    var second = ledger.write(0, 2);
-    ledger.acknowledged(second);
+    var second = ledger.beginWrite(0, 2);
+    ledger.acknowledge(second);
 
     assertThatCode(() -> ledger.check(floor, ledger.data(first), "n1")).doesNotThrowAnyException();
   }
 
   @Test
-  void tornWithinASectorOrInAnotherPlaceIsWrong() {
-    var write = ledger.write(16, 1);
+  void aTornOrMisplacedSectorIsAViolation() {
+    var write = ledger.beginWrite(16, 1);
     byte[] torn = ledger.data(write);
     torn[4095] ^= 1;
-    byte[] elsewhere = ledger.data(ledger.write(17, 1));
+    byte[] elsewhere = ledger.data(ledger.beginWrite(17, 1));
 
     assertThatThrownBy(() -> read(16, torn)).hasMessageContaining("does not hold a complete write");
     assertThatThrownBy(() -> read(16, elsewhere))
@@ -59,10 +59,10 @@ class BlockWriteLedgerTest {
 
   @Test
   void sectorsOfAWriteInFlightMayBeOldOrNew() {
-    var before = ledger.write(5, 1);
-    ledger.acknowledged(before);
+    var before = ledger.beginWrite(5, 1);
+    ledger.acknowledge(before);
     byte[] mixed = ledger.data(before);
-    System.arraycopy(ledger.data(ledger.write(5, 1)), 512, mixed, 512, 512);
+    System.arraycopy(ledger.data(ledger.beginWrite(5, 1)), 512, mixed, 512, 512);
 
     assertThatCode(() -> read(5, mixed)).doesNotThrowAnyException();
   }

@@ -40,16 +40,16 @@ public record ClusterConfig(
     return of(io.mirrorctl.node.cluster.ClusterConfig.of(cluster, node, zookeeper));
   }
 
-  private static ClusterConfig of(io.mirrorctl.node.cluster.ClusterConfig now) {
+  private static ClusterConfig of(io.mirrorctl.node.cluster.ClusterConfig current) {
     return new ClusterConfig(
-        now.cluster(),
-        now.node(),
-        now.number(),
-        now.servers(),
-        now.embedded(),
-        now.sessionTimeout(),
-        now.fence(),
-        now.paths());
+        current.cluster(),
+        current.node(),
+        current.number(),
+        current.servers(),
+        current.embedded(),
+        current.sessionTimeout(),
+        current.fence(),
+        current.paths());
   }
 
   public ClusterConfig withSessionTimeout(Duration timeout) {

@@ -32,7 +32,7 @@ public record ClusterMembers(
    * Converts a value from the current type to this deprecated type, which commands from the first
    * release can read.
    */
-  public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers now) {
-    return JsonMapper.shared().convertValue(now, ClusterMembers.class);
+  public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers current) {
+    return JsonMapper.shared().convertValue(current, ClusterMembers.class);
   }
 }

@@ -40,7 +40,7 @@ public record ArrayDetail(
    * Converts array details to this deprecated type, so that commands from the first release can
    * read them.
    */
-  public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail now) {
-    return JsonMapper.shared().convertValue(now, ArrayDetail.class);
+  public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail current) {
+    return JsonMapper.shared().convertValue(current, ArrayDetail.class);
   }
 }

@@ -19,8 +19,8 @@ public record NodeEvent(
    * Converts a value from the current type to this deprecated type, which commands from the first
    * release can read.
    */
-  public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent now) {
-    return JsonMapper.shared().convertValue(now, NodeEvent.class);
+  public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent current) {
+    return JsonMapper.shared().convertValue(current, NodeEvent.class);
   }
 
   public static NodeEvent lost(Instant time, long count) {

@@ -41,8 +41,8 @@ public sealed interface NbdAddress {
   }
 
   /** Converts an endpoint to this deprecated type. */
-  static NbdAddress of(io.mirrorctl.net.Endpoint now) {
-    return switch (now) {
+  static NbdAddress of(io.mirrorctl.net.Endpoint endpoint) {
+    return switch (endpoint) {
       case io.mirrorctl.net.Endpoint.Tcp(String host, int port) -> new Tcp(host, port);
       case io.mirrorctl.net.Endpoint.Unix(Path path) -> new Unix(path);
     };

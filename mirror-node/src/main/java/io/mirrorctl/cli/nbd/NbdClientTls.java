@@ -21,8 +21,9 @@ public record NbdClientTls(
     return of(io.mirrorctl.nbd.NbdClientTls.trusting(authorities));
   }
 
-  private static NbdClientTls of(io.mirrorctl.nbd.NbdClientTls now) {
-    return new NbdClientTls(now.authorities(), now.certificate(), now.key(), now.verifyHostname());
+  private static NbdClientTls of(io.mirrorctl.nbd.NbdClientTls current) {
+    return new NbdClientTls(
+        current.authorities(), current.certificate(), current.key(), current.verifyHostname());
   }
 
   public NbdClientTls presenting(Path newCertificate, Path newKey) {

@@ -13,9 +13,9 @@ public record ByteSize(long bytes) {
   /** The largest possible size. */
   public static final ByteSize MAX = new ByteSize(Long.MAX_VALUE);
 
-  private static final Pattern FORM = Pattern.compile("(\\d{1,18})(?:([kmgt])(?:i?b)?|b)?");
+  private static final Pattern SYNTAX = Pattern.compile("(\\d{1,18})(?:([kmgt])(?:i?b)?|b)?");
   private static final String UNITS = "kmgt";
-  private static final String[] NAMES = {"bytes", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+  private static final String[] UNIT_NAMES = {"bytes", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
 
   /**
    * Parses a size.
@@ -27,14 +27,14 @@ public record ByteSize(long bytes) {
     if (lower.equals("max")) {
       return MAX;
     }
-    Matcher form = FORM.matcher(lower);
-    if (!form.matches()) {
+    Matcher matcher = SYNTAX.matcher(lower);
+    if (!matcher.matches()) {
       throw new IllegalArgumentException(
           "\"%s\" is not a valid size: a number is expected, with an optional suffix K, M, G or T, or max"
               .formatted(text));
     }
-    int shift = form.group(2) == null ? 0 : 10 * (1 + UNITS.indexOf(form.group(2)));
-    long number = Long.parseLong(form.group(1));
+    int shift = matcher.group(2) == null ? 0 : 10 * (1 + UNITS.indexOf(matcher.group(2)));
+    long number = Long.parseLong(matcher.group(1));
     if (number > (Long.MAX_VALUE - 1) >> shift) {
       throw new IllegalArgumentException("the size %s is too large".formatted(text));
     }
@@ -48,22 +48,22 @@ public record ByteSize(long bytes) {
   /** Returns the size in human-readable form. */
   @Override
   public String toString() {
-    return isMax() ? "max" : text(bytes);
+    return isMax() ? "max" : format(bytes);
   }
 
   /**
    * Formats a number of bytes in human-readable form: {@code 512 bytes}, {@code 64 MiB}, {@code
    * 10.3 GiB}.
    */
-  public static String text(long bytes) {
+  public static String format(long bytes) {
     int unit = 0;
-    while (unit < NAMES.length - 1 && bytes >>> (10 * (unit + 1)) != 0) {
+    while (unit < UNIT_NAMES.length - 1 && bytes >>> (10 * (unit + 1)) != 0) {
       unit++;
     }
-    long one = 1L << (10 * unit);
-    if (bytes % one == 0) {
-      return "%d %s".formatted(bytes / one, bytes == 1 ? "byte" : NAMES[unit]);
+    long unitBytes = 1L << (10 * unit);
+    if (bytes % unitBytes == 0) {
+      return "%d %s".formatted(bytes / unitBytes, bytes == 1 ? "byte" : UNIT_NAMES[unit]);
     }
-    return String.format(Locale.ROOT, "%.1f %s", (double) bytes / one, NAMES[unit]);
+    return String.format(Locale.ROOT, "%.1f %s", (double) bytes / unitBytes, UNIT_NAMES[unit]);
   }
 }

@@ -20,7 +20,7 @@ import java.nio.file.NoSuchFileException;
 public record CommandFailure(ExitCode code, String text) {
 
   public CommandFailure {
-    text = TerminalTextEscaper.of(text);
+    text = TerminalTextEscaper.escape(text);
   }
 
   /** Converts any exception to a failure. */

@@ -8,24 +8,24 @@ public final class TerminalTextEscaper {
    * Returns the text with control characters and unpaired surrogates escaped in the form {@code
    * \x1b}.
    */
-  public static String of(String text) {
-    if (text.codePoints().allMatch(TerminalTextEscaper::isPlain)) {
+  public static String escape(String text) {
+    if (text.codePoints().allMatch(TerminalTextEscaper::isPrintable)) {
       return text;
     }
-    var plain = new StringBuilder(text.length() + 16);
+    var escaped = new StringBuilder(text.length() + 16);
     text.codePoints()
-        .forEach(point -> {
-          if (isPlain(point)) {
-            plain.appendCodePoint(point);
+        .forEach(codePoint -> {
+          if (isPrintable(codePoint)) {
+            escaped.appendCodePoint(codePoint);
           } else {
-            plain.append("\\x%02x".formatted(point));
+            escaped.append("\\x%02x".formatted(codePoint));
           }
         });
-    return plain.toString();
+    return escaped.toString();
   }
 
-  private static boolean isPlain(int point) {
-    int type = Character.getType(point);
+  private static boolean isPrintable(int codePoint) {
+    int type = Character.getType(codePoint);
     return type != Character.CONTROL
         && type != Character.SURROGATE
         && type != Character.FORMAT

@@ -20,66 +20,69 @@ public final class ClusterAdminOperations {
 
   private final String cluster;
   private final Membership membership;
-  private final Lockspace.Node records;
+  private final Lockspace.Node lockspaces;
   private final NodeNameCache names;
-  private final DepartureRecorder farewell;
+  private final NodeDepartureRecorder departures;
 
   ClusterAdminOperations(
-      String cluster, ClusterNode self, NodeNameCache names, DepartureRecorder farewell) {
+      String cluster, ClusterNode self, NodeNameCache names, NodeDepartureRecorder departures) {
     this.cluster = cluster;
     this.membership = self.membership();
-    this.records = self.lockspaces();
+    this.lockspaces = self.lockspaceContext();
     this.names = names;
-    this.farewell = farewell;
+    this.departures = departures;
   }
 
   /**
    * Ejects a node, unless it has already died. Whether the node was alive or dead, the cluster no
    * longer waits for it to return.
    *
-   * @param named the name or number of the node
+   * @param nameOrNumber the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write
    * @return a human-readable description of what was done
    */
-  public String eject(String named, boolean fenced) throws IOException {
-    int number = number(named);
-    Optional<Incarnation> victim = present(number);
+  public String eject(String nameOrNumber, boolean fenced) throws IOException {
+    int number = resolveNumber(nameOrNumber);
+    Optional<Incarnation> victim = findMember(number);
     if (victim.isEmpty()
-        && DepartureRecorder.away(membership).stream().anyMatch(node -> node.number() == number)) {
-      DegradedStartSafetyCheck.retire(records, number);
+        && NodeDepartureRecorder.offlineNodes(membership).stream()
+            .anyMatch(node -> node.number() == number)) {
+      DegradedStartSafetyCheck.excludeVoter(lockspaces, number);
       return "node %s %s, and is not expected back any more; it can still join again"
-          .formatted(names.of(number), farewell.clearLost(number) ? "died" : "is down");
+          .formatted(names.nameOf(number), departures.clearLost(number) ? "died" : "is down");
     }
     Membership.Vouch vouch = fenced ? Membership.Vouch.FENCED : Membership.Vouch.NO;
-    String said = done(Await.answer(membership.eject(number, vouch, REASON), "ejecting " + named));
-    victim.ifPresent(farewell::ejected);
-    return said;
+    String outcome =
+        describeOrThrow(
+            Await.response(membership.eject(number, vouch, REASON), "ejecting " + nameOrNumber));
+    victim.ifPresent(departures::recordEjection);
+    return outcome;
   }
 
-  private Optional<Incarnation> present(int number) throws IOException {
-    return Await.answer(membership.diagnostics(), "the members").peers().stream()
+  private Optional<Incarnation> findMember(int number) throws IOException {
+    return Await.response(membership.diagnostics(), "the members").peers().stream()
         .map(peer -> peer.node())
         .filter(node -> node.node() == number)
         .findFirst();
   }
 
-  private int number(String named) throws IOException {
-    for (Incarnation member : Await.answer(membership.clusterInfo(), "the members").active()) {
-      if (names.ofMember(member.node()).equals(named)) {
+  private int resolveNumber(String nameOrNumber) throws IOException {
+    for (Incarnation member : Await.response(membership.clusterInfo(), "the members").active()) {
+      if (names.readNameOf(member.node()).equals(nameOrNumber)) {
         return member.node();
       }
     }
-    Optional<Integer> known = names.numberOf(named);
+    Optional<Integer> known = names.numberOf(nameOrNumber);
     if (known.isPresent()) {
       return known.get();
     }
-    if (named.matches("[1-9][0-9]?")) {
-      return Integer.parseInt(named);
+    if (nameOrNumber.matches("[1-9][0-9]?")) {
+      return Integer.parseInt(nameOrNumber);
     }
     throw new CommandException(
         ExitCode.FAILED,
         "cluster %s has no node %s; run mirrorctl nodes to list its nodes"
-            .formatted(cluster, named));
+            .formatted(cluster, nameOrNumber));
   }
 
   /**
@@ -87,40 +90,44 @@ public final class ClusterAdminOperations {
    * outcome.
    */
   public String regroup() throws IOException {
-    return done(Await.answer(membership.forceRegroup(REASON), "the regroup"));
+    return describeOrThrow(Await.response(membership.forceRegroup(REASON), "the regroup"));
   }
 
   /**
    * Reports that this node cannot reach another node, given by name or number, and returns a
    * description of the outcome.
    */
-  public String reportUnreachable(String named) throws IOException {
-    return done(Await.answer(membership.nodeUnreachable(number(named)), "the report of " + named));
+  public String reportUnreachable(String nameOrNumber) throws IOException {
+    return describeOrThrow(
+        Await.response(
+            membership.nodeUnreachable(resolveNumber(nameOrNumber)),
+            "the report of " + nameOrNumber));
   }
 
   /** Makes a node, given by name or number, the owner of the quorum, and returns a confirmation. */
-  public String setQuorumOwner(String named) throws IOException {
+  public String setQuorumOwner(String nameOrNumber) throws IOException {
     quorum(
-        Await.answer(
-            membership.setQuorumOwner(number(named), Wait.FOR_REGROUP), "the quorum's owner"));
-    return "node %s owns the quorum of cluster %s".formatted(named, cluster);
+        Await.response(
+            membership.setQuorumOwner(resolveNumber(nameOrNumber), Wait.FOR_REGROUP),
+            "the quorum's owner"));
+    return "node %s owns the quorum of cluster %s".formatted(nameOrNumber, cluster);
   }
 
   /** Releases the quorum if this node owns it, and returns a confirmation. */
-  public String giveUpQuorum() throws IOException {
-    quorum(Await.answer(membership.giveUpQuorum(Wait.FOR_REGROUP), "the quorum's owner"));
+  public String releaseQuorum() throws IOException {
+    quorum(Await.response(membership.giveUpQuorum(Wait.FOR_REGROUP), "the quorum's owner"));
     return "no node owns the quorum of cluster %s any more".formatted(cluster);
   }
 
   private void quorum(QuorumResult result) throws CommandException {
     if (!(result instanceof QuorumResult.Chosen)) {
-      throw new CommandException(ExitCode.FAILED, named(result.text()));
+      throw new CommandException(ExitCode.FAILED, withNodeNames(result.text()));
     }
   }
 
   /** Returns a report on how the nodes agree on the membership. */
   public QuorumReport quorum() throws IOException {
-    return QuorumReport.of(Await.answer(membership.diagnostics(), "the quorum"), names::of);
+    return QuorumReport.of(Await.response(membership.diagnostics(), "the quorum"), names::nameOf);
   }
 
   /**
@@ -129,7 +136,7 @@ public final class ClusterAdminOperations {
    */
   public String requireFencing(boolean required) throws IOException {
     ServiceResult result =
-        Await.answer(membership.requireFencing(required), "the rule for fencing");
+        Await.response(membership.requireFencing(required), "the rule for fencing");
     if (result instanceof ServiceResult.Refused) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -137,7 +144,7 @@ public final class ClusterAdminOperations {
                   + " restart %s without --fence")
               .formatted(cluster, String.join(" and ", fencing().nodes())));
     }
-    return done(result);
+    return describeOrThrow(result);
   }
 
   /**
@@ -146,17 +153,17 @@ public final class ClusterAdminOperations {
    */
   public FencingReport fencing() throws IOException {
     return FencingReport.of(
-        Await.answer(membership.diagnostics(), "the rule for fencing"), names::of);
+        Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf);
   }
 
-  private String done(ServiceResult result) throws IOException {
+  private String describeOrThrow(ServiceResult result) throws IOException {
     if (result instanceof ServiceResult.Done(long epoch, String text)) {
-      return "%s; epoch %d".formatted(named(text), epoch);
+      return "%s; epoch %d".formatted(withNodeNames(text), epoch);
     }
-    throw new CommandException(ExitCode.FAILED, named(result.text()));
+    throw new CommandException(ExitCode.FAILED, withNodeNames(result.text()));
   }
 
-  private String named(String text) {
-    return Incarnation.named(text, names::of);
+  private String withNodeNames(String text) {
+    return Incarnation.named(text, names::nameOf);
   }
 }

@@ -41,10 +41,10 @@ public record ClusterConfig(
     boolean reservations,
     Optional<String> arbiter,
     PathPolicy paths) {
-  private static final Pattern CLUSTER = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,63}");
+  private static final Pattern CLUSTER_NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,63}");
 
   /** The number of lease renewals per session timeout. */
-  private static final int RENEWALS = 6;
+  private static final int RENEWALS_PER_SESSION = 6;
 
   private static final int MAX_TICK_MILLIS = 10_000;
 
@@ -73,7 +73,7 @@ public record ClusterConfig(
         cluster,
         node,
         OptionalInt.empty(),
-        Optional.of(ZooKeeperLocation.of(zookeeper, Optional.empty()).cluster(cluster)),
+        Optional.of(ZooKeeperLocation.of(zookeeper, Optional.empty()).optionsFor(cluster)),
         Optional.empty(),
         Optional.empty(),
         Optional.empty(),
@@ -84,7 +84,7 @@ public record ClusterConfig(
 
   /** Returns a copy with another session timeout, which must be at least 1 s. */
   public ClusterConfig withSessionTimeout(Duration timeout) {
-    return changed(draft -> draft.sessionTimeout = Optional.of(timeout));
+    return copyWith(draft -> draft.sessionTimeout = Optional.of(timeout));
   }
 
   /**
@@ -94,7 +94,7 @@ public record ClusterConfig(
    *     fencing}
    */
   public ClusterConfig withFence(String command) {
-    return changed(draft -> draft.fence = Optional.of(command));
+    return copyWith(draft -> draft.fence = Optional.of(command));
   }
 
   /**
@@ -102,7 +102,7 @@ public record ClusterConfig(
    * use this setting, and the disks must be SCSI or NVMe disks that support reservations.
    */
   public ClusterConfig withReservations() {
-    return changed(draft -> draft.reservations = true);
+    return copyWith(draft -> draft.reservations = true);
   }
 
   /**
@@ -112,11 +112,11 @@ public record ClusterConfig(
    *     quorum}
    */
   public ClusterConfig withArbiter(String command) {
-    return changed(draft -> draft.arbiter = Optional.of(command));
+    return copyWith(draft -> draft.arbiter = Optional.of(command));
   }
 
-  MemberSettings settings(int claimed) {
-    return MemberSettings.of(claimed).with(heartbeat());
+  MemberSettings settings(int nodeNumber) {
+    return MemberSettings.of(nodeNumber).with(heartbeat());
   }
 
   /**
@@ -130,7 +130,7 @@ public record ClusterConfig(
 
   static String checkCluster(String name) {
     checkArgument(
-        CLUSTER.matcher(name).matches(),
+        CLUSTER_NAME.matcher(name).matches(),
         "\"%s\" cannot be a cluster's name: a name consists of 1 to 64 letters, digits"
             + " and . _ -, and starts with a letter or digit",
         name);
@@ -148,11 +148,14 @@ public record ClusterConfig(
         millis >= 1_000 && millis <= 600_000,
         "a session timeout of %s ms is out of range: it must be 1 s to 10 min",
         millis);
-    int send = (int) Math.ceilDiv(millis, (long) RENEWALS * MAX_TICK_MILLIS);
-    return new Heartbeat((int) Math.ceilDiv(millis, (long) send * RENEWALS), send, RENEWALS);
+    int ticksPerRenewal = (int) Math.ceilDiv(millis, (long) RENEWALS_PER_SESSION * MAX_TICK_MILLIS);
+    return new Heartbeat(
+        (int) Math.ceilDiv(millis, (long) ticksPerRenewal * RENEWALS_PER_SESSION),
+        ticksPerRenewal,
+        RENEWALS_PER_SESSION);
   }
 
-  private ClusterConfig changed(Consumer<Draft> change) {
+  private ClusterConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
     return new ClusterConfig(

@@ -9,9 +9,10 @@ import java.util.Optional;
  * @param name the name of one of the node's event types, on which scripts rely
  * @param node the node that the event is about
  * @param message a human-readable description
- * @param trouble whether the event needs an operator's attention
+ * @param needsAttention whether the event needs an operator's attention
  */
-public record ClusterEvent(String name, Optional<String> node, String message, boolean trouble) {
+public record ClusterEvent(
+    String name, Optional<String> node, String message, boolean needsAttention) {
   /** The message for a node that left on request. */
   public static final String LEFT = "left";
 
@@ -29,16 +30,16 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
    *
    * @param advice how to resolve the situation
    */
-  static ClusterEvent unfenced(String node, String why, String advice) {
+  static ClusterEvent unfenced(String node, String reason, String advice) {
     return new ClusterEvent(
         "unfenced",
         Optional.of(node),
-        "is dead, but the takeover is blocked: %s; %s".formatted(why, advice),
+        "is dead, but the takeover is blocked: %s; %s".formatted(reason, advice),
         true);
   }
 
-  static ClusterEvent ioHeld(String node, String cause, boolean trouble) {
-    return new ClusterEvent("io-held", Optional.of(node), cause, trouble);
+  static ClusterEvent ioHeld(String node, String cause, boolean needsAttention) {
+    return new ClusterEvent("io-held", Optional.of(node), cause, needsAttention);
   }
 
   static ClusterEvent ioResumed(String node) {
@@ -59,8 +60,8 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
         true);
   }
 
-  static ClusterEvent rejoined(String node, String how) {
-    return new ClusterEvent("rejoined", Optional.of(node), how, false);
+  static ClusterEvent rejoined(String node, String message) {
+    return new ClusterEvent("rejoined", Optional.of(node), message, false);
   }
 
   static ClusterEvent left(String node) {

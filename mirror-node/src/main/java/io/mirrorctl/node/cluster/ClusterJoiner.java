@@ -27,18 +27,18 @@ import java.util.function.IntFunction;
  * cancelled.
  */
 record ClusterJoiner(
-    ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
+    ClusterConfig config, ZooKeeperOptions servers, ClusterNode.NodeContext self, Env env) {
   private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());
   private static final int POLL_MILLIS = 100;
 
   /** Obtains the number that belongs to this node's name. */
-  NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
+  NodeNumberAssignment.Claimed claimNumber(BooleanSupplier cancelled) throws IOException {
     return await(
         () ->
             query(store ->
                 new NodeNumberAssignment(store, config.node(), config.number(), env.wallClock())
                     .run()),
-        unwanted,
+        cancelled,
         _ -> {});
   }
 
@@ -46,25 +46,25 @@ record ClusterJoiner(
    * Reads the names of all nodes. This method is for use when this node has no ZooKeeper session,
    * and it blocks.
    */
-  NodeNumberMap names() throws IOException {
+  NodeNumberMap readNames() throws IOException {
     return query(NodeNameCache::read);
   }
 
   /** A query that runs in its own ZooKeeper session. */
   @FunctionalInterface
   private interface StoreQuery<T> {
-    T ask(Store store) throws IOException;
+    T run(Store store) throws IOException;
   }
 
-  private <T> T query(StoreQuery<T> question) throws IOException {
+  private <T> T query(StoreQuery<T> query) throws IOException {
     Loop loop =
         Loop.start(
             "mirror-claim",
             (_, e) -> LOG.log(Level.ERROR, "a callback failed while finding the node's number", e));
     try (loop) {
-      CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(session(), loop);
+      CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(sessionOptions(), loop);
       try (Store store = connecting.get()) {
-        return question.ask(store);
+        return query.run(store);
       } catch (ExecutionException e) {
         String advice = e.getCause() instanceof StoreException why ? advice(why.kind()) : "";
         throw new IOException(e.getCause().getMessage() + advice, e.getCause());
@@ -90,16 +90,16 @@ record ClusterJoiner(
     };
   }
 
-  private ZooKeeperOptions session() {
+  private ZooKeeperOptions sessionOptions() {
     return servers.withSessionTimeout(config.heartbeat().sessionTimeout());
   }
 
   /** Joins the cluster as a new incarnation. */
   ClusterNode join(
       int number,
-      MembershipEventForwarder life,
+      MembershipEventForwarder listener,
       IntFunction<String> names,
-      BooleanSupplier unwanted)
+      BooleanSupplier cancelled)
       throws IOException {
     FenceAgent fence =
         config
@@ -119,11 +119,11 @@ record ClusterJoiner(
                     timeout ->
                         ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
                             .thenApply(store -> store),
-                new ClusterNode.Judges(arbiter, fence),
+                new ClusterNode.FailurePolicy(arbiter, fence),
                 config.paths(),
                 env,
-                life),
-        unwanted,
+                listener),
+        cancelled,
         ClusterNode::close);
   }
 
@@ -134,10 +134,10 @@ record ClusterJoiner(
   }
 
   /** Asks the arbiter whether this node, which has lost an arbitration, may join again. */
-  void askToReturn(BooleanSupplier unwanted) throws IOException {
+  void checkMayRejoin(BooleanSupplier cancelled) throws IOException {
     Optional<ShellCommandArbiter> arbiter = arbiter(Integer::toString);
     if (arbiter.isPresent()) {
-      Optional<String> refusal = await(arbiter.get()::refusesReturn, unwanted, _ -> {});
+      Optional<String> refusal = await(arbiter.get()::rejoinRefusal, cancelled, _ -> {});
       if (refusal.isPresent()) {
         throw new IOException(
             "this node lost an arbitration and is not allowed to rejoin: " + refusal.get());
@@ -145,18 +145,18 @@ record ClusterJoiner(
     }
   }
 
-  private <T> T await(Await.Task<T> step, BooleanSupplier unwanted, Consumer<T> disposal)
+  private <T> T await(Await.Task<T> step, BooleanSupplier cancelled, Consumer<T> disposal)
       throws IOException {
     Executor io = env.io();
     CompletableFuture<T> result = Await.start(io, step);
     while (true) {
-      var look =
+      var pollDelay =
           new CompletableFuture<Void>().completeOnTimeout(null, POLL_MILLIS, TimeUnit.MILLISECONDS);
-      CompletableFuture.anyOf(result.handle((_, _) -> null), look).join();
+      CompletableFuture.anyOf(result.handle((_, _) -> null), pollDelay).join();
       if (result.isDone()) {
-        return Await.joined(result);
+        return Await.join(result);
       }
-      if (unwanted.getAsBoolean()) {
+      if (cancelled.getAsBoolean()) {
         var _ = result.thenAcceptAsync(disposal, io);
         throw new InterruptedIOException(
             "node %s was stopped before it joined cluster %s"

@@ -9,9 +9,8 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that terminates a node that takes too long to leave the cluster. The other
- * nodes treat a terminated node as dead, wait for its lease to expire, and take over its unfinished
- * work.
+ * A watchdog that terminates a node that takes too long to leave the cluster. The other nodes treat
+ * a terminated node as dead, wait for its lease to expire, and take over its unfinished work.
  */
 final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
   private static final System.Logger LOG =
@@ -26,17 +25,17 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
   private final ClusterNode node;
   private final String name;
   private final Env env;
-  private final long since;
+  private final long startMillis;
   private final ScheduledFuture<?> polling;
-  private long answered;
-  private boolean ended;
+  private long lastResponseMillis;
+  private boolean terminated;
 
   private ClusterLeaveTimeoutWatchdog(ClusterNode node, String name, Env env) {
     this.node = node;
     this.name = name;
     this.env = env;
-    this.since = env.millis();
-    this.answered = since;
+    this.startMillis = env.millis();
+    this.lastResponseMillis = startMillis;
     this.polling = env.timer().scheduleAtFixedRate(this::poll, 1, 1, TimeUnit.SECONDS);
   }
 
@@ -47,28 +46,28 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
   private void poll() {
     BackgroundTasks.onSuccess(
         node.membership().diagnostics(), diagnostics -> recordResponse(diagnostics.suspended()));
-    end();
+    terminateIfOverdue();
   }
 
   private synchronized void recordResponse(boolean suspended) {
     if (!suspended) {
-      answered = env.millis();
+      lastResponseMillis = env.millis();
     }
   }
 
-  private synchronized void end() {
+  private synchronized void terminateIfOverdue() {
     long now = env.millis();
-    boolean away = now - answered >= UNREACHABLE_TIMEOUT.toMillis();
-    if (ended || (!away && now - since < TIMEOUT.toMillis())) {
+    boolean unreachable = now - lastResponseMillis >= UNREACHABLE_TIMEOUT.toMillis();
+    if (terminated || (!unreachable && now - startMillis < TIMEOUT.toMillis())) {
       return;
     }
-    ended = true;
+    terminated = true;
     LOG.log(
         Level.WARNING,
         "node {0} is exiting without leaving its cluster cleanly, because {1}. The"
             + " other nodes will take over when its lease expires",
         name,
-        away ? "ZooKeeper does not answer" : "leaving took too long");
+        unreachable ? "ZooKeeper does not answer" : "leaving took too long");
     env.io().execute(node::close);
   }
 

@@ -81,17 +81,17 @@ public record ClusterMembers(
         diagnostics.cluster().epoch(),
         config.node(),
         state,
-        use(diagnostics),
+        zooKeeperUse(diagnostics),
         nodes);
   }
 
   /** Returns the result for a node that is not a member of the cluster. */
-  static ClusterMembers without(ClusterConfig config, String reason) {
+  static ClusterMembers forNonMember(ClusterConfig config, String reason) {
     return new ClusterMembers(
         config.cluster(), 0, config.node(), "out: " + reason, ZooKeeperUse.NONE, List.of());
   }
 
-  static ZooKeeperUse use(Diagnostics diagnostics) {
+  static ZooKeeperUse zooKeeperUse(Diagnostics diagnostics) {
     StoreCounts counts = diagnostics.store();
     return new ZooKeeperUse(
         counts.commits(), diagnostics.renewals(), counts.reads(), counts.changes());
@@ -99,12 +99,12 @@ public record ClusterMembers(
 
   private static Member member(
       Diagnostics.Peer peer, List<ArraySlot> slots, IntFunction<String> names) {
-    long different = slots.stream().mapToInt(ArraySlot::slot).distinct().count();
+    long distinctSlots = slots.stream().mapToInt(ArraySlot::slot).distinct().count();
     String name = names.apply(peer.node().node());
     return new Member(
         name,
         peer.node().node(),
-        different == 1 ? OptionalInt.of(slots.getFirst().slot()) : OptionalInt.empty(),
+        distinctSlots == 1 ? OptionalInt.of(slots.getFirst().slot()) : OptionalInt.empty(),
         slots,
         peer.state(),
         peer.node().number(),

@@ -44,24 +44,25 @@ public final class ClusterMembership implements Closeable {
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
   /**
-   * A component that uses the cluster. It is notified, on a single thread, when the node loses or regains its membership.
+   * A component that uses the cluster. It is notified, on a single thread, when the node loses or
+   * regains its membership.
    */
-  public interface Tenant {
+  public interface MembershipListener {
     /**
      * Called when the node's incarnation has ended. This method must not return until all of the
      * component's work has stopped.
      */
-    void halted(String reason);
+    void onHalted(String reason);
 
     /** Called when there is a new incarnation, so that the component can resume its work. */
-    void rejoined(ClusterNode node);
+    void onRejoined(ClusterNode node);
   }
 
   /** The membership state of the node. */
   private sealed interface MembershipState {
-    record In(ClusterNode node, MembershipEventForwarder life) implements MembershipState {
+    record In(ClusterNode node, MembershipEventForwarder forwarder) implements MembershipState {
       In(NodeIncarnationStarter.Joined joined) {
-        this(joined.node(), joined.life());
+        this(joined.node(), joined.forwarder());
       }
     }
 
@@ -76,26 +77,26 @@ public final class ClusterMembership implements Closeable {
   private final ClusterConfig config;
   private final Env env;
   private final Consumer<ClusterEvent> events;
-  private final Executor sequence;
+  private final Executor eventExecutor;
   private final Optional<EmbeddedZooKeeper> embedded;
   private final ZooKeeperOptions servers;
   private final CompletableFuture<Void> closing = new CompletableFuture<>();
   private final ReentrantLock lock = new ReentrantLock();
   private final NodeIncarnationStarter incarnations;
   private volatile MembershipState state;
-  private volatile @Nullable ClusterLeaveTimeoutWatchdog limit;
-  private CompletableFuture<Void> keeper = CompletableFuture.completedFuture(null);
+  private volatile @Nullable ClusterLeaveTimeoutWatchdog leaveWatchdog;
+  private CompletableFuture<Void> rejoinTask = CompletableFuture.completedFuture(null);
 
   private ClusterMembership(
       ClusterConfig config,
-      ClusterNode.Self self,
+      ClusterNode.NodeContext self,
       Env env,
       Consumer<ClusterEvent> events,
       Optional<EmbeddedZooKeeper> embedded) {
     this.config = config;
     this.env = env;
     this.events = events;
-    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+    this.eventExecutor = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
     this.embedded = embedded;
     this.state = new MembershipState.Out("it has not joined yet", env.millis());
     this.servers =
@@ -104,13 +105,14 @@ public final class ClusterMembership implements Closeable {
             .orElseGet(() ->
                 ZooKeeperOptions.of(
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
-    this.incarnations = new NodeIncarnationStarter(config, self, servers, env, events, sequence);
+    this.incarnations =
+        new NodeIncarnationStarter(config, self, servers, env, events, eventExecutor);
     embedded.ifPresent(zookeeper -> {
-      BackgroundTasks.onSuccess(zookeeper.ended(), _ -> zookeeperEnded());
+      BackgroundTasks.onSuccess(zookeeper.ended(), _ -> onZooKeeperStopped());
     });
   }
 
-  private void zookeeperEnded() {
+  private void onZooKeeperStopped() {
     if (!closing.isDone()) {
       LOG.log(
           Level.ERROR,
@@ -122,8 +124,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /** Creates the state that all successive incarnations of a node share within this process. */
-  public static ClusterNode.Self newSelf(ClusterConfig config) {
-    return new ClusterNode.Self(
+  public static ClusterNode.NodeContext newSelf(ClusterConfig config) {
+    return new ClusterNode.NodeContext(
         config.cluster(),
         config.node(),
         new PostLeaseWriteRegistry(),
@@ -135,26 +137,26 @@ public final class ClusterMembership implements Closeable {
    *
    * @param self the state shared by all successive memberships of the node in this process
    * @param events receives the events; must not block
-   * @param unwanted polled periodically; the join fails once it returns true
+   * @param cancelled polled periodically; the join fails once it returns true
    * @throws MembershipLostException if a retry may succeed
    * @throws IOException if the node cannot join; the message gives the reason, and nothing is left
    *     running
    */
-  public static ClusterMembership take(
+  public static ClusterMembership join(
       ClusterConfig config,
-      ClusterNode.Self self,
+      ClusterNode.NodeContext self,
       Env env,
       Consumer<ClusterEvent> events,
-      BooleanSupplier unwanted)
+      BooleanSupplier cancelled)
       throws IOException {
     var membership = new ClusterMembership(config, self, env, events, startEmbedded(config));
-    boolean taken = false;
+    boolean joined = false;
     try {
-      membership.moveTo(new MembershipState.In(membership.incarnations.first(unwanted)));
-      taken = true;
+      membership.transitionTo(new MembershipState.In(membership.incarnations.joinOnce(cancelled)));
+      joined = true;
       return membership;
     } finally {
-      if (!taken) {
+      if (!joined) {
         membership.closing.complete(null);
         membership.embedded.ifPresent(EmbeddedZooKeeper::close);
       }
@@ -174,15 +176,15 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the error message for a failed startup if the node has already lost its membership, or empty otherwise. Must be
-   * called before {@link #startAutoRejoin}.
+   * Returns the error message for a failed startup if the node has already lost its membership, or
+   * empty otherwise. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> startupFailure() {
-    return state instanceof MembershipState.In(var _, MembershipEventForwarder life)
-            && life.halted().isDone()
+    return state instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
+            && forwarder.halted().isDone()
         ? Optional.of(
             "node %s lost its membership of cluster %s during startup: %s"
-                .formatted(config.node(), config.cluster(), life.halted().join()))
+                .formatted(config.node(), config.cluster(), forwarder.halted().join()))
         : Optional.empty();
   }
 
@@ -192,9 +194,9 @@ public final class ClusterMembership implements Closeable {
    * Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
-    return state instanceof MembershipState.In(var _, MembershipEventForwarder life)
-            && life.wasExpelled()
-        ? Optional.of(life.halted().join())
+    return state instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
+            && forwarder.wasExpelled()
+        ? Optional.of(forwarder.halted().join())
         : Optional.empty();
   }
 
@@ -204,20 +206,20 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws IOException if disks have not responded after several seconds
    */
-  public void awaitSilence() throws IOException {
+  public void awaitIoQuiesced() throws IOException {
     if (state instanceof MembershipState.In(ClusterNode node, var _)) {
-      Await.answer(node.silent(), QUERY_TIMEOUT, "the disks' answers");
+      Await.response(node.whenQuiescent(), QUERY_TIMEOUT, "the disks' answers");
     }
   }
 
   /**
    * Starts rejoining automatically whenever an incarnation ends.
    *
-   * @param tenants the components that use the cluster, each listed after its dependencies
+   * @param listeners the components that use the cluster, each listed after its dependencies
    */
-  public void startAutoRejoin(List<Tenant> tenants) {
-    keeper =
-        CompletableFuture.runAsync(() -> rejoinLoop(tenants), env.io())
+  public void startAutoRejoin(List<MembershipListener> listeners) {
+    rejoinTask =
+        CompletableFuture.runAsync(() -> rejoinLoop(listeners), env.io())
             .exceptionally(e -> {
               LOG.log(
                   Level.ERROR,
@@ -227,20 +229,21 @@ public final class ClusterMembership implements Closeable {
             });
   }
 
-  private void rejoinLoop(List<Tenant> tenants) {
-    boolean on = true;
-    while (on
-        && state instanceof MembershipState.In(ClusterNode node, MembershipEventForwarder life)) {
-      CompletableFuture.anyOf(life.halted(), closing).join();
-      if (!life.halted().isDone()) {
+  private void rejoinLoop(List<MembershipListener> listeners) {
+    boolean inCluster = true;
+    while (inCluster
+        && state
+            instanceof MembershipState.In(ClusterNode node, MembershipEventForwarder forwarder)) {
+      CompletableFuture.anyOf(forwarder.halted(), closing).join();
+      if (!forwarder.halted().isDone()) {
         return;
       }
-      String reason = life.halted().join();
-      moveTo(new MembershipState.Out(reason, env.millis()));
+      String reason = forwarder.halted().join();
+      transitionTo(new MembershipState.Out(reason, env.millis()));
       publish(ClusterEvent.halted(config.node(), reason));
-      tenants.reversed().forEach(tenant -> tenant.halted(reason));
+      listeners.reversed().forEach(listener -> listener.onHalted(reason));
       close(node);
-      on = rejoin(tenants, life.hasLostArbitration());
+      inCluster = rejoin(listeners, forwarder.hasLostArbitration());
     }
   }
 
@@ -254,15 +257,15 @@ public final class ClusterMembership implements Closeable {
   }
 
   /** Rejoins the cluster. Returns false if this membership is closed first. */
-  private boolean rejoin(List<Tenant> tenants, boolean lost) {
-    Optional<NodeIncarnationStarter.Joined> next = incarnations.next(lost, closing);
-    if (next.isEmpty() || !admit(next.get())) {
+  private boolean rejoin(List<MembershipListener> listeners, boolean lostArbitration) {
+    Optional<NodeIncarnationStarter.Joined> next = incarnations.rejoin(lostArbitration, closing);
+    if (next.isEmpty() || !install(next.get())) {
       return false;
     }
-    String how = "is back in the cluster as a new incarnation";
-    LOG.log(Level.WARNING, "node {0} {1}", config.node(), how);
-    publish(ClusterEvent.rejoined(config.node(), how));
-    tenants.forEach(tenant -> tenant.rejoined(next.get().node()));
+    String message = "is back in the cluster as a new incarnation";
+    LOG.log(Level.WARNING, "node {0} {1}", config.node(), message);
+    publish(ClusterEvent.rejoined(config.node(), message));
+    listeners.forEach(listener -> listener.onRejoined(next.get().node()));
     return true;
   }
 
@@ -270,14 +273,14 @@ public final class ClusterMembership implements Closeable {
    * Makes a new incarnation of this node the current one. If this object is already being closed,
    * this method closes the new incarnation instead and returns false.
    */
-  private boolean admit(NodeIncarnationStarter.Joined next) {
+  private boolean install(NodeIncarnationStarter.Joined next) {
     lock.lock();
     try {
       if (closing.isDone()) {
         next.node().close();
         return false;
       }
-      moveTo(new MembershipState.In(next));
+      transitionTo(new MembershipState.In(next));
       return true;
     } finally {
       lock.unlock();
@@ -285,7 +288,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   private void publish(ClusterEvent event) {
-    sequence.execute(() -> events.accept(event));
+    eventExecutor.execute(() -> events.accept(event));
   }
 
   /** Returns the name of the cluster. */
@@ -319,7 +322,7 @@ public final class ClusterMembership implements Closeable {
    * @throws CommandException if the node is not in the cluster now; the message says why
    */
   public ClusterNode node() throws CommandException {
-    return switch (now()) {
+    return switch (currentState()) {
       case MembershipState.In(ClusterNode node, var _) -> node;
 
       case MembershipState.Out(String reason, var _) ->
@@ -344,18 +347,18 @@ public final class ClusterMembership implements Closeable {
    * Returns the current membership state. When an incarnation has ended, the node counts as out of
    * the cluster immediately, even before the rejoin thread has noticed.
    */
-  private MembershipState now() {
-    MembershipState now = state;
-    return now instanceof MembershipState.In(var _, MembershipEventForwarder life)
-            && life.halted().isDone()
-        ? new MembershipState.Out(life.halted().join(), env.millis())
-        : now;
+  private MembershipState currentState() {
+    MembershipState current = state;
+    return current instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
+            && forwarder.halted().isDone()
+        ? new MembershipState.Out(forwarder.halted().join(), env.millis())
+        : current;
   }
 
-  private void moveTo(MembershipState next) {
+  private void transitionTo(MembershipState next) {
     incarnations
         .names()
-        .use(
+        .setStore(
             next instanceof MembershipState.In(ClusterNode node, var _)
                 ? Optional.of(node.membership().store())
                 : Optional.empty());
@@ -364,22 +367,22 @@ public final class ClusterMembership implements Closeable {
 
   /** Returns the name of a node. This method may block. */
   public String nameOf(int node) {
-    return incarnations.names().of(node);
+    return incarnations.names().nameOf(node);
   }
 
   /** Returns the nodes that are in the cluster. */
   public ClusterMembers members() throws IOException {
-    return switch (now()) {
+    return switch (currentState()) {
       case MembershipState.In(ClusterNode node, var _) ->
           ClusterMembers.of(
               config,
-              Await.answer(node.membership().diagnostics(), "the members"),
+              Await.response(node.membership().diagnostics(), "the members"),
               node.arrays(),
               this::nameOf);
 
-      case MembershipState.Out(String reason, var _) -> ClusterMembers.without(config, reason);
-      case MembershipState.Stopping _ -> ClusterMembers.without(config, STOPPING);
-      case MembershipState.Left _ -> ClusterMembers.without(config, "it has left");
+      case MembershipState.Out(String reason, var _) -> ClusterMembers.forNonMember(config, reason);
+      case MembershipState.Stopping _ -> ClusterMembers.forNonMember(config, STOPPING);
+      case MembershipState.Left _ -> ClusterMembers.forNonMember(config, "it has left");
     };
   }
 
@@ -389,9 +392,9 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws IOException if ZooKeeper does not respond within several seconds
    */
-  public List<OfflineNode> away() throws IOException {
+  public List<OfflineNode> offlineNodes() throws IOException {
     return state instanceof MembershipState.In(ClusterNode node, var _)
-        ? DepartureRecorder.away(node.membership())
+        ? NodeDepartureRecorder.offlineNodes(node.membership())
         : List.of();
   }
 
@@ -401,26 +404,27 @@ public final class ClusterMembership implements Closeable {
    * @throws IOException if the node's own components do not respond within several seconds
    */
   public ClusterSnapshot snapshot() throws IOException {
-    return switch (now()) {
-      case MembershipState.In(ClusterNode node, MembershipEventForwarder life) ->
-          ClusterSnapshot.in(
+    return switch (currentState()) {
+      case MembershipState.In(ClusterNode node, MembershipEventForwarder forwarder) ->
+          ClusterSnapshot.ofMember(
               cluster(),
               zookeeper(),
-              life.hold(),
-              Await.answer(node.membership().diagnostics(), QUERY_TIMEOUT, "the members"),
+              forwarder.hold(),
+              Await.response(node.membership().diagnostics(), QUERY_TIMEOUT, "the members"),
               this::nameOf);
 
       case MembershipState.Out(String reason, long since) ->
-          out(reason, env.millis() - since, true);
+          nonMemberSnapshot(reason, env.millis() - since, true);
       case MembershipState.Stopping(var _, long since) ->
-          out(STOPPING, env.millis() - since, false);
-      case MembershipState.Left(long since) -> out("it has left", env.millis() - since, false);
+          nonMemberSnapshot(STOPPING, env.millis() - since, false);
+      case MembershipState.Left(long since) ->
+          nonMemberSnapshot("it has left", env.millis() - since, false);
     };
   }
 
-  private ClusterSnapshot out(String reason, long millis, boolean returns) {
-    return ClusterSnapshot.out(
-        cluster(), zookeeper(), new ClusterSnapshot.Out(reason, millis, returns));
+  private ClusterSnapshot nonMemberSnapshot(String reason, long millis, boolean rejoining) {
+    return ClusterSnapshot.ofNonMember(
+        cluster(), zookeeper(), new ClusterSnapshot.Absence(reason, millis, rejoining));
   }
 
   /**
@@ -429,7 +433,7 @@ public final class ClusterMembership implements Closeable {
    * @throws IOException if ZooKeeper does not respond within several seconds
    */
   public LockTable locks(ClusterArray array) throws IOException {
-    return Await.answer(
+    return Await.response(
         array.lockspace().table(), QUERY_TIMEOUT, "the locks of %s".formatted(array.name()));
   }
 
@@ -444,7 +448,7 @@ public final class ClusterMembership implements Closeable {
         config.cluster(),
         self,
         incarnations.names(),
-        incarnations.farewell(self.membership().store()));
+        incarnations.departureRecorder(self.membership().store()));
   }
 
   /**
@@ -455,7 +459,7 @@ public final class ClusterMembership implements Closeable {
     lock.lock();
     try {
       if (closing.complete(null) && state instanceof MembershipState.In(ClusterNode node, var _)) {
-        limit = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env);
+        leaveWatchdog = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env);
       }
     } finally {
       lock.unlock();
@@ -485,27 +489,31 @@ public final class ClusterMembership implements Closeable {
       return;
     }
     depart(node -> {
-      moveTo(new MembershipState.Stopping(node, env.millis()));
+      transitionTo(new MembershipState.Stopping(node, env.millis()));
       node.shutdown();
     });
   }
 
   /** An action that takes this node out of the cluster. */
   private interface Departure {
-    void from(ClusterNode node) throws IOException;
+    void run(ClusterNode node) throws IOException;
   }
 
   private void depart(Departure departure) throws IOException {
     prepareToLeave();
-    keeper.join();
-    incarnations.names().store().map(incarnations::farewell).ifPresent(DepartureRecorder::leaves);
-    ClusterLeaveTimeoutWatchdog running = limit;
+    rejoinTask.join();
+    incarnations
+        .names()
+        .store()
+        .map(incarnations::departureRecorder)
+        .ifPresent(NodeDepartureRecorder::recordLeave);
+    ClusterLeaveTimeoutWatchdog running = leaveWatchdog;
     try {
       switch (markLeft()) {
-        case MembershipState.In(ClusterNode node, MembershipEventForwarder life)
-            when life.halted().isDone() ->
+        case MembershipState.In(ClusterNode node, MembershipEventForwarder forwarder)
+            when forwarder.halted().isDone() ->
             close(node);
-        case MembershipState.In(ClusterNode node, var _) -> departure.from(node);
+        case MembershipState.In(ClusterNode node, var _) -> departure.run(node);
         case MembershipState.Stopping(ClusterNode node, var _) -> node.close();
         case MembershipState.Out _, MembershipState.Left _ -> {}
       }
@@ -537,9 +545,9 @@ public final class ClusterMembership implements Closeable {
   private MembershipState markLeft() {
     lock.lock();
     try {
-      MembershipState was = state;
-      moveTo(new MembershipState.Left(env.millis()));
-      return was;
+      MembershipState previous = state;
+      transitionTo(new MembershipState.Left(env.millis()));
+      return previous;
     } finally {
       lock.unlock();
     }

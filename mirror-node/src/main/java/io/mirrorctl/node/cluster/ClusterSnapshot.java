@@ -25,8 +25,8 @@ import java.util.function.IntFunction;
 public record ClusterSnapshot(
     String cluster,
     String zookeeper,
-    Optional<Out> out,
-    Optional<Hold> hold,
+    Optional<Absence> out,
+    Optional<IoPause> hold,
     Optional<LeaseStatus> lease,
     List<Peer> peers,
     Optional<View> view) {
@@ -53,12 +53,12 @@ public record ClusterSnapshot(
    * The state of a node that is not in the cluster.
    *
    * @param millis how long it has been out
-   * @param returns whether it is trying to rejoin
+   * @param rejoining whether it is trying to rejoin
    */
-  public record Out(String reason, long millis, boolean returns) {}
+  public record Absence(String reason, long millis, boolean rejoining) {}
 
   /** A pause of all I/O to clustered arrays, with its cause and duration. */
-  public record Hold(HoldCause cause, long millis) {}
+  public record IoPause(HoldCause cause, long millis) {}
 
   /**
    * The state of the lease that permits I/O.
@@ -88,7 +88,7 @@ public record ClusterSnapshot(
       Optional<String> waiting,
       boolean needsFencing) {}
 
-  static ClusterSnapshot out(String cluster, String zookeeper, Out out) {
+  static ClusterSnapshot ofNonMember(String cluster, String zookeeper, Absence out) {
     return new ClusterSnapshot(
         cluster,
         zookeeper,
@@ -99,10 +99,10 @@ public record ClusterSnapshot(
         Optional.empty());
   }
 
-  static ClusterSnapshot in(
+  static ClusterSnapshot ofMember(
       String cluster,
       String zookeeper,
-      Optional<Hold> hold,
+      Optional<IoPause> hold,
       Diagnostics diagnostics,
       IntFunction<String> names) {
     long length = diagnostics.leaseLength().toMillis();
@@ -125,7 +125,7 @@ public record ClusterSnapshot(
                 diagnostics.peers().stream()
                     .collect(groupingBy(Diagnostics.Peer::state, TreeMap::new, counting())),
                 diagnostics.peers().stream().map(peer -> names.apply(peer.node().node())).toList(),
-                ClusterMembers.use(diagnostics))));
+                ClusterMembers.zooKeeperUse(diagnostics))));
   }
 
   /**

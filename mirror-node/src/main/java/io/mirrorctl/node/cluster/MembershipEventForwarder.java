@@ -16,7 +16,8 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * A listener that forwards the cluster events of one incarnation (period of membership) of this node, in the order in which they occurred.
+ * A listener that forwards the cluster events of one incarnation (period of membership) of this
+ * node, in the order in which they occurred.
  */
 final class MembershipEventForwarder implements ClusterNode.Listener {
   private static final Set<HaltCode> EXPULSION_CODES =
@@ -25,13 +26,13 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
 
   private final String self;
   private final IntFunction<String> names;
-  private final IntFunction<String> newcomers;
-  private final Consumer<Incarnation> deaths;
+  private final IntFunction<String> newcomerNames;
+  private final Consumer<Incarnation> onDeath;
   private final Consumer<ClusterEvent> events;
-  private final Executor sequence;
+  private final Executor eventExecutor;
   private final CompletableFuture<String> halted = new CompletableFuture<>();
   private final Env env;
-  private boolean held;
+  private boolean pauseReported;
 
   /** The dead nodes that prevent this node from joining. */
   private final Set<String> unfenced = new ConcurrentSkipListSet<>();
@@ -40,33 +41,33 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   private volatile Optional<HaltCode> code = Optional.empty();
 
   /** The cause and start time of the current I/O pause. */
-  private volatile Optional<Held> hold = Optional.empty();
+  private volatile Optional<ActivePause> hold = Optional.empty();
 
-  private record Held(HoldCause cause, long sinceMillis) {}
+  private record ActivePause(HoldCause cause, long sinceMillis) {}
 
   /**
    * Creates the listener.
    *
    * @param names returns a node's name for its number; may block
-   * @param newcomers returns the name of a node that has just joined; may block
-   * @param deaths is notified when a node has died; may block
-   * @param sequence the executor on which events are delivered
+   * @param newcomerNames returns the name of a node that has just joined; may block
+   * @param onDeath is notified when a node has died; may block
+   * @param eventExecutor the executor on which events are delivered
    */
   MembershipEventForwarder(
       String self,
       IntFunction<String> names,
-      IntFunction<String> newcomers,
-      Consumer<Incarnation> deaths,
+      IntFunction<String> newcomerNames,
+      Consumer<Incarnation> onDeath,
       Consumer<ClusterEvent> events,
-      Executor sequence,
+      Executor eventExecutor,
       Env env) {
     this.env = env;
     this.self = self;
     this.names = names;
-    this.newcomers = newcomers;
-    this.deaths = deaths;
+    this.newcomerNames = newcomerNames;
+    this.onDeath = onDeath;
     this.events = events;
-    this.sequence = sequence;
+    this.eventExecutor = eventExecutor;
   }
 
   /**
@@ -90,7 +91,7 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
     return code.filter(EXPULSION_CODES::contains).isPresent();
   }
 
-  void joined() {
+  void markJoined() {
     joined = true;
   }
 
@@ -98,7 +99,7 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
    * Returns the exception for a failed join. If the join failed because dead nodes have not been
    * fenced, the message tells the operator what to do.
    */
-  IOException notJoined(IOException failure) {
+  IOException joinFailure(IOException failure) {
     return unfenced.isEmpty()
         ? failure
         : new IOException(
@@ -109,55 +110,57 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   }
 
   /** Returns the reason why I/O is paused, or empty if I/O is not paused. */
-  Optional<ClusterSnapshot.Hold> hold() {
-    return hold.map(now -> new ClusterSnapshot.Hold(now.cause(), env.millis() - now.sinceMillis()));
+  Optional<ClusterSnapshot.IoPause> hold() {
+    return hold.map(
+        now -> new ClusterSnapshot.IoPause(now.cause(), env.millis() - now.sinceMillis()));
   }
 
   @Override
   public void nodeUp(Incarnation node) {
-    sequence.execute(() -> events.accept(ClusterEvent.nodeUp(newcomers.apply(node.node()))));
+    eventExecutor.execute(
+        () -> events.accept(ClusterEvent.nodeUp(newcomerNames.apply(node.node()))));
   }
 
   @Override
   public void nodeDown(Incarnation node, boolean clean) {
-    sequence.execute(() -> {
+    eventExecutor.execute(() -> {
       events.accept(ClusterEvent.nodeDown(names.apply(node.node()), clean));
       if (!clean) {
-        deaths.accept(node);
+        onDeath.accept(node);
       }
     });
   }
 
   @Override
-  public void unfenced(Incarnation node, String why) {
-    sequence.execute(() -> {
+  public void unfenced(Incarnation node, String reason) {
+    eventExecutor.execute(() -> {
       String name = names.apply(node.node());
       String advice = ClusterMembers.manualFencingAdvice(name);
       if (!joined) {
         unfenced.add(name);
         advice += " on a node that is up";
       }
-      events.accept(ClusterEvent.unfenced(name, why, advice));
+      events.accept(ClusterEvent.unfenced(name, reason, advice));
     });
   }
 
   @Override
   public void ioHeld(Optional<HoldCause> cause) {
-    hold = cause.map(why -> new Held(why, env.millis()));
+    hold = cause.map(reason -> new ActivePause(reason, env.millis()));
     if (cause.filter(c -> c == HoldCause.JOINING || c == HoldCause.LEAVING).isPresent()) {
       return; // An I/O pause is expected while the node is joining or leaving.
     }
-    sequence.execute(() -> {
+    eventExecutor.execute(() -> {
       if (cause.isPresent()) {
-        held = true;
+        pauseReported = true;
         boolean lease = cause.get() == HoldCause.LEASE;
-        String why =
+        String reason =
             lease
                 ? "paused I/O because ZooKeeper has not renewed the lease"
                 : "paused I/O while the nodes agree on the membership";
-        events.accept(ClusterEvent.ioHeld(self, why, lease));
-      } else if (held) {
-        held = false;
+        events.accept(ClusterEvent.ioHeld(self, reason, lease));
+      } else if (pauseReported) {
+        pauseReported = false;
         events.accept(ClusterEvent.ioResumed(self));
       }
     });
@@ -170,7 +173,7 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   }
 
   @Override
-  public void fellOut(HaltCode code, String reason) {
+  public void onJoinAborted(HaltCode code, String reason) {
     halted(code, reason);
   }
 }

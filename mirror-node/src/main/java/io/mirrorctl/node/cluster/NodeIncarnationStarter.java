@@ -22,12 +22,12 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that joins and rejoins the cluster; each join starts a new incarnation of this node. It also keeps the
- * node's number and the names of all nodes from one incarnation to the next. The caller that
- * obtains an incarnation is responsible for ending it.
+ * The component that joins and rejoins the cluster; each join starts a new incarnation of this
+ * node. It also keeps the node's number and the names of all nodes from one incarnation to the
+ * next. The caller that obtains an incarnation is responsible for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
- * the other methods are thread-safe.
+ * <p>Threading: {@link #joinOnce} and {@link #rejoin} block and must be called by one thread at a
+ * time; the other methods are thread-safe.
  */
 final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
@@ -39,13 +39,13 @@ final class NodeIncarnationStarter {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /** A new incarnation that has joined the cluster. */
-  record Joined(ClusterNode node, MembershipEventForwarder life) {}
+  record Joined(ClusterNode node, MembershipEventForwarder forwarder) {}
 
   private final ClusterConfig config;
   private final Env env;
   private final Consumer<ClusterEvent> events;
-  private final Executor sequence;
-  private final ClusterJoiner entry;
+  private final Executor eventExecutor;
+  private final ClusterJoiner joiner;
   private final NodeNameCache names = new NodeNameCache();
   private volatile int number;
 
@@ -53,69 +53,71 @@ final class NodeIncarnationStarter {
    * Whether this node may rejoin without asking the arbiter. The flag is cleared when this node
    * loses an arbitration, and is set again when the arbiter lets the node rejoin.
    */
-  private boolean mayReturn = true;
+  private boolean mayRejoin = true;
 
   /**
    * Creates the starter.
    *
-   * @param sequence the executor on which events are delivered
+   * @param eventExecutor the executor on which events are delivered
    */
   NodeIncarnationStarter(
       ClusterConfig config,
-      ClusterNode.Self self,
+      ClusterNode.NodeContext self,
       ZooKeeperOptions servers,
       Env env,
       Consumer<ClusterEvent> events,
-      Executor sequence) {
+      Executor eventExecutor) {
     this.config = config;
     this.env = env;
     this.events = events;
-    this.sequence = sequence;
+    this.eventExecutor = eventExecutor;
 
-    this.entry = new ClusterJoiner(config, servers, self, env);
+    this.joiner = new ClusterJoiner(config, servers, self, env);
   }
 
   /**
    * Makes one attempt to join.
    *
-   * @param unwanted polled periodically; the join fails once it returns true
+   * @param cancelled polled periodically; the join fails once it returns true
    * @throws MembershipLostException if the node lost its membership again and a retry may succeed
    * @throws IOException if the node cannot join; the message says why
    */
-  Joined first(BooleanSupplier unwanted) throws IOException {
+  Joined joinOnce(BooleanSupplier cancelled) throws IOException {
     try {
-      return begin(unwanted);
+      return claimAndJoin(cancelled);
     } catch (CommandException | InterruptedIOException e) {
       throw e;
     } catch (MembershipLostException e) {
-      throw new MembershipLostException(notIn(e.getMessage()), e);
+      throw new MembershipLostException(joinFailureMessage(e.getMessage()), e);
     } catch (IOException e) {
-      throw new IOException(notIn(e.getMessage()), e);
+      throw new IOException(joinFailureMessage(e.getMessage()), e);
     }
   }
 
   /**
-   * Retries until the node has rejoined the cluster. Returns empty if {@code end} completes first.
+   * Retries until the node has rejoined the cluster. Returns empty if {@code closing} completes
+   * first.
    *
-   * @param lost whether this node lost an arbitration, so that the arbiter must be asked first
+   * @param lostArbitration whether this node lost an arbitration, so that the arbiter must be asked
+   *     first
    */
-  Optional<Joined> next(boolean lost, CompletableFuture<?> end) {
+  Optional<Joined> rejoin(boolean lostArbitration, CompletableFuture<?> closing) {
     Duration pause = BACKOFF.first();
-    mayReturn = !lost;
+    mayRejoin = !lostArbitration;
     String logged = "";
-    while (!waitUnlessEnded(pause.toMillis(), end)) {
+    while (!sleepUnlessClosed(pause.toMillis(), closing)) {
       pause = BACKOFF.after(pause);
       try {
-        if (!mayReturn) {
-          entry.askToReturn(end::isDone);
-          mayReturn = true;
+        if (!mayRejoin) {
+          joiner.checkMayRejoin(closing::isDone);
+          mayRejoin = true;
         }
-        return Optional.of(begin(end::isDone));
+        return Optional.of(claimAndJoin(closing::isDone));
       } catch (IOException e) {
-        String why = notIn(e.getMessage());
-        if (!end.isDone() && !why.equals(logged)) {
-          LOG.log(Level.WARNING, why);
-          logged = why;
+        String reason = joinFailureMessage(e.getMessage());
+        if (!closing.isDone() && !reason.equals(logged)) {
+          LOG.log(Level.WARNING, reason);
+          logged = reason;
         }
       }
     }
@@ -123,34 +125,34 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Waits for the given time or until {@code end} completes. Returns whether {@code end} has
-   * completed.
+   * Waits for the given time or until {@code closing} completes. Returns whether {@code closing}
+   * has completed.
    */
-  private static boolean waitUnlessEnded(long millis, CompletableFuture<?> end) {
+  private static boolean sleepUnlessClosed(long millis, CompletableFuture<?> closing) {
     var pause =
         new CompletableFuture<Void>().completeOnTimeout(null, millis, TimeUnit.MILLISECONDS);
-    CompletableFuture.anyOf(pause, end).join();
-    return end.isDone();
+    CompletableFuture.anyOf(pause, closing).join();
+    return closing.isDone();
   }
 
-  private String notIn(String why) {
+  private String joinFailureMessage(String reason) {
     return number == 0
-        ? "node %s cannot join cluster %s: %s".formatted(config.node(), config.cluster(), why)
+        ? "node %s cannot join cluster %s: %s".formatted(config.node(), config.cluster(), reason)
         : ("node %s, which has number %d, is not in cluster %s: %s; run mirrorctl"
                 + " nodes on another node to list the members")
-            .formatted(config.node(), number, config.cluster(), why);
+            .formatted(config.node(), number, config.cluster(), reason);
   }
 
-  private Joined begin(BooleanSupplier unwanted) throws IOException {
-    NodeNumberAssignment.Claimed claimed = claim(unwanted);
+  private Joined claimAndJoin(BooleanSupplier cancelled) throws IOException {
+    NodeNumberAssignment.Claimed claimed = claim(cancelled);
     number = claimed.number();
-    names.learn(claimed.numbers());
-    return join(unwanted);
+    names.update(claimed.numbers());
+    return join(cancelled);
   }
 
-  private NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
+  private NodeNumberAssignment.Claimed claim(BooleanSupplier cancelled) throws IOException {
     try {
-      return entry.claim(unwanted);
+      return joiner.claimNumber(cancelled);
     } catch (IOException e) {
       throw e.getCause() instanceof SessionLostException
           ? new MembershipLostException(e.getMessage(), e)
@@ -158,42 +160,50 @@ final class NodeIncarnationStarter {
     }
   }
 
-  private Joined join(BooleanSupplier unwanted) throws IOException {
-    var life =
+  private Joined join(BooleanSupplier cancelled) throws IOException {
+    var forwarder =
         new MembershipEventForwarder(
             config.node(),
-            names::of,
-            names::ofNewcomer,
-            dead -> names.store().map(this::farewell).ifPresent(keeper -> keeper.died(dead)),
+            names::nameOf,
+            names::refreshedNameOf,
+            dead ->
+                names
+                    .store()
+                    .map(this::departureRecorder)
+                    .ifPresent(recorder -> recorder.recordDeath(dead)),
             events,
-            sequence,
+            eventExecutor,
             env);
     ClusterNode node;
     try {
-      node = entry.join(number, life, this::nameOfVictim, unwanted);
+      node = joiner.join(number, forwarder, this::nameOfVictim, cancelled);
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
-      throw failed(life, life.notJoined(e));
+      throw onJoinFailed(forwarder, forwarder.joinFailure(e));
     }
     try {
-      life.joined();
+      forwarder.markJoined();
       checkNumber(node);
-      logRules(Await.answer(node.membership().diagnostics(), "the cluster's rules"));
+      logClusterSettings(Await.response(node.membership().diagnostics(), "the cluster's rules"));
     } catch (IOException e) {
       leaveImmediately(node);
-      throw failed(life, life.halted().isDone() ? new IOException(life.halted().join(), e) : e);
+      throw onJoinFailed(
+          forwarder,
+          forwarder.halted().isDone() ? new IOException(forwarder.halted().join(), e) : e);
     }
-    return new Joined(node, life);
+    return new Joined(node, forwarder);
   }
 
   /**
    * Returns the exception for a failed join. The exception is a {@link MembershipLostException} if
    * a retry may succeed.
    */
-  private IOException failed(MembershipEventForwarder life, IOException why) {
-    mayReturn = !life.hasLostArbitration();
-    return life.wasExpelled() ? new MembershipLostException(why.getMessage(), why) : why;
+  private IOException onJoinFailed(MembershipEventForwarder forwarder, IOException reason) {
+    mayRejoin = !forwarder.hasLostArbitration();
+    return forwarder.wasExpelled()
+        ? new MembershipLostException(reason.getMessage(), reason)
+        : reason;
   }
 
   /**
@@ -231,32 +241,33 @@ final class NodeIncarnationStarter {
    * Logs the session timeout, and warns about cluster settings that override or conflict with the
    * node's configuration.
    */
-  private void logRules(Diagnostics joined) {
+  private void logClusterSettings(Diagnostics joined) {
     logTimeout(joined.sessionTimeout());
-    logFencing(FencingReport.of(joined, names::of));
-    QuorumReport.of(joined, names::of)
-        .trouble()
+    logFencing(FencingReport.of(joined, names::nameOf));
+    QuorumReport.of(joined, names::nameOf)
+        .warning()
         .ifPresent(
-            trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
+            warning -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), warning));
   }
 
   private void logTimeout(Duration granted) {
-    long counts = granted.toMillis();
+    long grantedMillis = granted.toMillis();
     LOG.log(
         Level.INFO,
         "node {0}: the session timeout is {1} ms",
         config.node(),
-        Long.toString(counts));
-    Optional<Duration> wanted = config.sessionTimeout();
+        Long.toString(grantedMillis));
+    Optional<Duration> requested = config.sessionTimeout();
     // Rounding can cause a difference of one tick.
-    if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
+    if (requested.isPresent()
+        && Math.abs(grantedMillis - requested.get().toMillis()) > grantedMillis / 50) {
       LOG.log(
           Level.WARNING,
           "node {0}: the session timeout is {1} ms instead of the requested {2} ms; the"
               + " cluster''s setting and ZooKeeper''s limits take precedence",
           config.node(),
-          Long.toString(counts),
-          Long.toString(wanted.get().toMillis()));
+          Long.toString(grantedMillis),
+          Long.toString(requested.get().toMillis()));
     }
   }
 
@@ -272,7 +283,7 @@ final class NodeIncarnationStarter {
       fencing
           .warning()
           .ifPresent(
-              trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
+              warning -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), warning));
     }
   }
 
@@ -282,7 +293,7 @@ final class NodeIncarnationStarter {
    */
   private String nameOfVictim(int node) {
     try {
-      return names.store().isPresent() ? names.ofMember(node) : entry.names().nameOf(node);
+      return names.store().isPresent() ? names.readNameOf(node) : joiner.readNames().nameOf(node);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -296,7 +307,7 @@ final class NodeIncarnationStarter {
    * Returns a recorder of node departures that writes to the given store of the current
    * incarnation.
    */
-  DepartureRecorder farewell(Store present) {
-    return new DepartureRecorder(present, number, env.wallClock());
+  NodeDepartureRecorder departureRecorder(Store store) {
+    return new NodeDepartureRecorder(store, number, env.wallClock());
   }
 }

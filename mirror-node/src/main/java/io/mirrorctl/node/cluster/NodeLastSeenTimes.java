@@ -11,9 +11,9 @@ import java.util.TreeMap;
  * node leaves or dies. The times of all members are also recorded whenever a node starts. The times
  * are stored in one entry; see docs/reference/formats.md.
  *
- * @param sights the times by node number
+ * @param byNode the times by node number
  */
-record NodeLastSeenTimes(SortedMap<Integer, Sighting> sights) {
+record NodeLastSeenTimes(SortedMap<Integer, Sighting> byNode) {
   /** The path of the entry. */
   static final String PATH = "/seen";
 
@@ -32,43 +32,43 @@ record NodeLastSeenTimes(SortedMap<Integer, Sighting> sights) {
   record Sighting(long millis, boolean lost) {}
 
   /** Returns a copy that records the given nodes as present or as leaving cleanly. */
-  NodeLastSeenTimes with(Iterable<Integer> numbers, long now) {
-    var more = new TreeMap<>(sights);
-    numbers.forEach(number -> more.put(number, new Sighting(now, false)));
-    return new NodeLastSeenTimes(more);
+  NodeLastSeenTimes withSeen(Iterable<Integer> numbers, long now) {
+    var updated = new TreeMap<>(byNode);
+    numbers.forEach(number -> updated.put(number, new Sighting(now, false)));
+    return new NodeLastSeenTimes(updated);
   }
 
   /** Returns a copy that records the death of a node. */
   NodeLastSeenTimes withLost(int number, long now) {
-    var more = new TreeMap<>(sights);
-    more.put(number, new Sighting(now, true));
-    return new NodeLastSeenTimes(more);
+    var updated = new TreeMap<>(byNode);
+    updated.put(number, new Sighting(now, true));
+    return new NodeLastSeenTimes(updated);
   }
 
   /** Returns a copy in which the node is no longer expected to return. */
   NodeLastSeenTimes withLostCleared(int number) {
-    var more = new TreeMap<>(sights);
-    more.computeIfPresent(number, (_, sight) -> new Sighting(sight.millis(), false));
-    return new NodeLastSeenTimes(more);
+    var updated = new TreeMap<>(byNode);
+    updated.computeIfPresent(number, (_, sighting) -> new Sighting(sighting.millis(), false));
+    return new NodeLastSeenTimes(updated);
   }
 
   /** Returns the time at which a node was last seen, or zero if it is unknown. */
-  long of(int number) {
-    return sights.containsKey(number) ? sights.get(number).millis() : 0;
+  long lastSeenMillis(int number) {
+    return byNode.containsKey(number) ? byNode.get(number).millis() : 0;
   }
 
   /** Returns whether a node died and is expected to return. */
   boolean isLost(int number) {
-    return sights.containsKey(number) && sights.get(number).lost();
+    return byNode.containsKey(number) && byNode.get(number).lost();
   }
 
   Bytes encode() {
     var text = new StringBuilder(HEADER).append('\n');
-    sights.forEach((number, sight) ->
+    byNode.forEach((number, sighting) ->
         text.append(number)
             .append(' ')
-            .append(sight.millis())
-            .append(sight.lost() ? LOST : "")
+            .append(sighting.millis())
+            .append(sighting.lost() ? LOST : "")
             .append('\n'));
     return Bytes.utf8(text.toString());
   }
@@ -84,7 +84,7 @@ record NodeLastSeenTimes(SortedMap<Integer, Sighting> sights) {
         !lines.isEmpty() && lines.getFirst().equals(HEADER),
         "%s does not begin with the expected header",
         PATH);
-    var sights = new TreeMap<Integer, Sighting>();
+    var byNode = new TreeMap<Integer, Sighting>();
     for (String line : lines.subList(1, lines.size())) {
       checkArgument(
           line.matches("[0-9]{1,2} [0-9]{1,18}(" + LOST + ")?"),
@@ -95,13 +95,13 @@ record NodeLastSeenTimes(SortedMap<Integer, Sighting> sights) {
       int number = Integer.parseInt(words[0]);
       checkArgument(
           number >= 1
-              && number <= NodeNumberMap.HIGHEST
-              && sights.put(number, new Sighting(Long.parseLong(words[1]), line.endsWith(LOST)))
+              && number <= NodeNumberMap.MAX_NUMBER
+              && byNode.put(number, new Sighting(Long.parseLong(words[1]), line.endsWith(LOST)))
                   == null,
           "%s contains the line \"%s\", which is out of range or a duplicate",
           PATH,
           line);
     }
-    return new NodeLastSeenTimes(sights);
+    return new NodeLastSeenTimes(byNode);
   }
 }

@@ -24,8 +24,8 @@ final class NodeNameCache {
    * Sets the store from which names are read. The caller passes an empty value when the node is out
    * of the cluster.
    */
-  void use(Optional<Store> now) {
-    store = now;
+  void setStore(Optional<Store> newStore) {
+    store = newStore;
   }
 
   /** Returns the store of the current incarnation, if there is one. */
@@ -33,7 +33,7 @@ final class NodeNameCache {
     return store;
   }
 
-  void learn(NodeNumberMap numbers) {
+  void update(NodeNumberMap numbers) {
     known = numbers;
   }
 
@@ -41,18 +41,18 @@ final class NodeNameCache {
    * Returns the name of a node, or its number if the name cannot be determined. This method may
    * block.
    */
-  String of(int node) {
-    return known.names().containsKey(node) ? known.nameOf(node) : ofNewcomer(node);
+  String nameOf(int node) {
+    return known.names().containsKey(node) ? known.nameOf(node) : refreshedNameOf(node);
   }
 
   /**
    * Returns the name of a node that has just joined, after reading the names again. This method
    * blocks.
    */
-  String ofNewcomer(int node) {
+  String refreshedNameOf(int node) {
     if (store.isPresent()) {
       try {
-        return ofMember(node);
+        return readNameOf(node);
       } catch (IOException e) {
         LOG.log(Level.WARNING, "the name of node {0} is not known: {1}", node, e.getMessage());
       }
@@ -66,7 +66,7 @@ final class NodeNameCache {
    *
    * @throws IOException if the name cannot be read
    */
-  String ofMember(int node) throws IOException {
+  String readNameOf(int node) throws IOException {
     Store from = store.orElseThrow(() -> new IOException("this node is not in the cluster"));
     known = read(from);
     return known.nameOf(node);
@@ -78,9 +78,9 @@ final class NodeNameCache {
   }
 
   /** Reads all names, with the given timeout. */
-  static NodeNumberMap read(Store from, Duration limit) throws IOException {
+  static NodeNumberMap read(Store from, Duration timeout) throws IOException {
     Optional<StoreEntry> entry =
-        Await.answer(from.read(NodeNumberMap.PATH), limit, "the names of the nodes");
+        Await.response(from.read(NodeNumberMap.PATH), timeout, "the names of the nodes");
     try {
       return entry.map(StoreEntry::data).map(NodeNumberMap::decode).orElse(NodeNumberMap.NONE);
     } catch (IllegalArgumentException e) {

@@ -24,8 +24,9 @@ import java.util.function.Function;
  * The blocking procedure that looks up a node's number by its name, or assigns a number to the
  * name.
  */
-record NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
-  private static final String WHAT = "the node's number";
+record NodeNumberAssignment(
+    Store store, String name, OptionalInt requestedNumber, InstantSource clock) {
+  private static final String QUERY_DESCRIPTION = "the node's number";
 
   /** A node's assigned number, together with the numbers of all nodes. */
   record Claimed(int number, NodeNumberMap numbers) {}
@@ -44,30 +45,36 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
    * outcome of the commit is unknown.
    */
   private Optional<Claimed> attempt() throws IOException {
-    Optional<StoreEntry> names = Await.answer(store.read(NodeNumberMap.PATH), WHAT);
-    Optional<StoreEntry> times = Await.answer(store.read(NodeLastSeenTimes.PATH), WHAT);
-    NodeNumberMap known = decoded(names, NodeNumberMap::decode, NodeNumberMap.NONE);
-    NodeLastSeenTimes seen = decoded(times, NodeLastSeenTimes::decode, NodeLastSeenTimes.NONE);
-    ClusterRoster roll = Await.answer(ClusterRoster.read(store), "the list of cluster members");
-    Optional<Integer> own = known.numberOf(name);
-    int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
-    NodeNumberMap next = own.isPresent() ? known : known.with(number, name);
+    Optional<StoreEntry> names = Await.response(store.read(NodeNumberMap.PATH), QUERY_DESCRIPTION);
+    Optional<StoreEntry> times =
+        Await.response(store.read(NodeLastSeenTimes.PATH), QUERY_DESCRIPTION);
+    NodeNumberMap known = decodeOrDefault(names, NodeNumberMap::decode, NodeNumberMap.NONE);
+    NodeLastSeenTimes lastSeen =
+        decodeOrDefault(times, NodeLastSeenTimes::decode, NodeLastSeenTimes.NONE);
+    ClusterRoster roster = Await.response(ClusterRoster.read(store), "the list of cluster members");
+    Optional<Integer> existing = known.numberOf(name);
+    int number =
+        existing.isPresent()
+            ? checkMatchesRequest(existing.get())
+            : choose(known, lastSeen, roster);
+    NodeNumberMap next = existing.isPresent() ? known : known.with(number, name);
 
     // A node that has a number records its presence in the same commit, so that it keeps the
     // number.
     List<StoreOp> ops = new ArrayList<>();
     ops.add(
-        own.isPresent()
+        existing.isPresent()
             ? new StoreOp.Check(NodeNumberMap.PATH, names.orElseThrow().version())
             : write(NodeNumberMap.PATH, next.encode(), names));
-    var there = new TreeSet<>(roll.nodes());
-    there.add(number);
-    ops.add(write(NodeLastSeenTimes.PATH, seen.with(there, clock.millis()).encode(), times));
-    if (own.isEmpty() && known.names().containsKey(number)) {
-      roll.unchanged().ifPresent(ops::add);
+    var present = new TreeSet<>(roster.nodes());
+    present.add(number);
+    ops.add(
+        write(NodeLastSeenTimes.PATH, lastSeen.withSeen(present, clock.millis()).encode(), times));
+    if (existing.isEmpty() && known.names().containsKey(number)) {
+      roster.versionCheck().ifPresent(ops::add);
     }
     try {
-      return Await.answer(store.commit(ops), WHAT) instanceof CommitResult.Committed
+      return Await.response(store.commit(ops), QUERY_DESCRIPTION) instanceof CommitResult.Committed
           ? Optional.of(new Claimed(number, next))
           : Optional.empty();
     } catch (IOException e) {
@@ -84,8 +91,8 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
         : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private static <T> T decoded(Optional<StoreEntry> entry, Function<Bytes, T> decoder, T none)
-      throws IOException {
+  private static <T> T decodeOrDefault(
+      Optional<StoreEntry> entry, Function<Bytes, T> decoder, T none) throws IOException {
     try {
       return entry.map(StoreEntry::data).map(decoder).orElse(none);
     } catch (IllegalArgumentException e) {
@@ -93,22 +100,23 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     }
   }
 
-  private int own(int number) throws CommandException {
-    if (wanted.isPresent() && wanted.getAsInt() != number) {
+  private int checkMatchesRequest(int number) throws CommandException {
+    if (requestedNumber.isPresent() && requestedNumber.getAsInt() != number) {
       throw refused(
           "--node-number is %d, but node %s has number %d; omit --node-number"
-              .formatted(wanted.getAsInt(), name, number));
+              .formatted(requestedNumber.getAsInt(), name, number));
     }
     return number;
   }
 
-  private int choose(NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll)
+  private int choose(NodeNumberMap known, NodeLastSeenTimes lastSeen, ClusterRoster roster)
       throws IOException {
-    Optional<Integer> free = known.free();
-    if (wanted.isPresent()) {
-      int number = wanted.getAsInt();
+    Optional<Integer> free = known.lowestFreeNumber();
+    if (requestedNumber.isPresent()) {
+      int number = requestedNumber.getAsInt();
       String other = known.names().get(number);
-      if (other != null && (free.isPresent() || !reuse(known, seen, roll).isVacant(number))) {
+      if (other != null
+          && (free.isPresent() || !reusePolicy(known, lastSeen, roster).isReusable(number))) {
         throw refused(
             "number %d belongs to node %s; choose another, or omit --node-number"
                 .formatted(number, other));
@@ -118,7 +126,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     if (free.isPresent()) {
       return free.get();
     }
-    NodeNumberReusePolicy reuse = reuse(known, seen, roll);
+    NodeNumberReusePolicy reuse = reusePolicy(known, lastSeen, roster);
     return reuse
         .longestOffline()
         .orElseThrow(() ->
@@ -126,27 +134,28 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
                 ("all %d node numbers are assigned, and none can be reassigned to node"
                         + " %s now: %s; try again when one of those nodes has been down for %d s")
                     .formatted(
-                        NodeNumberMap.HIGHEST,
+                        NodeNumberMap.MAX_NUMBER,
                         name,
-                        reuse.obstacles(),
-                        NodeNumberReusePolicy.RESTART.toSeconds())));
+                        reuse.describeObstacles(),
+                        NodeNumberReusePolicy.RESTART_GRACE_PERIOD.toSeconds())));
   }
 
-  private NodeNumberReusePolicy reuse(
-      NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll) throws IOException {
-    if (!roll.unaware().isEmpty()) {
+  private NodeNumberReusePolicy reusePolicy(
+      NodeNumberMap known, NodeLastSeenTimes lastSeen, ClusterRoster roster) throws IOException {
+    if (!roster.legacyNodes().isEmpty()) {
       throw refused(
           ("all %d node numbers are assigned, and none can be reassigned while nodes of"
                   + " an earlier release are in the cluster: %s; restart them with this release")
               .formatted(
-                  NodeNumberMap.HIGHEST,
-                  String.join(", ", roll.unaware().stream().sorted().map(known::nameOf).toList())));
+                  NodeNumberMap.MAX_NUMBER,
+                  String.join(
+                      ", ", roster.legacyNodes().stream().sorted().map(known::nameOf).toList())));
     }
     return new NodeNumberReusePolicy(
         known,
-        roll,
-        Await.answer(SlotOccupancyReader.read(store), "the slots of the nodes"),
-        seen,
+        roster,
+        Await.response(SlotOccupancyReader.read(store), "the slots of the nodes"),
+        lastSeen,
         clock.millis());
   }
 

@@ -21,7 +21,7 @@ record NodeNumberMap(SortedMap<Integer, String> names) {
   /** The path of the entry in the store. */
   static final String PATH = "/names";
 
-  static final int HIGHEST = 64;
+  static final int MAX_NUMBER = 64;
   private static final int MAX_NAME_LENGTH = 128;
   private static final String HEADER = "mirrorctl-names 1";
 
@@ -52,8 +52,8 @@ record NodeNumberMap(SortedMap<Integer, String> names) {
   }
 
   /** Returns the lowest unassigned number. */
-  Optional<Integer> free() {
-    for (int number = 1; number <= HIGHEST; number++) {
+  Optional<Integer> lowestFreeNumber() {
+    for (int number = 1; number <= MAX_NUMBER; number++) {
       if (!names.containsKey(number)) {
         return Optional.of(number);
       }
@@ -62,9 +62,9 @@ record NodeNumberMap(SortedMap<Integer, String> names) {
   }
 
   NodeNumberMap with(int number, String name) {
-    var more = new TreeMap<>(names);
-    more.put(number, name);
-    return new NodeNumberMap(more);
+    var updated = new TreeMap<>(names);
+    updated.put(number, name);
+    return new NodeNumberMap(updated);
   }
 
   Bytes encode() {
@@ -104,7 +104,7 @@ record NodeNumberMap(SortedMap<Integer, String> names) {
       }
       checkArgument(
           number >= 1
-              && number <= HIGHEST
+              && number <= MAX_NUMBER
               && !names.containsValue(name)
               && names.put(number, name) == null,
           "%s contains the line \"%s\", which is out of range or a duplicate",

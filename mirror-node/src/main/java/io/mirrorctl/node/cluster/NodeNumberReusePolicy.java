@@ -18,28 +18,32 @@ import java.util.TreeMap;
  * node that has been offline longest is chosen first. The new node has a higher incarnation number
  * than the old node, so a fence against the old node does not block the new node.
  *
- * @param roll the nodes in the cluster; a node remains listed until it is confirmed dead and fenced
- * @param tenures the arrays in which each node has a slot, or has left a slot that needs a takeover
+ * @param roster the nodes in the cluster; a node remains listed until it is confirmed dead and
+ *     fenced
+ * @param occupiedArrays the arrays in which each node has a slot, or has left a slot that needs a
+ *     takeover
  * @param now the wall-clock time in milliseconds
  */
 record NodeNumberReusePolicy(
     NodeNumberMap known,
-    ClusterRoster roll,
-    Map<Integer, Set<String>> tenures,
-    NodeLastSeenTimes seen,
+    ClusterRoster roster,
+    Map<Integer, Set<String>> occupiedArrays,
+    NodeLastSeenTimes lastSeen,
     long now) {
 
   /**
    * How long a node must be offline before its number is reassigned. A node that was seen more
    * recently may merely be restarting.
    */
-  static final Duration RESTART = Duration.ofSeconds(30);
+  static final Duration RESTART_GRACE_PERIOD = Duration.ofSeconds(30);
 
   /** The reason why a number cannot be reassigned. */
   enum Obstacle {
-    THERE("in the cluster"),
-    LEFT_WORK("down, with a slot in an array that is still to be taken over"),
-    RESTARTS("down for less than %d s and possibly restarting".formatted(RESTART.toSeconds()));
+    IN_CLUSTER("in the cluster"),
+    NEEDS_TAKEOVER("down, with a slot in an array that is still to be taken over"),
+    MAY_BE_RESTARTING(
+        "down for less than %d s and possibly restarting"
+            .formatted(RESTART_GRACE_PERIOD.toSeconds()));
 
     private final String text;
 
@@ -53,31 +57,31 @@ record NodeNumberReusePolicy(
     }
   }
 
-  boolean isVacant(int number) {
+  boolean isReusable(int number) {
     return obstacle(number).isEmpty();
   }
 
   private Optional<Obstacle> obstacle(int number) {
-    if (roll.nodes().contains(number)) {
-      return Optional.of(Obstacle.THERE);
+    if (roster.nodes().contains(number)) {
+      return Optional.of(Obstacle.IN_CLUSTER);
     }
-    if (tenures.containsKey(number)) {
-      return Optional.of(Obstacle.LEFT_WORK);
+    if (occupiedArrays.containsKey(number)) {
+      return Optional.of(Obstacle.NEEDS_TAKEOVER);
     }
     // A time far in the future comes from an incorrect clock, and is meaningless.
-    long away = Math.abs(now - seen.of(number));
-    return away < RESTART.toMillis() ? Optional.of(Obstacle.RESTARTS) : Optional.empty();
+    long offlineMillis = Math.abs(now - lastSeen.lastSeenMillis(number));
+    return offlineMillis < RESTART_GRACE_PERIOD.toMillis()
+        ? Optional.of(Obstacle.MAY_BE_RESTARTING)
+        : Optional.empty();
   }
 
-  /**
-   * Returns the reassignable number whose node
-   * has been offline longest.
-   */
+  /** Returns the reassignable number whose node has been offline longest. */
   Optional<Integer> longestOffline() {
     return known.names().keySet().stream()
-        .filter(this::isVacant)
+        .filter(this::isReusable)
         .min(
-            Comparator.<Integer>comparingLong(number -> seen.of(number) > now ? 0 : seen.of(number))
+            Comparator.<Integer>comparingLong(number ->
+                    lastSeen.lastSeenMillis(number) > now ? 0 : lastSeen.lastSeenMillis(number))
                 .thenComparing(Comparator.naturalOrder()));
   }
 
@@ -85,7 +89,7 @@ record NodeNumberReusePolicy(
    * Returns a summary of why no node number can be reassigned. The summary counts the node numbers
    * for each reason, as in {@code 63 are ..., 1 is ...}.
    */
-  String obstacles() {
+  String describeObstacles() {
     return known.names().keySet().stream()
         .flatMap(number -> obstacle(number).stream())
         .collect(groupingBy(obstacle -> obstacle, TreeMap::new, counting()))

@@ -50,8 +50,8 @@ public record QuorumReport(
     return new QuorumReport(
         cluster.stage().name(),
         Incarnation.named(diagnostics.cause(), names),
-        named(cluster.quorumOwner(), names),
-        named(cluster.winner(), names),
+        nameOf(cluster.quorumOwner(), names),
+        nameOf(cluster.winner(), names),
         diagnostics.living(names, peer -> peer.arbiter() == Agent.YES),
         diagnostics.living(names, peer -> peer.arbiter() != Agent.YES),
         new Clock(
@@ -61,7 +61,7 @@ public record QuorumReport(
             diagnostics.sessionTimeout().toMillis()));
   }
 
-  private static Optional<String> named(Optional<Incarnation> node, IntFunction<String> names) {
+  private static Optional<String> nameOf(Optional<Incarnation> node, IntFunction<String> names) {
     return node.map(Incarnation::node).map(names::apply);
   }
 
@@ -70,11 +70,11 @@ public record QuorumReport(
     String regroup = stage.equals(Stage.STABLE.name()) ? "the last regroup" : "this regroup";
     return owner.map(node -> "owned by " + node).orElse("no owner")
         + winner.map(node -> "; %s won the arbitration of %s".formatted(node, regroup)).orElse("")
-        + trouble().map(text -> "; " + text).orElse("");
+        + warning().map(text -> "; " + text).orElse("");
   }
 
   /** Returns a warning if only some nodes have an arbiter. */
-  Optional<String> trouble() {
+  Optional<String> warning() {
     return arbiters.isEmpty() || without.isEmpty()
         ? Optional.empty()
         : Optional.of(

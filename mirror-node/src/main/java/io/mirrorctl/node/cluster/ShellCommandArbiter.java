@@ -31,7 +31,7 @@ final class ShellCommandArbiter implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ShellCommandArbiter.class.getName());
 
   private final String node;
-  private final ShellCommandPredicate question;
+  private final ShellCommandPredicate predicate;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -44,17 +44,17 @@ final class ShellCommandArbiter implements Arbiter {
    */
   ShellCommandArbiter(String node, String command, IntFunction<String> names, Executor io) {
     this.node = node;
-    this.question =
+    this.predicate =
         new ShellCommandPredicate("arbiter", command, ShellCommandPredicate.DEFAULT_TIMEOUT, io);
     this.names = names;
     this.io = io;
   }
 
   @Override
-  public CompletionStage<Boolean> decide(Question lost) {
+  public CompletionStage<Boolean> decide(Question incident) {
     return CompletableFuture.supplyAsync(
         () -> {
-          Optional<String> refusal = refusal(lost);
+          Optional<String> refusal = refusal(incident);
           refusal.ifPresentOrElse(
               why -> LOG.log(Level.WARNING, "node {0} did not win the arbitration: {1}", node, why),
               () -> LOG.log(Level.INFO, "the arbiter chose node {0}", node));
@@ -63,22 +63,22 @@ final class ShellCommandArbiter implements Arbiter {
         io);
   }
 
-  private Optional<String> refusal(Question lost) {
+  private Optional<String> refusal(Question incident) {
     try {
-      return question.run(
+      return predicate.run(
           Map.of(
               "MIRRORCTL_BY", node,
               "MIRRORCTL_QUESTION", "stay",
-              "MIRRORCTL_DEAD", named(lost.dead()),
-              "MIRRORCTL_ACCUSED", named(lost.accused()),
-              "MIRRORCTL_NODES", named(lost.survivors()),
-              "MIRRORCTL_EPOCH", Long.toString(lost.epoch())));
+              "MIRRORCTL_DEAD", joinNames(incident.dead()),
+              "MIRRORCTL_ACCUSED", joinNames(incident.accused()),
+              "MIRRORCTL_NODES", joinNames(incident.survivors()),
+              "MIRRORCTL_EPOCH", Long.toString(incident.epoch())));
     } catch (UncheckedIOException e) {
       return Optional.of("the arbiter cannot be run: " + e.getMessage());
     }
   }
 
-  private String named(Set<Incarnation> nodes) {
+  private String joinNames(Set<Incarnation> nodes) {
     return nodes.stream()
         .sorted()
         .map(incarnation -> names.apply(incarnation.node()))
@@ -89,7 +89,7 @@ final class ShellCommandArbiter implements Arbiter {
    * Returns the reason why this node may not rejoin yet after losing an arbitration. Returns empty
    * if the node may rejoin. This method blocks.
    */
-  Optional<String> refusesReturn() {
-    return question.run(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));
+  Optional<String> rejoinRefusal() {
+    return predicate.run(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));
   }
 }

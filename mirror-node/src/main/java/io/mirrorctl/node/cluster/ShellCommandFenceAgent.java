@@ -24,7 +24,7 @@ final class ShellCommandFenceAgent implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(ShellCommandFenceAgent.class.getName());
 
   private final String node;
-  private final ShellCommandPredicate question;
+  private final ShellCommandPredicate predicate;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -36,9 +36,9 @@ final class ShellCommandFenceAgent implements FenceAgent {
    * @param io the executor that runs the command
    */
   ShellCommandFenceAgent(
-      String node, String command, Duration limit, IntFunction<String> names, Executor io) {
+      String node, String command, Duration timeout, IntFunction<String> names, Executor io) {
     this.node = node;
-    this.question = new ShellCommandPredicate("fence command", command, limit, io);
+    this.predicate = new ShellCommandPredicate("fence command", command, timeout, io);
     this.names = names;
     this.io = io;
   }
@@ -47,7 +47,7 @@ final class ShellCommandFenceAgent implements FenceAgent {
   public CompletionStage<Answer> fence(Incarnation victim) {
     return CompletableFuture.supplyAsync(
         () -> {
-          Optional<String> refusal = ask(victim);
+          Optional<String> refusal = runFenceCommand(victim);
           if (refusal.isPresent()) {
             LOG.log(Level.WARNING, "{0} is not fenced: {1}", victim, refusal.get());
             return new Answer.NotYet(refusal.get());
@@ -58,14 +58,14 @@ final class ShellCommandFenceAgent implements FenceAgent {
         io);
   }
 
-  private Optional<String> ask(Incarnation victim) {
+  private Optional<String> runFenceCommand(Incarnation victim) {
     String name;
     try {
       name = names.apply(victim.node());
     } catch (UncheckedIOException e) {
       return Optional.of("the fence command cannot be run: " + e.getMessage());
     }
-    return question.run(
+    return predicate.run(
         Map.of(
             "MIRRORCTL_NODE",
             name,

@@ -23,14 +23,14 @@ import java.util.stream.Stream;
  * receives no input, and its output is discarded except for the last line of its standard error.
  *
  * @param name the name of the command in messages, as in "the fence command"
- * @param limit the timeout after which the command and all its descendants are killed
+ * @param timeout the timeout after which the command and all its descendants are killed
  * @param io the executor that reads the command's standard error
  */
-record ShellCommandPredicate(String name, String command, Duration limit, Executor io) {
+record ShellCommandPredicate(String name, String command, Duration timeout, Executor io) {
   /** The default timeout after which a command is killed. */
   static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(30);
 
-  private static final Redirect NOTHING = Redirect.from(new File("/dev/null"));
+  private static final Redirect NO_INPUT = Redirect.from(new File("/dev/null"));
   private static final int MAX_REASON_LENGTH = 200;
 
   /**
@@ -46,12 +46,13 @@ record ShellCommandPredicate(String name, String command, Duration limit, Execut
     } catch (IOException e) {
       return Optional.of("the %s cannot be run: %s".formatted(name, e.getMessage()));
     }
-    CompletableFuture<String> said =
+    CompletableFuture<String> lastErrorLine =
         CompletableFuture.supplyAsync(() -> lastLine(process.getErrorStream()), io);
     try {
-      if (!process.waitFor(limit.toMillis(), TimeUnit.MILLISECONDS)) {
+      if (!process.waitFor(timeout.toMillis(), TimeUnit.MILLISECONDS)) {
         return Optional.of(
-            "the %s was killed: it did not finish within %d ms".formatted(name, limit.toMillis()));
+            "the %s was killed: it did not finish within %d ms"
+                .formatted(name, timeout.toMillis()));
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -63,7 +64,8 @@ record ShellCommandPredicate(String name, String command, Duration limit, Execut
       return Optional.empty();
     }
     // Processes that the command started may keep its standard error open.
-    String reason = said.completeOnTimeout("", 1, TimeUnit.SECONDS).exceptionally(_ -> "").join();
+    String reason =
+        lastErrorLine.completeOnTimeout("", 1, TimeUnit.SECONDS).exceptionally(_ -> "").join();
     return Optional.of(
         "the %s exited with status %d%s"
             .formatted(name, process.exitValue(), reason.isEmpty() ? "" : ": " + reason));
@@ -72,7 +74,7 @@ record ShellCommandPredicate(String name, String command, Duration limit, Execut
   private Process start(Map<String, String> environment) throws IOException {
     var builder =
         new ProcessBuilder("/bin/sh", "-c", command)
-            .redirectInput(NOTHING)
+            .redirectInput(NO_INPUT)
             .redirectOutput(Redirect.DISCARD);
     builder.environment().putAll(environment);
     return builder.start();
@@ -95,7 +97,7 @@ record ShellCommandPredicate(String name, String command, Duration limit, Execut
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    return TerminalTextEscaper.of(
+    return TerminalTextEscaper.escape(
         last.length() > MAX_REASON_LENGTH ? last.substring(0, MAX_REASON_LENGTH) : last);
   }
 }

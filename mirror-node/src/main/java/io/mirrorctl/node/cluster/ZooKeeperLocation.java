@@ -23,7 +23,7 @@ public record ZooKeeperLocation(String servers, String root) {
         root.indexOf(',') < 0,
         "\"%s\": a path may appear only once, after the last server",
         servers + root);
-    StorePath.any(root);
+    StorePath.checkPath(root);
   }
 
   /**
@@ -52,9 +52,9 @@ public record ZooKeeperLocation(String servers, String root) {
   }
 
   /** Returns the options for connecting to the named cluster. */
-  public ZooKeeperOptions cluster(String name) {
-    String above = root.equals(StorePath.ROOT) ? "" : root;
-    return ZooKeeperOptions.of(servers, above + "/" + ClusterConfig.checkCluster(name));
+  public ZooKeeperOptions optionsFor(String name) {
+    String parent = root.equals(StorePath.ROOT) ? "" : root;
+    return ZooKeeperOptions.of(servers, parent + "/" + ClusterConfig.checkCluster(name));
   }
 
   @Override

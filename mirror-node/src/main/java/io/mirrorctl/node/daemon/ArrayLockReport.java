@@ -24,8 +24,9 @@ import java.util.function.IntFunction;
 public record ArrayLockReport(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * A lock that one node holds or has requested on a resource. Durations start on the lock owner's clock and end on the queried node's clock, so they are subject to clock skew.
-   * Durations are never negative.
+   * A lock that one node holds or has requested on a resource. Durations start on the lock owner's
+   * clock and end on the queried node's clock, so they are subject to clock skew. Durations are
+   * never negative.
    *
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
    * @param state granted, converting (the owner holds one mode and waits for another) or waiting
@@ -59,15 +60,15 @@ public record ArrayLockReport(String name, String lockspace, long generation, Li
    */
   public static ArrayLockReport of(
       String name, String lockspace, LockTable table, IntFunction<String> names, Instant now) {
-    var words = new Words(table, names, now);
+    var factory = new EntryFactory(table, names, now);
     List<Entry> entries = new ArrayList<>();
     table.resources().stream()
         .sorted(Comparator.comparing(LockTable.Resource::name))
-        .forEach(resource -> words.add(resource, entries));
+        .forEach(resource -> factory.add(resource, entries));
     return new ArrayLockReport(name, lockspace, table.view().generation(), List.copyOf(entries));
   }
 
-  private record Words(LockTable table, IntFunction<String> names, Instant now) {
+  private record EntryFactory(LockTable table, IntFunction<String> names, Instant now) {
 
     void add(LockTable.Resource resource, List<Entry> to) {
       resource.held().stream()
@@ -93,7 +94,7 @@ public record ArrayLockReport(String name, String lockspace, long generation, Li
           OptionalInt.empty(),
           resource.value().valid(),
           OptionalLong.empty(),
-          since(held.since()),
+          millisSince(held.since()),
           List.of());
     }
 
@@ -107,15 +108,15 @@ public record ArrayLockReport(String name, String lockspace, long generation, Li
           Optional.of(waiting.wanted().name()),
           OptionalInt.of(place),
           resource.value().valid(),
-          since(waiting.since()),
-          waiting.held().isPresent() ? since(waiting.since()) : OptionalLong.empty(),
+          millisSince(waiting.since()),
+          waiting.held().isPresent() ? millisSince(waiting.since()) : OptionalLong.empty(),
           waiting.behind().stream()
               .sorted(Comparator.comparingInt(LockOwner::slot))
               .map(this::displayName)
               .toList());
     }
 
-    private OptionalLong since(Instant then) {
+    private OptionalLong millisSince(Instant then) {
       return OptionalLong.of(Math.max(0, now.toEpochMilli() - then.toEpochMilli()));
     }
 

@@ -33,10 +33,13 @@ public record ArraySummary(
    * The states in which this node's clients cannot use an array. The state {@code waiting} is not
    * included, because a waiting array has no members.
    */
-  private static final ImmutableSet<String> OUT_OF_USE =
+  private static final ImmutableSet<String> UNAVAILABLE_STATES =
       ImmutableSet.of("failed", "halted", "path-lost");
 
-  /** Returns the summary of a configured array that has not started yet, so that only its name is known. */
+  /**
+   * Returns the summary of a configured array that has not started yet, so that only its name is
+   * known.
+   */
   public static ArraySummary waiting(String name) {
     return new ArraySummary(
         name,
@@ -54,7 +57,7 @@ public record ArraySummary(
 
   /** Returns whether the array is running on this node and every role has an in-sync member. */
   public boolean hasAllMembers() {
-    return raidDisks > 0 && inSync == raidDisks && !OUT_OF_USE.contains(state);
+    return raidDisks > 0 && inSync == raidDisks && !UNAVAILABLE_STATES.contains(state);
   }
 
   /** Returns a copy for clients of the first release, without the fields that were added later. */
@@ -77,11 +80,11 @@ public record ArraySummary(
    * Returns a copy of this summary for an array that is unavailable. The copy has the given state,
    * which is {@code halted} or {@code path-lost}.
    */
-  public ArraySummary unavailable(String now) {
+  public ArraySummary unavailable(String newState) {
     return new ArraySummary(
         name,
         setName,
-        now,
+        newState,
         readOnly,
         sizeBytes,
         raidDisks,

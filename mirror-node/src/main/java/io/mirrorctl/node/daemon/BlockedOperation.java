@@ -76,9 +76,9 @@ public record BlockedOperation(
    * Returns whether this operation, or any operation that blocks it, has waited for at least the
    * given time. This method also returns true if the duration of a wait is unknown.
    */
-  public boolean hasLasted(long shortest) {
+  public boolean hasLasted(long minMillis) {
     return millis.isEmpty()
-        || millis.getAsLong() >= shortest
-        || because.stream().anyMatch(reason -> reason.hasLasted(shortest));
+        || millis.getAsLong() >= minMillis
+        || because.stream().anyMatch(reason -> reason.hasLasted(minMillis));
   }
 }

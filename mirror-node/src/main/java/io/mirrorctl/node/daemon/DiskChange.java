@@ -31,13 +31,13 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
               : "%s is a spare and holds no data until it replaces a member; mirrorctl grow %s --members %d makes it a member"
                   .formatted(disk, array.name(), array.raidDisks() + 1);
       case "recovering", "replacing" -> disk + " is being rebuilt";
-      case "in-sync" -> disk + " holds all data" + except(member.get().badBytes());
+      case "in-sync" -> disk + " holds all data" + badBytesSuffix(member.get().badBytes());
       default -> disk + " has failed: " + member.get().cause().orElse("see the log of the node");
     };
   }
 
-  private static String except(long badBytes) {
-    return badBytes == 0 ? "" : " except " + ByteSize.text(badBytes);
+  private static String badBytesSuffix(long badBytes) {
+    return badBytes == 0 ? "" : " except " + ByteSize.format(badBytes);
   }
 
   /** Returns the result of marking a disk as faulty. */
@@ -52,7 +52,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
                 disk,
                 replaced ? ", and another disk takes its place" : "",
                 array.name(),
-                ShellQuoter.of(disk)),
+                ShellQuoter.quote(disk)),
         array);
   }
 

@@ -13,7 +13,7 @@ import java.util.Optional;
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record DiskIoEngineReport(String by, Optional<String> reason) {
   public static DiskIoEngineReport ofProcess() {
-    Optional<String> refusal = AioEngine.refusal();
+    Optional<String> refusal = AioEngine.unavailableReason();
     return new DiskIoEngineReport(refusal.isPresent() ? "threads" : "aio", refusal);
   }
 

@@ -189,7 +189,7 @@ public enum EventKind {
    * Returns the kind with the given name, or empty if the name is unknown, for example because it
    * is from a later release.
    */
-  static Optional<EventKind> named(String name) {
+  static Optional<EventKind> forName(String name) {
     return Optional.ofNullable(BY_NAME.get(name));
   }
 

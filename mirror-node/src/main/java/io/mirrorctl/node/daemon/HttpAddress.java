@@ -29,12 +29,12 @@ public record HttpAddress(String host, int port) {
         return new HttpAddress(host.isEmpty() ? LOOPBACK : host, parsed.getPort());
       }
     } catch (IllegalArgumentException | IllegalStateException e) {
-      throw new IllegalArgumentException(expected(text), e);
+      throw new IllegalArgumentException(invalidAddressMessage(text), e);
     }
-    throw new IllegalArgumentException(expected(text));
+    throw new IllegalArgumentException(invalidAddressMessage(text));
   }
 
-  private static String expected(String text) {
+  private static String invalidAddressMessage(String text) {
     return "HTTP address \"%s\" must be host:port, [ipv6]:port, or :port (reachable from this host only)"
         .formatted(text);
   }

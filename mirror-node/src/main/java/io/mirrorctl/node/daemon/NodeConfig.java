@@ -170,55 +170,53 @@ public record NodeConfig(
 
   /** Returns the minimal configuration of a cluster node. */
   public static NodeConfig of(ClusterConfig cluster) {
-    return of(cluster.node()).changed(draft -> draft.cluster = Optional.of(cluster));
+    return of(cluster.node()).copyWith(draft -> draft.cluster = Optional.of(cluster));
   }
 
   /** Returns a copy with a control socket. */
   public NodeConfig withSocket(Path path) {
-    return changed(draft -> draft.socket = Optional.of(path));
+    return copyWith(draft -> draft.socket = Optional.of(path));
   }
 
   /** Returns a copy that exports the arrays over NBD at the given addresses. */
   public NodeConfig withNbd(Endpoint... addresses) {
-    return changed(draft -> draft.nbd = List.of(addresses));
+    return copyWith(draft -> draft.nbd = List.of(addresses));
   }
 
-  /**
-   * Returns a copy with the arrays that the node assembles before it starts serving.
-   */
-  public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
-    return changed(draft -> draft.arrays = List.of(wanted));
+  /** Returns a copy with the arrays that the node assembles before it starts serving. */
+  public NodeConfig withArrays(NodeRequest.Assemble... value) {
+    return copyWith(draft -> draft.arrays = List.of(value));
   }
 
   /** Returns a copy with the given settings for scanning for members. */
-  public NodeConfig withScan(ScanConfig wanted) {
-    return changed(draft -> draft.scan = wanted);
+  public NodeConfig withScan(ScanConfig value) {
+    return copyWith(draft -> draft.scan = value);
   }
 
   /** Returns a copy that reports the node's status over HTTP. */
   public NodeConfig withHttp(HttpAddress address) {
-    return changed(draft -> draft.http = Optional.of(address));
+    return copyWith(draft -> draft.http = Optional.of(address));
   }
 
   /**
    * Returns a copy with another disk timeout, which is how long a disk may be unresponsive before
    * an array continues without it. Zero disables the timeout.
    */
-  public NodeConfig withDiskTimeout(Duration wanted) {
-    return changed(draft -> draft.diskTimeout = wanted);
+  public NodeConfig withDiskTimeout(Duration value) {
+    return copyWith(draft -> draft.diskTimeout = value);
   }
 
   /**
    * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control
    * socket}, operators can create and change targets with {@code mirrorctl target}.
    */
-  public NodeConfig withTargets(TargetConfig wanted) {
-    return changed(draft -> draft.targets = wanted);
+  public NodeConfig withTargets(TargetConfig value) {
+    return copyWith(draft -> draft.targets = value);
   }
 
   /** Returns a copy with the given startup settings, for use in reports. */
-  public NodeConfig withSettings(Map<String, Object> told) {
-    return changed(draft -> draft.settings = told);
+  public NodeConfig withSettings(Map<String, Object> startupSettings) {
+    return copyWith(draft -> draft.settings = startupSettings);
   }
 
   /**
@@ -226,10 +224,10 @@ public record NodeConfig(
    * re-adds a disk that returns after a transient failure.
    */
   public NodeConfig withAutoReAdd(boolean enabled) {
-    return changed(draft -> draft.autoReAdd = enabled);
+    return copyWith(draft -> draft.autoReAdd = enabled);
   }
 
-  private NodeConfig changed(Consumer<Draft> change) {
+  private NodeConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
     return new NodeConfig(

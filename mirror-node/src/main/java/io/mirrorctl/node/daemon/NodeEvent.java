@@ -78,7 +78,7 @@ public record NodeEvent(
                 && new MemberState.Faulty(message.replaceFirst("^failed: ", "")).isPlanned());
     return planned
         ? Severity.INFO
-        : EventKind.named(event).map(EventKind::severity).orElse(Severity.INFO);
+        : EventKind.forName(event).map(EventKind::severity).orElse(Severity.INFO);
   }
 
   /** Returns an event that reports the number of events that a listener has missed. */

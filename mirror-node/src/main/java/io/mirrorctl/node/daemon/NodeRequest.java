@@ -81,7 +81,10 @@ public sealed interface NodeRequest<A> {
       return new Assemble(array, disks, run, value, force, coherent);
     }
 
-    /** Returns a copy with the given force option, which overrides the safety checks of the assembly. */
+    /**
+     * Returns a copy with the given force option, which overrides the safety checks of the
+     * assembly.
+     */
     public Assemble withForce(boolean value) {
       return new Assemble(array, disks, run, readOnly, value, coherent);
     }
@@ -239,7 +242,10 @@ public sealed interface NodeRequest<A> {
     public Grow {
       ArrayNameValidator.check(array);
       checkArgument(members.isPresent() || sizeBytes.isPresent(), "nothing to grow");
-      checkArgument(sizeBytes.orElse(1) > 0, "the size must be positive, but is %s bytes", sizeBytes.orElse(1));
+      checkArgument(
+          sizeBytes.orElse(1) > 0,
+          "the size must be positive, but is %s bytes",
+          sizeBytes.orElse(1));
     }
   }
 
@@ -326,7 +332,9 @@ public sealed interface NodeRequest<A> {
     public Scrub {
       ArrayNameValidator.check(array);
       checkArgument(repair || from.isEmpty(), "a source member can be specified only for a repair");
-      checkArgument(!(repair && mend), "mend cannot be combined with a repair, which already resolves every mismatch");
+      checkArgument(
+          !(repair && mend),
+          "mend cannot be combined with a repair, which already resolves every mismatch");
     }
 
     /** Returns a request that only compares the members. */

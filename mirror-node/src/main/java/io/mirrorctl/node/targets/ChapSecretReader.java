@@ -48,7 +48,7 @@ final class ChapSecretReader {
     IscsiTargetLookup.Credentials initiator = read(entry.chap().get());
     Optional<IscsiTargetLookup.Credentials> target =
         entry.mutual().isPresent() ? Optional.of(read(entry.mutual().get())) : Optional.empty();
-    if (target.filter(ours -> ours.secret().equals(initiator.secret())).isPresent()) {
+    if (target.filter(mutual -> mutual.secret().equals(initiator.secret())).isPresent()) {
       throw unusable(
           Path.of(entry.mutual().get().secretFile()),
           "the initiator's secret is the same, so anyone who knows it could impersonate"
@@ -57,19 +57,20 @@ final class ChapSecretReader {
     return Optional.of(new IscsiTargetLookup.Chap(initiator, target));
   }
 
-  private static IscsiTargetLookup.Credentials read(TargetRecord.Proof proof) throws IOException {
-    Path file = Path.of(proof.secretFile());
+  private static IscsiTargetLookup.Credentials read(TargetRecord.ChapCredential account)
+      throws IOException {
+    Path file = Path.of(account.secretFile());
     if (Files.notExists(file)) {
       throw unusable(
           file,
           "it does not exist; write the secret of CHAP user %s into it on each node that serves iSCSI, and run chmod 600 %s"
-              .formatted(proof.user(), ShellQuoter.of(file.toString())));
+              .formatted(account.user(), ShellQuoter.quote(file.toString())));
     }
     if (!OWNER_PERMISSIONS.containsAll(Files.getPosixFilePermissions(file))) {
       throw unusable(
           file,
           "users other than its owner can access it; run chmod 600 "
-              + ShellQuoter.of(file.toString()));
+              + ShellQuoter.quote(file.toString()));
     }
     String text;
     try {
@@ -77,7 +78,7 @@ final class ChapSecretReader {
     } catch (CharacterCodingException e) {
       throw unusable(file, "it is not UTF-8 text; write the secret on its only line");
     }
-    String secret = SizeLimitedFileIo.onlyLine(text);
+    String secret = SizeLimitedFileIo.stripLine(text);
     int bytes = secret.getBytes(UTF_8).length;
     if (secret.indexOf('\n') >= 0 || bytes < MIN_BYTES || bytes > MAX_BYTES) {
       throw unusable(
@@ -85,7 +86,7 @@ final class ChapSecretReader {
           "the secret must be one line of %d to %d bytes; write a secret of that length"
               .formatted(MIN_BYTES, MAX_BYTES));
     }
-    return new IscsiTargetLookup.Credentials(proof.user(), secret);
+    return new IscsiTargetLookup.Credentials(account.user(), secret);
   }
 
   private static CommandException unusable(Path file, String why) {

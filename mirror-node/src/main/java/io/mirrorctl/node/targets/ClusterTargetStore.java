@@ -22,7 +22,8 @@ import java.util.UUID;
 
 /**
  * The store for a cluster's targets. The targets are kept in records that all nodes share; see
- * docs/reference/formats.md. Any node may read the records. To change a target that other heads also serve, a head must hold the {@link TargetChangeLock}.
+ * docs/reference/formats.md. Any node may read the records. To change a target that other heads
+ * also serve, a head must hold the {@link TargetChangeLock}.
  */
 public final class ClusterTargetStore implements TargetStore {
   private static final String HEAD = "head";
@@ -32,8 +33,8 @@ public final class ClusterTargetStore implements TargetStore {
   private final ClusterTextRecordStore luns;
   private final ClusterTextRecordStore heads;
   private final ClusterTextRecordStore numbers;
-  private final ClusterTextRecordStore configured;
-  private final Map<Integer, OwnRecord> own = new HashMap<>();
+  private final ClusterTextRecordStore configDigestRecords;
+  private final Map<Integer, SingleWriterRecord> ownRegistrations = new HashMap<>();
 
   /**
    * Creates the store.
@@ -46,21 +47,21 @@ public final class ClusterTargetStore implements TargetStore {
     this.luns = new ClusterTextRecordStore(node, "luns");
     this.heads = new ClusterTextRecordStore(node, "heads");
     this.numbers = new ClusterTextRecordStore(node, "numbers");
-    this.configured = new ClusterTextRecordStore(node, "configured");
+    this.configDigestRecords = new ClusterTextRecordStore(node, "configured");
   }
 
   /** Runs a task whenever the targets or their heads may have changed. The task must not block. */
   public void watch(Runnable task) throws IOException {
-    var _ = Await.answer(targets.watch(task), "watching the targets");
-    var _ = Await.answer(heads.watch(task), "watching the heads of the targets");
+    var _ = Await.response(targets.watch(task), "watching the targets");
+    var _ = Await.response(heads.watch(task), "watching the heads of the targets");
   }
 
   @Override
   public List<TargetRecord> read() throws IOException {
     List<TargetRecord> all = new ArrayList<>();
-    for (String name : Await.answer(targets.names(), "listing the targets")) {
+    for (String name : Await.response(targets.names(), "listing the targets")) {
       Optional<ClusterTextRecord> record =
-          Await.answer(targets.read(name), "reading target " + name);
+          Await.response(targets.read(name), "reading target " + name);
       if (record.isPresent()) {
         all.add(decode(name, record.get().text()));
       }
@@ -81,28 +82,28 @@ public final class ClusterTargetStore implements TargetStore {
     }
   }
 
-  private OwnRecord target(String name) {
+  private SingleWriterRecord targetRecord(String name) {
     // Another head may have changed the record.
-    return new OwnRecord(targets, name, "target " + name);
+    return new SingleWriterRecord(targets, name, "target " + name);
   }
 
   @Override
   public void put(TargetRecord target) throws IOException {
-    target(target.name()).write(target.encode());
+    targetRecord(target.name()).write(target.encode());
   }
 
   @Override
   public void remove(String name) throws IOException {
-    target(name).remove();
+    targetRecord(name).remove();
     numbersOf(name).remove();
   }
 
-  private OwnRecord numbersOf(String target) {
-    return new OwnRecord(numbers, target, "the former LUN numbers of " + target);
+  private SingleWriterRecord numbersOf(String target) {
+    return new SingleWriterRecord(numbers, target, "the former LUN numbers of " + target);
   }
 
   @Override
-  public ReleasedLunNumbers numbers(String target) throws IOException {
+  public ReleasedLunNumbers releasedNumbers(String target) throws IOException {
     Optional<String> text = numbersOf(target).read();
     try {
       return text.map(ReleasedLunNumbers::decode).orElse(ReleasedLunNumbers.NONE);
@@ -115,17 +116,17 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   @Override
-  public void putNumbers(String target, ReleasedLunNumbers now) throws IOException {
-    numbersOf(target).write(now.encode());
+  public void putReleasedNumbers(String target, ReleasedLunNumbers released) throws IOException {
+    numbersOf(target).write(released.encode());
   }
 
-  private OwnRecord record(UUID array) {
-    return new OwnRecord(luns, array.toString(), "the LUN record of array " + array);
+  private SingleWriterRecord lunRecord(UUID array) {
+    return new SingleWriterRecord(luns, array.toString(), "the LUN record of array " + array);
   }
 
   @Override
-  public LunRecordStore lun(UUID array) {
-    OwnRecord record = record(array);
+  public LunRecordStore lunRecordStore(UUID array) {
+    SingleWriterRecord record = lunRecord(array);
     return new LunRecordStore() {
       @Override
       public Optional<LunRecord> load() throws IOException {
@@ -134,7 +135,7 @@ public final class ClusterTargetStore implements TargetStore {
       }
 
       @Override
-      public boolean canLose() {
+      public boolean canLoseRecord() {
         // A missing LUN record has been lost, because the record is written before a target refers
         // to the array.
         return true;
@@ -153,11 +154,11 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /** Returns the WWIDs in all valid LUN records. The records are read concurrently. */
-  Map<UUID, Long> identities() throws IOException {
+  Map<UUID, Long> wwids() throws IOException {
     var reads = Maps.toMap(luns(), array -> luns.read(array.toString()));
     Map<UUID, Long> all = new HashMap<>();
     for (var read : reads.entrySet()) {
-      Await.answer(read.getValue().exceptionally(_ -> Optional.empty()), "reading a LUN record")
+      Await.response(read.getValue().exceptionally(_ -> Optional.empty()), "reading a LUN record")
           .flatMap(ClusterTargetStore::identity)
           .ifPresent(wwid -> all.put(read.getKey(), wwid));
     }
@@ -174,20 +175,21 @@ public final class ClusterTargetStore implements TargetStore {
 
   /** Returns the arrays that have a LUN record. */
   List<UUID> luns() throws IOException {
-    return Await.answer(luns.names(), "listing the LUN records").stream()
+    return Await.response(luns.names(), "listing the LUN records").stream()
         .map(UUID::fromString)
         .toList();
   }
 
   @Override
   public void removeLun(UUID array) throws IOException {
-    record(array).remove();
+    lunRecord(array).remove();
   }
 
   /** Returns the texts of all {@link TargetConfigDigests} records, by name. */
   Map<String, String> configDigests() throws IOException {
     Map<String, String> all = new HashMap<>();
-    for (String name : Await.answer(configured.names(), "listing the configuration digests")) {
+    for (String name :
+        Await.response(configDigestRecords.names(), "listing the configuration digests")) {
       configDigestsOf(name).read().ifPresent(text -> all.put(name, text));
     }
     return all;
@@ -197,8 +199,8 @@ public final class ClusterTargetStore implements TargetStore {
     configDigestsOf(name).write(text);
   }
 
-  private OwnRecord configDigestsOf(String name) {
-    return new OwnRecord(configured, name, "the configuration digests of a node");
+  private SingleWriterRecord configDigestsOf(String name) {
+    return new SingleWriterRecord(configDigestRecords, name, "the configuration digests of a node");
   }
 
   // The active head of the failover targets
@@ -208,35 +210,35 @@ public final class ClusterTargetStore implements TargetStore {
    * instead of stopping cleanly.
    */
   public boolean wasInterrupted(String name) throws IOException {
-    return server().filter(last -> last.name().equals(name)).isPresent();
+    return activeHead().filter(last -> last.name().equals(name)).isPresent();
   }
 
   /** Notifies the other nodes that this node serves the targets. */
   public void announceServing(String name) throws IOException {
-    head().write("%d %s\n".formatted(node.standing().incarnation(), name));
+    headRecord().write("%d %s\n".formatted(node.standing().incarnation(), name));
   }
 
   /** Notifies the other nodes that this node no longer serves the targets. */
   public void announceStopped() throws IOException {
-    head().remove();
+    headRecord().remove();
   }
 
-  private OwnRecord head() {
-    return new OwnRecord(heads, HEAD, "the record of the node that serves the targets");
+  private SingleWriterRecord headRecord() {
+    return new SingleWriterRecord(heads, HEAD, "the record of the node that serves the targets");
   }
 
   /**
    * A node that has announced that it serves the targets. The node may have died since the
    * announcement.
    */
-  record Server(String name, long incarnation) {}
+  record ActiveHead(String name, long incarnation) {}
 
   /** Returns the last node that announced that it serves the targets. */
-  Optional<Server> server() throws IOException {
-    return Await.answer(heads.read(HEAD), "reading which node serves the targets")
+  Optional<ActiveHead> activeHead() throws IOException {
+    return Await.response(heads.read(HEAD), "reading which node serves the targets")
         .map(record -> record.text().strip().split(" ", 2))
         .filter(parts -> parts.length == 2 && parts[0].matches("[0-9]{1,18}"))
-        .map(parts -> new Server(parts[1], Long.parseLong(parts[0])));
+        .map(parts -> new ActiveHead(parts[1], Long.parseLong(parts[0])));
   }
 
   /** Returns whether the given incarnation can no longer serve targets. */
@@ -249,11 +251,11 @@ public final class ClusterTargetStore implements TargetStore {
   /** Returns the latest registration of each head. */
   IscsiHeadsSnapshot heads() throws IOException {
     var all = new ArrayList<IscsiHeadsSnapshot.Head>();
-    for (String name : Await.answer(heads.names(), "listing the heads")) {
+    for (String name : Await.response(heads.names(), "listing the heads")) {
       Optional<ClusterTextRecord> record =
           name.equals(HEAD)
               ? Optional.empty()
-              : Await.answer(heads.read(name), "reading the entry of head %s".formatted(name));
+              : Await.response(heads.read(name), "reading the entry of head %s".formatted(name));
       if (record.isPresent()) {
         IscsiHeadRegistration entry = IscsiHeadRegistration.decode(record.get().text());
         all.add(new IscsiHeadsSnapshot.Head(entry, !isGone(entry.incarnation())));
@@ -264,9 +266,11 @@ public final class ClusterTargetStore implements TargetStore {
 
   /** Publishes this head's entry to the other heads. */
   void publish(IscsiHeadRegistration entry) throws IOException {
-    own.computeIfAbsent(
+    ownRegistrations
+        .computeIfAbsent(
             entry.group(),
-            group -> new OwnRecord(heads, Integer.toString(group), "the entry of this head"))
+            group ->
+                new SingleWriterRecord(heads, Integer.toString(group), "the entry of this head"))
         .write(entry.encode());
   }
 
@@ -274,14 +278,16 @@ public final class ClusterTargetStore implements TargetStore {
    * Removes the registration of a head that is down, unless that head has come back in the
    * meantime. The caller must ensure that no other node removes the registration at the same time.
    */
-  void forget(IscsiHeadRegistration gone) throws IOException {
+  void forget(IscsiHeadRegistration registration) throws IOException {
     var record =
-        new OwnRecord(
-            heads, Integer.toString(gone.group()), "the entry of head %s".formatted(gone.node()));
+        new SingleWriterRecord(
+            heads,
+            Integer.toString(registration.group()),
+            "the entry of head %s".formatted(registration.node()));
     Optional<String> text = record.read();
     if (text.isPresent()) {
-      if (IscsiHeadRegistration.decode(text.get()).incarnation() != gone.incarnation()) {
-        throw new IOException(gone.node() + " has rejoined the cluster");
+      if (IscsiHeadRegistration.decode(text.get()).incarnation() != registration.incarnation()) {
+        throw new IOException(registration.node() + " has rejoined the cluster");
       }
       record.remove(); // The removal succeeds only for the version that was read.
     }
@@ -298,32 +304,33 @@ public final class ClusterTargetStore implements TargetStore {
    *
    * <p>Threading: one thread at a time.
    */
-  private static final class OwnRecord {
-    private final ClusterTextRecordStore kind;
+  private static final class SingleWriterRecord {
+    private final ClusterTextRecordStore store;
     private final String name;
-    private final String what;
+    private final String description;
 
     /** The version of the stored record, or empty if there is no record. */
     private OptionalInt version = OptionalInt.empty();
 
     /** Whether {@link #version} is known to be current. */
-    private boolean known;
+    private boolean versionKnown;
 
     /**
      * Creates a handle for the record.
      *
-     * @param what the description for messages, such as "target a"
+     * @param description the description for messages, such as "target a"
      */
-    OwnRecord(ClusterTextRecordStore kind, String name, String what) {
-      this.kind = kind;
+    SingleWriterRecord(ClusterTextRecordStore store, String name, String description) {
+      this.store = store;
       this.name = name;
-      this.what = what;
+      this.description = description;
     }
 
     Optional<String> read() throws IOException {
-      Optional<ClusterTextRecord> found = Await.answer(kind.read(name), "reading " + what);
+      Optional<ClusterTextRecord> found =
+          Await.response(store.read(name), "reading " + description);
       version = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
-      known = true;
+      versionKnown = true;
       return found.map(ClusterTextRecord::text);
     }
 
@@ -335,21 +342,25 @@ public final class ClusterTargetStore implements TargetStore {
       prepareChange();
       try {
         version =
-            OptionalInt.of(done(Await.answer(kind.put(name, text, version), "writing " + what)));
-        known = true;
+            OptionalInt.of(
+                versionOrThrow(
+                    Await.response(store.put(name, text, version), "writing " + description)));
+        versionKnown = true;
       } catch (IllegalArgumentException e) {
-        known = true;
-        throw new IOException("%s cannot be stored: %s".formatted(what, e.getMessage()), e);
+        versionKnown = true;
+        throw new IOException("%s cannot be stored: %s".formatted(description, e.getMessage()), e);
       }
     }
 
     void remove() throws IOException {
       prepareChange();
       if (version.isPresent()) {
-        int _ = done(Await.answer(kind.remove(name, version.getAsInt()), "removing " + what));
+        int _ =
+            versionOrThrow(
+                Await.response(store.remove(name, version.getAsInt()), "removing " + description));
       }
       version = OptionalInt.empty();
-      known = true;
+      versionKnown = true;
     }
 
     /**
@@ -358,20 +369,21 @@ public final class ClusterTargetStore implements TargetStore {
      * until a change succeeds.
      */
     private void prepareChange() throws IOException {
-      if (!known) {
+      if (!versionKnown) {
         var _ = read();
       }
-      known = false;
+      versionKnown = false;
     }
 
-    private int done(RecordUpdateResult outcome) throws IOException {
+    private int versionOrThrow(RecordUpdateResult outcome) throws IOException {
       return switch (outcome) {
-        case RecordUpdateResult.Done(int now) -> now;
-        case RecordUpdateResult.Outdated _ ->
-            throw new IOException(what + " was changed by another node meanwhile; try again");
-        case RecordUpdateResult.Over _ ->
+        case RecordUpdateResult.Done(int newVersion) -> newVersion;
+        case RecordUpdateResult.VersionConflict _ ->
             throw new IOException(
-                what + " was not changed: this node is no longer a member of its cluster");
+                description + " was changed by another node meanwhile; try again");
+        case RecordUpdateResult.NotMember _ ->
+            throw new IOException(
+                description + " was not changed: this node is no longer a member of its cluster");
       };
     }
   }

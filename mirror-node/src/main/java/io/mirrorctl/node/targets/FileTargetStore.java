@@ -56,7 +56,7 @@ final class FileTargetStore implements TargetStore {
   private void lock() throws IOException {
     if (lock == null) {
       lock =
-          LockFile.take(directory.resolve("targets"))
+          LockFile.tryAcquire(directory.resolve("targets"))
               .orElseThrow(() ->
                   new IOException(
                       "the iSCSI targets in %s are in use by another running node that has this node's name; give one of the nodes another --name"
@@ -104,7 +104,7 @@ final class FileTargetStore implements TargetStore {
   }
 
   @Override
-  public ReleasedLunNumbers numbers(String target) throws IOException {
+  public ReleasedLunNumbers releasedNumbers(String target) throws IOException {
     Path file = numbersFile(target);
     if (!Files.exists(file)) {
       return ReleasedLunNumbers.NONE;
@@ -122,7 +122,7 @@ final class FileTargetStore implements TargetStore {
   }
 
   @Override
-  public void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
+  public void putReleasedNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
     SizeLimitedFileIo.replace(numbersFile(target), numbers.encode().getBytes(UTF_8));
   }
 
@@ -131,29 +131,31 @@ final class FileTargetStore implements TargetStore {
   }
 
   @Override
-  public LunRecordStore lun(UUID array) {
+  public LunRecordStore lunRecordStore(UUID array) {
     return new FileLunStore(lunFile(array));
   }
 
   @Override
-  public long lastCard(UUID array) throws IOException {
-    Path file = cardFile(array);
+  public long lastLabelSequence(UUID array) throws IOException {
+    Path file = labelNumberFile(array);
     if (!Files.exists(file)) {
       return 0;
     }
     String text = SizeLimitedFileIo.readText(file).strip();
     if (!text.matches("\\d{1,18}")) {
-      throw new IOException("%s must contain the sequence number of a LUN label, but \"%s\" is not a number; restore the file from a backup".formatted(file, text));
+      throw new IOException(
+          "%s must contain the sequence number of a LUN label, but \"%s\" is not a number; restore the file from a backup"
+              .formatted(file, text));
     }
     return Long.parseLong(text);
   }
 
   @Override
-  public void lastCard(UUID array, long number) throws IOException {
-    SizeLimitedFileIo.replace(cardFile(array), "%d\n".formatted(number).getBytes(UTF_8));
+  public void lastLabelSequence(UUID array, long number) throws IOException {
+    SizeLimitedFileIo.replace(labelNumberFile(array), "%d\n".formatted(number).getBytes(UTF_8));
   }
 
-  private Path cardFile(UUID array) {
+  private Path labelNumberFile(UUID array) {
     return directory.resolve(array + ".card");
   }
 

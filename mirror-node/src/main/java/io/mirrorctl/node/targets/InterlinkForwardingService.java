@@ -37,7 +37,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
       System.getLogger(InterlinkForwardingService.class.getName());
 
   private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(3);
-  private static final Endpoint.Tcp NOWHERE = new Endpoint.Tcp("", 0);
+  private static final Endpoint.Tcp NO_ADDRESS = new Endpoint.Tcp("", 0);
 
   /**
    * The node's interlink settings.
@@ -59,9 +59,9 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   private volatile @Nullable InterlinkConnectionManager link;
 
   /** The status to report if the interlink could not be started. */
-  private volatile Optional<InterlinkStatus> failed = Optional.empty();
+  private volatile Optional<InterlinkStatus> startFailure = Optional.empty();
 
-  private long tried;
+  private long lastAttemptNanos;
   private boolean closed;
 
   /**
@@ -89,7 +89,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
     this.proxy = proxy;
   }
 
-  boolean isWanted() {
+  boolean isConfigured() {
     return setup.config().isPresent();
   }
 
@@ -97,21 +97,21 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   synchronized void startIfNeeded() {
     long now = env.ticker().read();
     if (closed
-        || !isWanted()
+        || !isConfigured()
         || link != null
-        || (failed.isPresent() && now - tried < RETRY_DELAY_NANOS)) {
+        || (startFailure.isPresent() && now - lastAttemptNanos < RETRY_DELAY_NANOS)) {
       return;
     }
-    tried = now;
+    lastAttemptNanos = now;
     try {
       link = InterlinkConnectionManager.start(setup.config().get(), this, proxy, env);
-      failed = Optional.empty();
+      startFailure = Optional.empty();
     } catch (IOException e) {
-      if (failed.isEmpty()) {
+      if (startFailure.isEmpty()) {
         LOG.log(Level.ERROR, "the interlink of node {0} is unavailable: {1}", node, e.getMessage());
       }
       Optional<String> why = Optional.ofNullable(e.getMessage());
-      failed = Optional.of(new InterlinkStatus(false, env.wallClock().instant(), why, 0));
+      startFailure = Optional.of(new InterlinkStatus(false, env.wallClock().instant(), why, 0));
     }
   }
 
@@ -122,7 +122,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
 
   Optional<InterlinkStatus> status() {
     InterlinkConnectionManager now = link;
-    return now == null ? failed : Optional.of(explainIfInReserve(now.status()));
+    return now == null ? startFailure : Optional.of(explainIfInReserve(now.status()));
   }
 
   /**
@@ -131,19 +131,19 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();
-    if (status.up() || !now.isInReserve(group)) {
+    if (status.up() || !now.isOutsideLinkedPair(group)) {
       return status;
     }
-    List<IscsiHeadsSnapshot.Head> two = now.linked();
+    List<IscsiHeadsSnapshot.Head> linkedPair = now.linkedHeads();
     String why =
         "the interlink connects only two nodes, which are %s and %s; %s cannot use it as well"
-            .formatted(two.get(0).entry().node(), two.get(1).entry().node(), node);
+            .formatted(linkedPair.get(0).entry().node(), linkedPair.get(1).entry().node(), node);
     return new InterlinkStatus(false, status.since(), Optional.of(why), status.connections());
   }
 
   @Override
   public InterlinkPeer self() {
-    return new InterlinkPeer(group, node, incarnation, NOWHERE);
+    return new InterlinkPeer(group, node, incarnation, NO_ADDRESS);
   }
 
   /**
@@ -152,7 +152,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   @Override
   public Optional<InterlinkPeer> other() {
     IscsiHeadsSnapshot now = heads.get();
-    return now.linked().stream()
+    return now.linkedHeads().stream()
         .map(IscsiHeadsSnapshot.Head::entry)
         .filter(entry -> now.isLinked(group) && entry.group() != group)
         .findFirst()
@@ -161,8 +161,9 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
 
   private static Optional<InterlinkPeer> peer(IscsiHeadRegistration entry) {
     try {
-      return Endpoint.parse(entry.interlink().orElseThrow()) instanceof Endpoint.Tcp at
-          ? Optional.of(new InterlinkPeer(entry.group(), entry.node(), entry.incarnation(), at))
+      return Endpoint.parse(entry.interlink().orElseThrow()) instanceof Endpoint.Tcp address
+          ? Optional.of(
+              new InterlinkPeer(entry.group(), entry.node(), entry.incarnation(), address))
           : Optional.empty();
     } catch (IllegalArgumentException e) {
       return Optional.empty();
@@ -170,7 +171,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   }
 
   @Override
-  public InterlinkCompatibilitySettings terms() {
+  public InterlinkCompatibilitySettings settings() {
     List<TargetRecord> targets =
         served.records().stream()
             .filter(record -> record.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY)))
@@ -203,21 +204,21 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
     LogicalUnitFactory.Unit unit = served.units().get(array);
     // Report the size only if all heads have the array, because a head without the array does not
     // know the size.
-    boolean isKnown = unit != null && heads.get().haveAll(array);
-    LogicalUnitProperties shape = lun.shape();
+    boolean isKnown = unit != null && heads.get().allHeadsRun(array);
+    LogicalUnitProperties properties = lun.properties();
     String flags =
         String.join(
             " ",
-            shape.thin() ? "thin" : "thick",
-            shape.removable() ? "removable" : "fixed",
-            shape.readOnly() ? "read-only" : "writable");
+            properties.thin() ? "thin" : "thick",
+            properties.removable() ? "removable" : "fixed",
+            properties.readOnly() ? "read-only" : "writable");
     return new InterlinkCompatibilitySettings.Unit(
         target.name(),
         lun.number(),
         NaaIdentifier.of(array),
         isKnown ? unit.medium().sizeBytes() : 0,
-        shape.blockSize(),
-        shape.physicalBlockSize(),
+        properties.blockSize(),
+        properties.physicalBlockSize(),
         flags);
   }
 

@@ -23,47 +23,47 @@ import java.util.concurrent.ConcurrentHashMap;
 public final class IscsiHaAdminOperations {
   private final String node;
   private final ServedTargets served;
-  private final LunMasterElection masters;
-  private final IscsiHeadRegistry roster;
+  private final LunMasterElection election;
+  private final IscsiHeadRegistry headRegistry;
   private final Env env;
 
   IscsiHaAdminOperations(
       String node,
       ServedTargets served,
-      LunMasterElection masters,
-      IscsiHeadRegistry roster,
+      LunMasterElection election,
+      IscsiHeadRegistry headRegistry,
       Env env) {
     this.node = node;
     this.served = served;
-    this.masters = masters;
-    this.roster = roster;
+    this.election = election;
+    this.headRegistry = headRegistry;
     this.env = env;
   }
 
   /** An operation on a LUN. If the operation cannot be performed, it returns the reason. */
-  private interface Move {
-    Optional<String> make(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
+  private interface LunOperation {
+    Optional<String> run(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
   }
 
   /**
    * Runs an operation on all LUNs concurrently, because each may have to wait for a disk. Returns
    * the reasons for any failures, by array.
    */
-  private Map<String, String> forEachLun(Move move) {
+  private Map<String, String> forEachLun(LunOperation operation) {
     var reasons = new ConcurrentHashMap<String, String>();
     var all = new ArrayList<CompletableFuture<Void>>();
     for (LogicalUnitFactory.Unit unit : served.units().values()) {
       Runnable one =
-          () -> make(move, unit).ifPresent(why -> reasons.put(unit.medium().name(), why));
+          () -> run(operation, unit).ifPresent(why -> reasons.put(unit.medium().name(), why));
       all.add(CompletableFuture.runAsync(one, env.ioOrHere()));
     }
     CompletableFuture.allOf(all.toArray(CompletableFuture[]::new)).join();
     return reasons;
   }
 
-  private static Optional<String> make(Move move, LogicalUnitFactory.Unit unit) {
+  private static Optional<String> run(LunOperation operation, LogicalUnitFactory.Unit unit) {
     try {
-      return move.make(unit.array(), unit);
+      return operation.run(unit.array(), unit);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return Optional.of("the command was interrupted");
@@ -72,37 +72,37 @@ public final class IscsiHaAdminOperations {
 
   /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
   void handOver() {
-    Map<String, String> _ = forEachLun(masters::handOver);
+    Map<String, String> _ = forEachLun(election::handOver);
   }
 
   /** Transfers the mastership of all of this head's LUNs to other heads. */
   public String failOver() throws CommandException {
     // Abstain first, because this head may have rejoined less than half a minute ago and may be
     // about to become the master again.
-    masters.abstain();
-    List<String> led = masteredLuns();
-    if (led.isEmpty()) {
+    election.suppressFailback();
+    List<String> mastered = masteredLuns();
+    if (mastered.isEmpty()) {
       return "%s is not the master of any LUN".formatted(node);
     }
-    Map<String, String> reasons = forEachLun(masters::handOver);
-    List<String> left = masteredLuns();
-    if (!left.isEmpty()) {
+    Map<String, String> reasons = forEachLun(election::handOver);
+    List<String> stillMastered = masteredLuns();
+    if (!stillMastered.isEmpty()) {
       throw refused(
           "%s is still the master of %s"
               .formatted(
                   node,
-                  left.stream()
+                  stillMastered.stream()
                       .map(array ->
                           "%s: %s"
                               .formatted(
                                   array, reasons.getOrDefault(array, "it became the master again")))
                       .collect(joining("; "))));
     }
-    return "%s is not the master of %s any more".formatted(node, String.join(", ", led));
+    return "%s is not the master of %s any more".formatted(node, String.join(", ", mastered));
   }
 
   private List<IscsiHeadsStatus.Lun> luns() {
-    return new IscsiHeadsStatusBuilder(node, roster.heads(), served, Map.of()).luns();
+    return new IscsiHeadsStatusBuilder(node, headRegistry.heads(), served, Map.of()).luns();
   }
 
   private List<String> masteredLuns() {
@@ -114,8 +114,8 @@ public final class IscsiHaAdminOperations {
 
   /** Makes the preferred head of each LUN its master. */
   public String failBack() throws CommandException {
-    Map<String, String> reasons = forEachLun(masters::failBack);
-    List<String> others =
+    Map<String, String> reasons = forEachLun(election::failBack);
+    List<String> failures =
         luns().stream()
             .filter(lun -> lun.preferred().isPresent() && !lun.master().equals(lun.preferred()))
             .map(lun ->
@@ -125,8 +125,8 @@ public final class IscsiHaAdminOperations {
                         lun.array(),
                         reasons.getOrDefault(lun.array(), "another node became the master again")))
             .toList();
-    if (!others.isEmpty()) {
-      throw refused(String.join("; ", others));
+    if (!failures.isEmpty()) {
+      throw refused(String.join("; ", failures));
     }
     return "each LUN has its preferred master";
   }
@@ -138,27 +138,28 @@ public final class IscsiHaAdminOperations {
    */
   public String prefer(String array, String head) throws CommandException {
     LogicalUnitFactory.Unit lun = lun(array);
-    IscsiHeadRegistration to = find(head).entry();
+    IscsiHeadRegistration preferredHead = findHead(head).entry();
     LunMasterAssignment before = lun.state().record().roles();
     // A head that is already preferred may have given up the mastership, in which case the LUN
     // fails back to that head.
-    boolean isOld = before.preferred().equals(Optional.of(to.group()));
+    boolean alreadyPreferred = before.preferred().equals(Optional.of(preferredHead.group()));
     Optional<String> why =
-        make(
+        run(
             (uuid, unit) ->
-                isOld
-                    ? masters.failBack(uuid, unit)
-                    : masters.change(unit, roles -> roles.withPreferred(to.group())),
+                alreadyPreferred
+                    ? election.failBack(uuid, unit)
+                    : election.changeAssignment(
+                        unit, roles -> roles.withPreferred(preferredHead.group())),
             lun);
-    if (why.isPresent() && isOld) {
+    if (why.isPresent() && alreadyPreferred) {
       return "%s prefers %s, which is not its master now: %s"
-          .formatted(array, to.node(), why.get());
+          .formatted(array, preferredHead.node(), why.get());
     }
     if (why.isPresent()) {
       throw refused("the preferred master of %s was not changed: %s".formatted(array, why.get()));
     }
     return "%s prefers %s, which is its master whenever that node is available"
-        .formatted(array, to.node());
+        .formatted(array, preferredHead.node());
   }
 
   private LogicalUnitFactory.Unit lun(String array) throws CommandException {
@@ -171,30 +172,31 @@ public final class IscsiHaAdminOperations {
   }
 
   /** Returns the head with the given name or number. */
-  IscsiHeadsSnapshot.Head find(String named) throws CommandException {
-    return roster.heads().all().values().stream()
+  IscsiHeadsSnapshot.Head findHead(String nameOrNumber) throws CommandException {
+    return headRegistry.heads().all().values().stream()
         .filter(head ->
-            head.entry().node().equals(named)
-                || Integer.toString(head.entry().group()).equals(named))
+            head.entry().node().equals(nameOrNumber)
+                || Integer.toString(head.entry().group()).equals(nameOrNumber))
         .findFirst()
         .orElseThrow(() ->
             refused(
                 "%s does not serve any multi-head target; mirrorctl ha status shows the nodes that do"
-                    .formatted(named)));
+                    .formatted(nameOrNumber)));
   }
 
   /**
    * Ensures that no LUN has the given head as its preferred master. For each LUN that preferred
    * this head, the current master becomes the preferred one.
    */
-  void clearPreference(IscsiHeadRegistration gone) throws CommandException {
+  void clearPreference(IscsiHeadRegistration head) throws CommandException {
     Map<String, String> reasons =
-        forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));
+        forEachLun((_, unit) ->
+            election.changeAssignment(unit, roles -> withoutPreference(roles, head.group())));
     if (!reasons.isEmpty()) {
       throw refused(
           "%s is still preferred by %s"
               .formatted(
-                  gone.node(),
+                  head.node(),
                   reasons.entrySet().stream()
                       .map(one -> "%s: %s".formatted(one.getKey(), one.getValue()))
                       .collect(joining("; "))));
@@ -205,7 +207,7 @@ public final class IscsiHaAdminOperations {
    * Returns an assignment in which the given head is no longer the LUN's preferred master. If that
    * head is still recorded as the master, the next master becomes the preferred one.
    */
-  static LunMasterAssignment without(LunMasterAssignment roles, int group) {
+  static LunMasterAssignment withoutPreference(LunMasterAssignment roles, int group) {
     return roles.preferred().equals(Optional.of(group))
         ? new LunMasterAssignment(
             roles.master().map(LunMasterAssignment.Master::group).filter(one -> one != group),

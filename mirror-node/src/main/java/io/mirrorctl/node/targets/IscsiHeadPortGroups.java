@@ -19,11 +19,11 @@ import org.jspecify.annotations.Nullable;
 final class IscsiHeadPortGroups implements PortGroups {
   private final UUID array;
   private final IscsiTargetMultipathMode mode;
-  private final int own;
+  private final int localGroup;
   private final Supplier<IscsiHeadsSnapshot> heads;
   private final @Nullable ScsiCommandForwarder proxy;
-  private final @Nullable ScsiCommandForwarder neighbour;
-  private volatile CachedGroups known =
+  private final @Nullable ScsiCommandForwarder peerForwarder;
+  private volatile CachedGroups cached =
       new CachedGroups(IscsiHeadsSnapshot.NONE, LunMasterAssignment.NONE, false, false, List.of());
 
   /**
@@ -32,7 +32,7 @@ final class IscsiHeadPortGroups implements PortGroups {
    */
   private record CachedGroups(
       IscsiHeadsSnapshot heads,
-      LunMasterAssignment roles,
+      LunMasterAssignment assignment,
       boolean linked,
       boolean isMaster,
       List<PortGroup> groups) {}
@@ -40,7 +40,7 @@ final class IscsiHeadPortGroups implements PortGroups {
   /**
    * Creates the port groups of one LUN.
    *
-   * @param own the tag of this head's group
+   * @param localGroup the tag of this head's group
    * @param heads supplies the current heads, and returns the same object as long as nothing has
    *     changed
    * @param link the connection for forwarding commands to another head, if the multipath mode needs
@@ -49,54 +49,63 @@ final class IscsiHeadPortGroups implements PortGroups {
   IscsiHeadPortGroups(
       UUID array,
       IscsiTargetMultipathMode mode,
-      int own,
+      int localGroup,
       Supplier<IscsiHeadsSnapshot> heads,
       ScsiCommandForwarder link) {
     this.array = array;
     this.mode = mode;
-    this.own = own;
+    this.localGroup = localGroup;
     this.heads = heads;
     this.proxy = mode == IscsiTargetMultipathMode.PROXY ? link : null;
-    this.neighbour = mode.needsWriteOrdering() ? link : null;
+    this.peerForwarder = mode.needsWriteOrdering() ? link : null;
   }
 
   @Override
-  public List<PortGroup> by(LunRecord record) {
-    return known(record).groups;
+  public List<PortGroup> groupsFor(LunRecord record) {
+    return currentGroups(record).groups;
   }
 
-  private CachedGroups known(LunRecord record) {
-    IscsiHeadsSnapshot now = heads.get();
-    LunMasterAssignment roles = record.roles();
-    boolean linked = proxy == null || proxy.isReachable() || !now.isLinked(own);
-    CachedGroups last = known;
-    if (last.heads.equals(now) && last.roles.equals(roles) && last.linked == linked) {
+  private CachedGroups currentGroups(LunRecord record) {
+    IscsiHeadsSnapshot snapshot = heads.get();
+    LunMasterAssignment assignment = record.roles();
+    boolean linked = proxy == null || proxy.isReachable() || !snapshot.isLinked(localGroup);
+    CachedGroups last = cached;
+    if (last.heads.equals(snapshot)
+        && last.assignment.equals(assignment)
+        && last.linked == linked) {
       return last;
     }
     List<PortGroup> groups =
-        now.all().values().stream().map(head -> group(head, now, roles, linked)).toList();
+        snapshot.all().values().stream()
+            .map(head -> group(head, snapshot, assignment, linked))
+            .toList();
     List<PortGroup> same = groups.equals(last.groups) ? last.groups : groups;
     boolean isMaster =
-        now.master(roles, array).filter(head -> head.entry().group() == own).isPresent();
-    var next = new CachedGroups(now, roles, linked, isMaster, same);
-    known = next;
+        snapshot
+            .master(assignment, array)
+            .filter(head -> head.entry().group() == localGroup)
+            .isPresent();
+    var next = new CachedGroups(snapshot, assignment, linked, isMaster, same);
+    cached = next;
     return next;
   }
 
   private PortGroup group(
       IscsiHeadsSnapshot.Head head,
-      IscsiHeadsSnapshot now,
-      LunMasterAssignment roles,
+      IscsiHeadsSnapshot snapshot,
+      LunMasterAssignment assignment,
       boolean linked) {
     int tag = head.entry().group();
-    boolean isMaster = now.master(roles, array).filter(head::equals).isPresent();
+    boolean isMaster = snapshot.master(assignment, array).filter(head::equals).isPresent();
     AccessState state =
         isMaster
             ? AccessState.OPTIMIZED
-            : serves(head, now, roles, linked) ? mode.others() : AccessState.UNAVAILABLE;
+            : canServe(head, snapshot, assignment, linked)
+                ? mode.nonMasterState()
+                : AccessState.UNAVAILABLE;
     // Report a head as preferred only while it is the master. Otherwise initiators would move to
     // the preferred head and undo the choice of another master.
-    boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();
+    boolean isPreferred = isMaster && assignment.preferred().filter(one -> one == tag).isPresent();
     return new PortGroup(tag, state, isPreferred, List.of(tag));
   }
 
@@ -106,38 +115,39 @@ final class IscsiHeadPortGroups implements PortGroups {
    * @param linked whether the interlink is up; a head that is not part of the interlink cannot know
    *     its state, and assumes that it is up
    */
-  private boolean serves(
+  private boolean canServe(
       IscsiHeadsSnapshot.Head head,
-      IscsiHeadsSnapshot now,
-      LunMasterAssignment roles,
+      IscsiHeadsSnapshot snapshot,
+      LunMasterAssignment assignment,
       boolean linked) {
     if (mode != IscsiTargetMultipathMode.PROXY) {
-      return head.has(array);
+      return head.runsArray(array);
     }
-    Optional<IscsiHeadsSnapshot.Head> master = now.master(roles, array);
+    Optional<IscsiHeadsSnapshot.Head> master = snapshot.master(assignment, array);
     return linked
-        && now.isLinked(head.entry().group())
-        && (master.isEmpty() || now.isLinked(master.get().entry().group()))
-        && now.haveAny(array); // In proxy mode, the head does not need to have the array itself.
+        && snapshot.isLinked(head.entry().group())
+        && (master.isEmpty() || snapshot.isLinked(master.get().entry().group()))
+        && snapshot.anyHeadRuns(
+            array); // In proxy mode, the head does not need to have the array itself.
   }
 
   @Override
-  public @Nullable LunMasterCommandForwarder proxy() {
+  public @Nullable LunMasterCommandForwarder masterForwarder() {
     return proxy;
   }
 
   @Override
-  public @Nullable LunMasterCommandForwarder neighbour() {
-    return neighbour;
+  public @Nullable LunMasterCommandForwarder peerForwarder() {
+    return peerForwarder;
   }
 
   @Override
   public boolean isMaster(LunRecord record) {
-    return known(record).isMaster;
+    return currentGroups(record).isMaster;
   }
 
   @Override
-  public Optional<LunRecord> master(LunRecord record, int group) {
+  public Optional<LunRecord> withMaster(LunRecord record, int group) {
     return heads
         .get()
         .eligible(group, array)

@@ -14,7 +14,8 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * The record in which an iSCSI head publishes its portals, arrays and sessions to the other heads; see docs/reference/formats.md, Records.
+ * The record in which an iSCSI head publishes its portals, arrays and sessions to the other heads;
+ * see docs/reference/formats.md, Records.
  *
  * @param group the tag of the node's portal group, which is the node's number
  * @param node the node's name

@@ -38,24 +38,24 @@ final class IscsiHeadRegistry {
    * Returns an up-to-date snapshot of the heads. The snapshot takes into account nodes that have
    * died since the last refresh.
    */
-  IscsiHeadsSnapshot living() {
-    return heads.without(store::isGone);
+  IscsiHeadsSnapshot withCurrentLiveness() {
+    return heads.withLiveness(store::isGone);
   }
 
   /** Adopts the entries that the other heads have published. */
-  synchronized void updateOthers(IscsiHeadsSnapshot now) {
+  synchronized void updateOthers(IscsiHeadsSnapshot snapshot) {
     IscsiHeadsSnapshot.Head own = heads.all().get(group);
-    update(own == null ? now : now.with(own.entry()));
+    update(own == null ? snapshot : snapshot.with(own.entry()));
   }
 
   /** Updates this head's own entry locally. */
   synchronized void updateSelf(IscsiHeadRegistration entry) {
-    update(living().with(entry));
+    update(withCurrentLiveness().with(entry));
   }
 
-  private void update(IscsiHeadsSnapshot now) {
-    if (!now.equals(heads)) {
-      heads = now;
+  private void update(IscsiHeadsSnapshot snapshot) {
+    if (!snapshot.equals(heads)) {
+      heads = snapshot;
     }
   }
 

@@ -28,7 +28,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   record Head(IscsiHeadRegistration entry, boolean isUp) {
 
     /** Returns whether the head is using the given LUN's array. */
-    boolean has(UUID array) {
+    boolean runsArray(UUID array) {
       return isUp && entry.arrays().contains(array.toString());
     }
 
@@ -48,7 +48,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /** Returns the names of the heads that are currently serving. */
-  List<String> names() {
+  List<String> servingNames() {
     return serving().map(IscsiHeadRegistration::node).toList();
   }
 
@@ -57,7 +57,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
    * heads cannot advertise a wildcard address to hosts. The list is empty if fewer than two heads
    * are serving.
    */
-  List<String> withoutAddress() {
+  List<String> headsWithoutAddress() {
     return serving().count() < 2
         ? List.of()
         : serving()
@@ -77,7 +77,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
    * peer. The heads that have been in the cluster longest are chosen, so that a new head does not
    * break an existing connection. All heads compute the same result.
    */
-  List<Head> linked() {
+  List<Head> linkedHeads() {
     return all.values().stream()
         .filter(head -> head.isUp() && head.entry().interlink().isPresent())
         .sorted(Comparator.comparingLong(head -> head.entry().incarnation()))
@@ -86,15 +86,15 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   boolean isLinked(int group) {
-    return linked().stream().anyMatch(head -> head.entry().group() == group);
+    return linkedHeads().stream().anyMatch(head -> head.entry().group() == group);
   }
 
   /**
-   * Returns whether the given head has no interlink
-   * because two other heads already form the linked pair.
+   * Returns whether the given head has no interlink because two other heads already form the linked
+   * pair.
    */
-  boolean isInReserve(int group) {
-    return linked().size() == 2 && !isLinked(group);
+  boolean isOutsideLinkedPair(int group) {
+    return linkedHeads().size() == 2 && !isLinked(group);
   }
 
   /** Returns a target's sessions on all heads. */
@@ -106,15 +106,15 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /** Returns this snapshot, updated to reflect which heads are now offline. */
-  IscsiHeadsSnapshot without(LongPredicate gone) {
+  IscsiHeadsSnapshot withLiveness(LongPredicate isGone) {
     boolean isSame =
         all.values().stream()
-            .allMatch(head -> head.isUp() != gone.test(head.entry().incarnation()));
+            .allMatch(head -> head.isUp() != isGone.test(head.entry().incarnation()));
     return isSame
         ? this
         : of(
             all.values().stream()
-                .map(head -> new Head(head.entry(), !gone.test(head.entry().incarnation())))
+                .map(head -> new Head(head.entry(), !isGone.test(head.entry().incarnation())))
                 .toList());
   }
 
@@ -129,13 +129,13 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /** Returns whether any head is using the given LUN's array. */
-  boolean haveAny(UUID array) {
-    return all.values().stream().anyMatch(head -> head.has(array));
+  boolean anyHeadRuns(UUID array) {
+    return all.values().stream().anyMatch(head -> head.runsArray(array));
   }
 
   /** Returns whether every running head is using the given LUN's array. */
-  boolean haveAll(UUID array) {
-    return all.values().stream().allMatch(head -> !head.isUp() || head.has(array));
+  boolean allHeadsRun(UUID array) {
+    return all.values().stream().allMatch(head -> !head.isUp() || head.runsArray(array));
   }
 
   boolean isUp(int group) {
@@ -144,15 +144,15 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
 
   /** Returns the given head if it can currently be the master of a LUN. */
   Optional<Head> eligible(int group, UUID array) {
-    return Optional.ofNullable(all.get(group)).filter(head -> head.has(array));
+    return Optional.ofNullable(all.get(group)).filter(head -> head.runsArray(array));
   }
 
   /**
    * Returns the head that is recorded as a LUN's master. Returns empty if that head is down, has
    * rejoined since it was recorded, or is not using the array.
    */
-  Optional<Head> master(LunMasterAssignment roles, UUID array) {
-    return roles
+  Optional<Head> master(LunMasterAssignment assignment, UUID array) {
+    return assignment
         .master()
         .flatMap(master ->
             eligible(master.group(), array).filter(head -> head.asMaster().equals(master)));
@@ -162,8 +162,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
    * Returns whether a LUN's master has joined so recently that this node has not seen its
    * registration yet.
    */
-  boolean isMasterNew(LunMasterAssignment roles) {
-    return roles
+  boolean isMasterUnregistered(LunMasterAssignment assignment) {
+    return assignment
         .master()
         .filter(master -> {
           Head known = all.get(master.group());
@@ -176,20 +176,22 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
    * Chooses a new master for a LUN that has none. The LUN's preferred head is chosen if it is
    * eligible; otherwise, the best of the remaining heads is chosen.
    *
-   * @param byLink whether the other heads can reach the master only through an interlink
+   * @param viaInterlink whether the other heads can reach the master only through an interlink
    */
-  Optional<Head> successor(LunMasterAssignment roles, UUID array, boolean byLink) {
-    return roles
+  Optional<Head> successor(LunMasterAssignment assignment, UUID array, boolean viaInterlink) {
+    return assignment
         .preferred()
-        .filter(group -> !byLink || !isInReserve(group))
+        .filter(group -> !viaInterlink || !isOutsideLinkedPair(group))
         .flatMap(group -> eligible(group, array))
-        .or(() -> candidates(array, byLink).findFirst());
+        .or(() -> candidates(array, viaInterlink).findFirst());
   }
 
   /** Returns the heads that can be the master of a LUN, best first. */
-  Stream<Head> candidates(UUID array, boolean byLink) {
+  Stream<Head> candidates(UUID array, boolean viaInterlink) {
     return all.values().stream()
-        .filter(head -> head.has(array))
-        .sorted(Comparator.comparing(head -> byLink && isInReserve(head.entry().group())));
+        .filter(head -> head.runsArray(array))
+        .sorted(
+            Comparator.comparing(
+                head -> viaInterlink && isOutsideLinkedPair(head.entry().group())));
   }
 }

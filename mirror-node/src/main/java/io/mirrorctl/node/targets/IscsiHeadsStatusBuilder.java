@@ -22,7 +22,7 @@ import java.util.stream.Stream;
 final class IscsiHeadsStatusBuilder {
   private final String self;
   private final IscsiHeadsSnapshot heads;
-  private final Map<Long, String> dying;
+  private final Map<Long, String> pendingDeaths;
   private final List<IscsiHeadsStatus.Lun> luns = new ArrayList<>();
   private final Set<String> modes = new HashSet<>();
   private final Set<Integer> masters = new HashSet<>();
@@ -37,13 +37,16 @@ final class IscsiHeadsStatusBuilder {
   /**
    * Collects the status of all LUNs.
    *
-   * @param dying the incarnations whose death is not yet confirmed, with the reasons
+   * @param pendingDeaths the incarnations whose death is not yet confirmed, with the reasons
    */
   IscsiHeadsStatusBuilder(
-      String self, IscsiHeadsSnapshot heads, ServedTargets served, Map<Long, String> dying) {
+      String self,
+      IscsiHeadsSnapshot heads,
+      ServedTargets served,
+      Map<Long, String> pendingDeaths) {
     this.self = self;
     this.heads = heads;
-    this.dying = dying;
+    this.pendingDeaths = pendingDeaths;
     for (ServedTarget target : served.all()) {
       target.record().mode().ifPresent(mode -> modes.add(mode.word()));
       for (TargetRecord.Lun lun : target.record().luns()) {
@@ -59,7 +62,7 @@ final class IscsiHeadsStatusBuilder {
     UUID array = lun.arrayUuid();
     LunRecord record = unit.state().record();
     LunMasterAssignment roles = record.roles();
-    for (PortGroup group : unit.groups().by(record)) {
+    for (PortGroup group : unit.groups().groupsFor(record)) {
       states.computeIfAbsent(group.tag(), _ -> new HashSet<>()).add(group.state());
     }
     Optional<Integer> master = heads.master(roles, array).map(head -> head.entry().group());
@@ -67,12 +70,13 @@ final class IscsiHeadsStatusBuilder {
     roles.preferred().ifPresent(preferred::add);
     String name = unit.medium().name();
     boolean isLost = unit.state().isLost();
-    List<IscsiHeadsSnapshot.Head> able = living().filter(head -> head.has(array)).toList();
+    List<IscsiHeadsSnapshot.Head> capable =
+        liveHeads().filter(head -> head.runsArray(array)).toList();
     if (isLost) {
       redundancyProblems.add(name + " is not served");
-    } else if (able.size() < 2) {
+    } else if (capable.size() < 2) {
       String who =
-          able.isEmpty() ? "no node has" : "only " + able.getFirst().entry().node() + " has";
+          capable.isEmpty() ? "no node has" : "only " + capable.getFirst().entry().node() + " has";
       redundancyProblems.add("%s %s in use".formatted(who, name));
     }
     luns.add(
@@ -89,9 +93,9 @@ final class IscsiHeadsStatusBuilder {
     return luns;
   }
 
-  private Stream<IscsiHeadsSnapshot.Head> living() {
+  private Stream<IscsiHeadsSnapshot.Head> liveHeads() {
     return heads.all().values().stream()
-        .filter(head -> head.isUp() && !dying.containsKey(head.entry().incarnation()));
+        .filter(head -> head.isUp() && !pendingDeaths.containsKey(head.entry().incarnation()));
   }
 
   private Optional<String> reason() {
@@ -105,7 +109,7 @@ final class IscsiHeadsStatusBuilder {
    * address cannot be advertised to hosts by the other heads.
    */
   private Optional<String> unadvertisedHeads() {
-    List<String> nodes = IscsiHeadsSnapshot.of(living().toList()).withoutAddress();
+    List<String> nodes = IscsiHeadsSnapshot.of(liveHeads().toList()).headsWithoutAddress();
     return nodes.isEmpty()
         ? Optional.empty()
         : Optional.of(
@@ -127,7 +131,7 @@ final class IscsiHeadsStatusBuilder {
       List<IscsiHeadsStatus.Component> components,
       Optional<InterlinkStatus> link,
       Optional<String> other) {
-    boolean isAlone = living().count() < 2;
+    boolean isAlone = liveHeads().count() < 2;
     return new IscsiHeadsStatus(
         modes.size() > 1 ? Optional.of("mixed") : modes.stream().findFirst(),
         isAlone || !redundancyProblems.isEmpty() ? "single" : "ha",
@@ -142,8 +146,8 @@ final class IscsiHeadsStatusBuilder {
   private IscsiHeadsStatus.Head status(IscsiHeadsSnapshot.Head head) {
     int group = head.entry().group();
     Optional<String> waiting =
-        Optional.ofNullable(dying.get(head.entry().incarnation())).filter(_ -> head.isUp());
-    Set<AccessState> seen =
+        Optional.ofNullable(pendingDeaths.get(head.entry().incarnation())).filter(_ -> head.isUp());
+    Set<AccessState> accessStates =
         waiting.isPresent() && !states.isEmpty()
             ? Set.of(
                 AccessState
@@ -156,18 +160,18 @@ final class IscsiHeadsStatusBuilder {
         waiting.isPresent() ? "dying" : head.isUp() ? "up" : "away",
         masters.contains(group) ? "master" : "slave",
         preferred.contains(group),
-        seen.size() > 1
+        accessStates.size() > 1
             ? Optional.of("mixed")
-            : seen.stream().map(IscsiHeadsStatusBuilder::word).findFirst(),
+            : accessStates.stream().map(IscsiHeadsStatusBuilder::displayName).findFirst(),
         waiting);
   }
 
   private static IscsiHeadsStatus.Link status(InterlinkStatus link, Optional<String> other) {
     return new IscsiHeadsStatus.Link(
-        link.up() ? "up" : "down", link.since(), link.trouble(), other);
+        link.up() ? "up" : "down", link.since(), link.lastError(), other);
   }
 
-  private static String word(AccessState state) {
+  private static String displayName(AccessState state) {
     return switch (state) {
       case OPTIMIZED -> "active/optimized";
       case NON_OPTIMIZED -> "active/non-optimized";

@@ -8,16 +8,17 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head (a node that serves iSCSI targets), in dependency order. They start in this order and stop in reverse.
+ * The components of a head (a node that serves iSCSI targets), in dependency order. They start in
+ * this order and stop in reverse.
  *
  * <p>Threading: only one thread at a time may start and stop the components; any thread may query
  * their status.
  */
 final class IscsiTargetComponents {
-  private final ImmutableList<Component> all;
+  private final ImmutableList<Component> components;
 
   /** The number of running components, which are always the first ones in the list. */
-  private volatile int begun;
+  private volatile int startedCount;
 
   /** An action that starts a component. */
   @FunctionalInterface
@@ -35,7 +36,7 @@ final class IscsiTargetComponents {
   record Component(String name, Start start, Closeable quiesce, Supplier<String> state) {}
 
   IscsiTargetComponents(Component... inOrder) {
-    this.all = ImmutableList.copyOf(inOrder);
+    this.components = ImmutableList.copyOf(inOrder);
   }
 
   /**
@@ -43,10 +44,10 @@ final class IscsiTargetComponents {
    * started. If a component fails to start, the later components are not started.
    */
   void startThrough(String last) throws IOException {
-    for (int i = begun; i <= at(last); i++) {
+    for (int i = startedCount; i <= indexOf(last); i++) {
       // Count the component first, because a partly started component must be stopped too.
-      begun = i + 1;
-      all.get(i).start().start();
+      startedCount = i + 1;
+      components.get(i).start().start();
     }
   }
 
@@ -55,24 +56,24 @@ final class IscsiTargetComponents {
    * component fails to stop, the others are still stopped.
    */
   void stopThrough(String first) throws IOException {
-    int left = Math.min(begun, at(first));
-    try (Closer inReverse = Closer.create()) {
-      all.subList(left, begun).forEach(one -> inReverse.register(one.quiesce()));
-      begun = left;
+    int remaining = Math.min(startedCount, indexOf(first));
+    try (Closer closer = Closer.create()) {
+      components.subList(remaining, startedCount).forEach(one -> closer.register(one.quiesce()));
+      startedCount = remaining;
     }
   }
 
-  private int at(String name) {
-    return all.stream().map(Component::name).toList().indexOf(name);
+  private int indexOf(String name) {
+    return components.stream().map(Component::name).toList().indexOf(name);
   }
 
   /** Returns the status of the components, in order. */
   List<IscsiHeadsStatus.Component> status() {
-    int now = begun;
-    return all.stream()
+    int started = startedCount;
+    return components.stream()
         .map(one ->
             new IscsiHeadsStatus.Component(
-                one.name(), all.indexOf(one) < now ? one.state().get() : "waiting"))
+                one.name(), components.indexOf(one) < started ? one.state().get() : "waiting"))
         .toList();
   }
 }

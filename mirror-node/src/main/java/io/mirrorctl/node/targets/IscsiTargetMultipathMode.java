@@ -19,7 +19,8 @@ public enum IscsiTargetMultipathMode {
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
   /**
-   * The heads other than the master are in the ALUA standby state: they accept inquiries and reservations, but no reads or writes.
+   * The heads other than the master are in the ALUA standby state: they accept inquiries and
+   * reservations, but no reads or writes.
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
@@ -31,11 +32,11 @@ public enum IscsiTargetMultipathMode {
   PROXY("proxy", AccessState.NON_OPTIMIZED);
 
   private final String word;
-  private final AccessState others;
+  private final AccessState nonMasterState;
 
-  IscsiTargetMultipathMode(String word, AccessState others) {
+  IscsiTargetMultipathMode(String word, AccessState nonMasterState) {
     this.word = word;
-    this.others = others;
+    this.nonMasterState = nonMasterState;
   }
 
   /**
@@ -60,8 +61,8 @@ public enum IscsiTargetMultipathMode {
   }
 
   /** Returns the access state that heads other than the master report for a LUN. */
-  AccessState others() {
-    return others;
+  AccessState nonMasterState() {
+    return nonMasterState;
   }
 
   /**
@@ -69,6 +70,6 @@ public enum IscsiTargetMultipathMode {
    * overlapping writes.
    */
   boolean needsWriteOrdering() {
-    return others.isActive() && this != PROXY;
+    return nonMasterState.isActive() && this != PROXY;
   }
 }

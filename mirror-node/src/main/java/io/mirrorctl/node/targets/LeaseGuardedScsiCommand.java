@@ -14,42 +14,42 @@ import org.jspecify.annotations.Nullable;
  * reservations and data. If the lease has expired, the session is ended and the result is
  * discarded.
  */
-record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
+record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable endSession)
     implements ScsiCommand {
 
-  private @Nullable ScsiResult answer(@Nullable ScsiResult result) {
+  private @Nullable ScsiResult guardResult(@Nullable ScsiResult result) {
     if (result == null || isHead.getAsBoolean()) {
       return result;
     }
     result.release();
-    end.run();
+    endSession.run();
     return ScsiResult.UNANSWERED;
   }
 
   @Override
-  public long takes() {
-    return command.takes();
+  public long dataOutLength() {
+    return command.dataOutLength();
   }
 
   @Override
-  public boolean takesExactly() {
-    return command.takesExactly();
+  public boolean requiresExactLength() {
+    return command.requiresExactLength();
   }
 
   @Override
-  public long gives() {
-    return command.gives();
+  public long dataInLength() {
+    return command.dataInLength();
   }
 
   @Override
-  public long piece() {
-    return command.piece();
+  public long pieceLength() {
+    return command.pieceLength();
   }
 
   @Override
-  public @Nullable ScsiCommand rest() {
-    ScsiCommand rest = command.rest();
-    return rest == null ? null : new LeaseGuardedScsiCommand(rest, isHead, end);
+  public @Nullable ScsiCommand remainder() {
+    ScsiCommand rest = command.remainder();
+    return rest == null ? null : new LeaseGuardedScsiCommand(rest, isHead, endSession);
   }
 
   @Override
@@ -69,25 +69,25 @@ record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runn
           }
 
           @Override
-          public long countsFor() {
-            return caller.countsFor();
+          public long remainingValidityNanos() {
+            return caller.remainingValidityNanos();
           }
 
           @Override
-          public long mayWaitFor() {
-            return caller.mayWaitFor();
+          public long maxWaitNanos() {
+            return caller.maxWaitNanos();
           }
 
           @Override
-          public void ended(@Nullable ScsiResult result) {
-            caller.ended(answer(result));
+          public void onEnded(@Nullable ScsiResult result) {
+            caller.onEnded(guardResult(result));
           }
         });
   }
 
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
-    return answer(command.execute(data, caller));
+    return guardResult(command.execute(data, caller));
   }
 
   @Override

@@ -23,7 +23,7 @@ import java.util.function.Supplier;
  *
  * <p>Threading: one thread at a time.
  *
- * @param gates the cluster locks through which this head shares LUN records, or empty on a
+ * @param headGroup the cluster locks through which this head shares LUN records, or empty on a
  *     standalone node
  * @param groups returns the port groups of an array that is served in a given mode; empty for
  *     failover targets, which have a single head
@@ -31,7 +31,7 @@ import java.util.function.Supplier;
 record LogicalUnitFactory(
     LunArrayProvider arrays,
     TargetStore store,
-    Optional<IscsiHeadGroupMembership> gates,
+    Optional<IscsiHeadGroupMembership> headGroup,
     Optional<BiFunction<UUID, IscsiTargetMultipathMode, PortGroups>> groups,
     Env env) {
   private static final System.Logger LOG = System.getLogger(LogicalUnitFactory.class.getName());
@@ -40,20 +40,20 @@ record LogicalUnitFactory(
    * An array that is open as a logical unit.
    *
    * @param medium the block device, whose size is 0 when the array is not running
-   * @param stranger supplies the LUN label on the array's disks if that label belongs to another
-   *     node
-   * @param rest the resources that the unit uses, including the medium; closed when the unit is no
-   *     longer a LUN of this node
+   * @param foreignLabel supplies the LUN label on the array's disks if that label belongs to
+   *     another node
+   * @param resources the resources that the unit uses, including the medium; closed when the unit
+   *     is no longer a LUN of this node
    */
   record Unit(
       LogicalUnit logical,
       LunRecordAccessor state,
       PortGroups groups,
       BlockDevice medium,
-      Supplier<Optional<LunLabel>> stranger,
-      Closeable rest) {
+      Supplier<Optional<LunLabel>> foreignLabel,
+      Closeable resources) {
     UUID array() {
-      return logical.shape().identity();
+      return logical.properties().identity();
     }
 
     boolean isReady() {
@@ -62,14 +62,14 @@ record LogicalUnitFactory(
   }
 
   /** Returns whether other heads serve the same units concurrently. */
-  boolean isJoint() {
+  boolean isMultiHead() {
     return groups.isPresent();
   }
 
   /** Creates the SCSI target that initiators see under the given name. */
-  ScsiTarget target(String name) {
-    return isJoint()
-        ? new ScsiTarget(name, gates.orElseThrow().incarnation())
+  ScsiTarget newTarget(String name) {
+    return isMultiHead()
+        ? new ScsiTarget(name, headGroup.orElseThrow().incarnation())
         : new ScsiTarget(name);
   }
 
@@ -79,27 +79,32 @@ record LogicalUnitFactory(
    */
   Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();
-    var card = new LunLabelUpdater(arrays.cards(), store, target, lun);
-    Closer rest = Closer.create(); // Closes the resources in reverse order.
-    LunRecordAccessor state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
+    var label = new LunLabelUpdater(arrays.labels(), store, target, lun);
+    Closer resources = Closer.create(); // Closes the resources in reverse order.
+    LunRecordAccessor state =
+        isMultiHead()
+            ? openMultiHead(array, label, resources)
+            : openSingleHead(lun, label, resources);
     BlockDevice medium =
-        rest.register(
-            arrays.medium(
+        resources.register(
+            arrays.openMedium(
                 lun,
                 target.needsWriteOrdering(),
-                Optional.of(
-                    place -> card.admits(place, state.record().identity(), state::adoptNewer))));
+                Optional.of(storage ->
+                    label.admits(storage, state.record().identity(), state::adoptNewer))));
     PortGroups heads =
-        groups.map(of -> of.apply(array, target.mode().orElseThrow())).orElse(PortGroups.ONE_HEAD);
-    var logical = new LogicalUnit(medium, lun.shape(), state, heads, env);
-    return new Unit(logical, state, heads, medium, card::foreignLabel, rest);
+        groups
+            .map(factory -> factory.apply(array, target.mode().orElseThrow()))
+            .orElse(PortGroups.SINGLE_HEAD);
+    var logical = new LogicalUnit(medium, lun.properties(), state, heads, env);
+    return new Unit(logical, state, heads, medium, label::foreignLabel, resources);
   }
 
-  private LunRecordAccessor openJoint(UUID array, LunLabelUpdater card, Closer rest)
+  private LunRecordAccessor openMultiHead(UUID array, LunLabelUpdater label, Closer resources)
       throws IOException {
-    IscsiHeadGroupMembership heads = gates.orElseThrow();
-    LunRecordAccessor state = ClusterLunAdmissionGate.open(heads, array, card.fallbackIdentity());
-    rest.register(() -> {
+    IscsiHeadGroupMembership heads = headGroup.orElseThrow();
+    LunRecordAccessor state = ClusterLunAdmissionGate.open(heads, array, label.fallbackIdentity());
+    resources.register(() -> {
       if (heads.hasLease()) {
         state.close();
       } else {
@@ -110,26 +115,29 @@ record LogicalUnitFactory(
     return state;
   }
 
-  private LunRecordAccessor openAlone(TargetRecord.Lun lun, LunLabelUpdater card, Closer rest)
-      throws IOException {
+  private LunRecordAccessor openSingleHead(
+      TargetRecord.Lun lun, LunLabelUpdater label, Closer resources) throws IOException {
     UUID array = lun.arrayUuid();
     if (!lun.sharedWithNbd()) {
       arrays.claim(array);
     }
-    LunRecordStore kept = gates.isPresent() ? store.lun(array) : card.onDisks(store.lun(array));
+    LunRecordStore recordStore =
+        headGroup.isPresent()
+            ? store.lunRecordStore(array)
+            : label.mirroredToLabel(store.lunRecordStore(array));
     LunRecordAccessor state =
-        rest.register(LunRecordAccessor.open(kept, card.fallbackIdentity(), env));
+        resources.register(LunRecordAccessor.open(recordStore, label.fallbackIdentity(), env));
     if (state.isLost()) {
       LOG.log(
           Level.WARNING,
           "array {0} is not served as a LUN on this node yet: {1}; see mirrorctl target list",
           array,
-          LunRecordAccessor.LOST);
+          LunRecordAccessor.RECORD_LOST);
     }
-    if (gates.isPresent()) {
+    if (headGroup.isPresent()) {
       IscsiHeadGroupMembership.Restorer restorer = state::restore;
-      gates.get().onLoss(array, restorer);
-      rest.register(() -> gates.get().forget(array, restorer));
+      headGroup.get().registerRestorer(array, restorer);
+      resources.register(() -> headGroup.get().unregister(array, restorer));
     }
     return state;
   }
@@ -144,16 +152,16 @@ record LogicalUnitFactory(
     UUID array = lun.arrayUuid();
     try {
       if (lun.atomic()) {
-        arrays.keepAtomicWrites(array, false, false);
+        arrays.setAtomicWrites(array, false, false);
       }
     } finally {
-      if (!isJoint()) {
+      if (!isMultiHead()) {
         arrays.release(array);
       }
     }
-    if (!isJoint()) {
+    if (!isMultiHead()) {
       store.removeLun(array);
     }
-    LunLabelUpdater.markUnmapped(arrays.cards(), store, array);
+    LunLabelUpdater.markUnmapped(arrays.labels(), store, array);
   }
 }

@@ -18,7 +18,7 @@ public interface LunArrayProvider {
    *
    * @param blockBytes the smallest unit that can be read or written
    * @param physicalBlockBytes the unit that the disks write in one operation
-   * @param givesBack whether the disks support discard and read discarded ranges as zeroes
+   * @param discardZeroes whether the disks support discard and read discarded ranges as zeroes
    * @param readOnly whether the array was assembled read-only
    * @param coherent whether the array serializes overlapping requests from different nodes
    */
@@ -26,7 +26,7 @@ public interface LunArrayProvider {
       UUID uuid,
       int blockBytes,
       int physicalBlockBytes,
-      boolean givesBack,
+      boolean discardZeroes,
       boolean readOnly,
       boolean coherent) {}
 
@@ -47,12 +47,13 @@ public interface LunArrayProvider {
    *
    * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the
    *     LUN is shared with NBD clients
-   * @param ordered whether the array counts as available only if it is coherent (serializes
+   * @param requireCoherent whether the array counts as available only if it is coherent (serializes
    *     overlapping requests from different nodes)
    * @param admission called each time the array has started, before the LUN uses it; empty if the
    *     array is only inspected
    */
-  BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
+  BlockDevice openMedium(
+      TargetRecord.Lun lun, boolean requireCoherent, Optional<Admission> admission);
 
   /**
    * A check that reads the LUN label on an array's disks and decides whether a LUN may use the
@@ -60,11 +61,11 @@ public interface LunArrayProvider {
    */
   @FunctionalInterface
   interface Admission {
-    boolean admits(LunLabelStore.LabelStorage place) throws IOException;
+    boolean admits(LunLabelStore.LabelStorage storage) throws IOException;
   }
 
   /** Returns the LUN labels of the arrays. */
-  LunLabelStore cards();
+  LunLabelStore labels();
 
   /**
    * Makes the array read-only for the NBD clients of this node, even after the array is assembled
@@ -87,7 +88,7 @@ public interface LunArrayProvider {
    *
    * @return the NBD clients that were already connected and may continue to write
    */
-  List<String> claimElsewhere(UUID array);
+  List<String> claimForRemoteLun(UUID array);
 
   /**
    * Reserves or releases the redo area of a running array. The redo area lies at the end of the
@@ -97,7 +98,7 @@ public interface LunArrayProvider {
    * @param force whether existing data in the area may be lost
    * @throws IOException if the area contains data
    */
-  void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException;
+  void setAtomicWrites(UUID array, boolean enabled, boolean force) throws IOException;
 
   /** Undoes {@link #claim}, so that NBD clients that connect from now on can write to the array. */
   void release(UUID array);

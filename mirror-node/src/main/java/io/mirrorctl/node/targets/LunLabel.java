@@ -28,13 +28,13 @@ public record LunLabel(
     LunRecord record,
     Optional<Blocks> blocks,
     boolean stale) {
-  private static final String KIND = "mirrorctl-card 1";
-  private static final int LINES = 4;
+  private static final String MAGIC = "mirrorctl-card 1";
+  private static final int HEADER_LINES = 4;
 
-  private static final String NOBODY = "nobody";
-  private static final String OF_CLUSTER = "cluster ";
+  private static final String NO_OWNER = "nobody";
+  private static final String CLUSTER_PREFIX = "cluster ";
 
-  private static final int STALE = 1 << 16;
+  private static final int STALE_FLAG = 1 << 16;
 
   /** The logical and physical block size of a LUN in bytes. Both are powers of two. */
   public record Blocks(int logical, int physical) {}
@@ -64,7 +64,12 @@ public record LunLabel(
     return isUnmapped()
         ? this
         : new LunLabel(
-            NOBODY, target + " " + owner, lun, LunRecord.first(record.identity()), blocks, false);
+            NO_OWNER,
+            target + " " + owner,
+            lun,
+            LunRecord.initial(record.identity()),
+            blocks,
+            false);
   }
 
   /**
@@ -75,13 +80,13 @@ public record LunLabel(
     if (!isUnmapped()) {
       return Optional.of(this);
     }
-    int blank = target.indexOf(' ');
-    return blank < 0
+    int space = target.indexOf(' ');
+    return space < 0
         ? Optional.empty()
         : Optional.of(
             new LunLabel(
-                target.substring(blank + 1),
-                target.substring(0, blank),
+                target.substring(space + 1),
+                target.substring(0, space),
                 lun,
                 record,
                 blocks,
@@ -99,7 +104,7 @@ public record LunLabel(
                 Integer.numberOfTrailingZeros(size.logical())
                     | (Integer.numberOfTrailingZeros(size.physical()) << 8))
             .orElse(0);
-    return stale ? sizes | STALE : sizes;
+    return stale ? sizes | STALE_FLAG : sizes;
   }
 
   /**
@@ -122,7 +127,7 @@ public record LunLabel(
             text.lun,
             text.record,
             decodeBlocks(note.attributes()),
-            stale || (note.attributes() & STALE) != 0));
+            stale || (note.attributes() & STALE_FLAG) != 0));
   }
 
   private static Optional<Blocks> decodeBlocks(int attributes) throws IOException {
@@ -140,21 +145,21 @@ public record LunLabel(
 
   /** Returns whether the array is not currently a LUN. */
   boolean isUnmapped() {
-    return owner.equals(NOBODY);
+    return owner.equals(NO_OWNER);
   }
 
   /**
    * Returns whether the LUN belonged to a cluster. A cluster stores the reservations in ZooKeeper,
    * so its labels do not record them.
    */
-  boolean isOfCluster() {
-    return owner.startsWith(OF_CLUSTER);
+  boolean isClusterOwned() {
+    return owner.startsWith(CLUSTER_PREFIX);
   }
 
   /** Returns the text that {@link #decode} reads. */
   public String encode() {
     return "%s\nowner %s\ntarget %s\nlun %d\n%s"
-        .formatted(KIND, owner, target, lun, LunRecordCodec.encode(record));
+        .formatted(MAGIC, owner, target, lun, LunRecordCodec.encode(record));
   }
 
   /**
@@ -163,9 +168,9 @@ public record LunLabel(
    * @throws IOException if the text is invalid; the message describes the problem
    */
   public static LunLabel decode(String text) throws IOException {
-    List<String> lines = text.lines().limit(LINES).toList();
-    if (lines.size() < LINES || !lines.getFirst().equals(KIND)) {
-      throw new IOException("it does not begin with \"%s\"".formatted(KIND));
+    List<String> lines = text.lines().limit(HEADER_LINES).toList();
+    if (lines.size() < HEADER_LINES || !lines.getFirst().equals(MAGIC)) {
+      throw new IOException("it does not begin with \"%s\"".formatted(MAGIC));
     }
     String number = value(lines.get(3), "lun ");
     if (!number.matches("\\d{1,3}")) {

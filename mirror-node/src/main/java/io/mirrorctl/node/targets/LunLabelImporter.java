@@ -12,17 +12,16 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * Decides what a new LUN inherits from the label on its disks: the WWID, block
- * sizes, number and reservations. A label cannot show whether the disks were moved or copied. If
- * the label was written on another node, the operator must therefore give {@code --moved} or {@code
- * --copy}.
+ * Decides what a new LUN inherits from the label on its disks: the WWID, block sizes, number and
+ * reservations. A label cannot show whether the disks were moved or copied. If the label was
+ * written on another node, the operator must therefore give {@code --moved} or {@code --copy}.
  */
 final class LunLabelImporter {
   private static final LunLabelStore.StoredLabel NO_LABEL =
       new LunLabelStore.StoredLabel(0, Optional.empty());
 
-  private final LogicalUnitFactory source;
-  private final TargetChangeRequest.Map wanted;
+  private final LogicalUnitFactory unitFactory;
+  private final TargetChangeRequest.Map request;
   private final UUID array;
   private final String owner;
   private final Optional<LunLabel> label;
@@ -31,17 +30,17 @@ final class LunLabelImporter {
    * Whether this node already knows the label, because this node mapped the array earlier and then
    * unmapped it.
    */
-  private final boolean seen;
+  private final boolean labelKnown;
 
-  LunLabelImporter(LogicalUnitFactory source, TargetChangeRequest.Map wanted, UUID array)
+  LunLabelImporter(LogicalUnitFactory unitFactory, TargetChangeRequest.Map request, UUID array)
       throws IOException {
-    this.source = source;
-    this.wanted = wanted;
+    this.unitFactory = unitFactory;
+    this.request = request;
     this.array = array;
-    this.owner = source.arrays().cards().owner();
+    this.owner = unitFactory.arrays().labels().owner();
     LunLabelStore.StoredLabel found = read();
-    this.label = found.card();
-    this.seen =
+    this.label = found.label();
+    this.labelKnown =
         found.number() <= lastLabelNumber()
             && lastMapping().filter(last -> last.owner().equals(owner)).isPresent()
             && !isInterruptedMap();
@@ -53,8 +52,8 @@ final class LunLabelImporter {
    * record.
    */
   private boolean isInterruptedMap() throws IOException {
-    return label.filter(card -> !card.isUnmapped()).isPresent()
-        && source.store().lun(array).load().isPresent();
+    return label.filter(stored -> !stored.isUnmapped()).isPresent()
+        && unitFactory.store().lunRecordStore(array).load().isPresent();
   }
 
   /**
@@ -62,30 +61,32 @@ final class LunLabelImporter {
    *
    * @throws CommandException if the operator has to make a decision first
    */
-  LunRecord firstRecord() throws CommandException {
-    if (wanted.copy()) {
-      return LunRecord.first(NaaIdentifier.of(source.env().randomUuid()));
+  LunRecord initialRecord() throws CommandException {
+    if (request.copy()) {
+      return LunRecord.initial(NaaIdentifier.of(unitFactory.env().randomUuid()));
     }
-    boolean mapped = label.filter(card -> !card.isUnmapped()).isPresent();
-    if (wanted.moved() && (lastMapping().isEmpty() || (seen && !mapped))) {
+    boolean mapped = label.filter(stored -> !stored.isUnmapped()).isPresent();
+    if (request.moved() && (lastMapping().isEmpty() || (labelKnown && !mapped))) {
       throw refused(
           "the disks of %s have no LUN label from another node; omit --moved"
-              .formatted(wanted.array()));
+              .formatted(request.array()));
     }
     LunRecord fresh =
-        LunRecord.first(
-            label.map(card -> card.record().identity()).orElseGet(() -> NaaIdentifier.of(array)));
-    if (lastMapping().isEmpty() || (seen && !wanted.moved())) {
+        LunRecord.initial(
+            label
+                .map(stored -> stored.record().identity())
+                .orElseGet(() -> NaaIdentifier.of(array)));
+    if (lastMapping().isEmpty() || (labelKnown && !request.moved())) {
       return fresh;
     }
     LunLabel last = lastMapping().get();
-    boolean recordsReservations = mapped && !last.isOfCluster();
-    if (!wanted.moved() && !isOurs(last)) {
+    boolean recordsReservations = mapped && !last.isClusterOwned();
+    if (!request.moved() && !isOwnLabel(last)) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "the LUN label of %s says that the array %s %s, and hosts treat two LUNs with the same WWID as one disk; if the disks have moved here, add --moved: the LUN keeps its number and WWID%s. If they are a copy, add --copy: the LUN gets a new WWID"
               .formatted(
-                  wanted.array(),
+                  request.array(),
                   mapped ? "is" : "was",
                   last,
                   recordsReservations ? " and its reservations" : ", with nothing reserved"));
@@ -93,31 +94,31 @@ final class LunLabelImporter {
     if (!recordsReservations) {
       return fresh;
     }
-    if ((last.stale() || seen)
-        && (wanted.moved() || !last.record().reservations().keys().isEmpty())) {
+    if ((last.stale() || labelKnown)
+        && (request.moved() || !last.record().reservations().keys().isEmpty())) {
       requireConsentToDropReservations();
       return fresh;
     }
-    return last.record().with(LunMasterAssignment.NONE).started();
+    return last.record().with(LunMasterAssignment.NONE).afterRestart();
   }
 
   /**
    * Returns whether this node or its cluster wrote the label. Node names are not unique, so a
    * standalone node also requires the label's target name to match.
    */
-  private boolean isOurs(LunLabel last) {
+  private boolean isOwnLabel(LunLabel last) {
     return last.owner().equals(owner)
-        && (last.isOfCluster() || last.target().equals(wanted.target()));
+        && (last.isClusterOwned() || last.target().equals(request.target()));
   }
 
   private void requireConsentToDropReservations() throws CommandException {
-    if (!wanted.moved() || !wanted.force()) {
+    if (!request.moved() || !request.force()) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "the reservations in the LUN label of %s may be outdated, so a fenced host might be able to write again. The array was used or unmapped without an update of the label, for example by an earlier release. Stop the hosts that rely on reservations, and then map the array with --moved --force; the LUN keeps its number and WWID, and all reservations are cleared%s"
               .formatted(
-                  wanted.array(),
-                  wanted.atomic()
+                  request.array(),
+                  request.atomic()
                       ? ". Together with --atomic, --force also overwrites any data at the end of the array"
                       : ""));
     }
@@ -127,13 +128,13 @@ final class LunLabelImporter {
    * Returns the LUN number that the new LUN must keep, if any. The number comes from the LUN label
    * on the disks, and applies only if that label names the requested target.
    */
-  OptionalInt number() {
+  OptionalInt requiredLunNumber() {
     Optional<LunLabel> binding =
-        wanted.moved()
+        request.moved()
             ? lastMapping()
-            : label.filter(card -> !seen && !wanted.copy() && !card.isUnmapped());
+            : label.filter(stored -> !labelKnown && !request.copy() && !stored.isUnmapped());
     return binding.stream()
-        .filter(card -> card.target().equals(wanted.target()))
+        .filter(stored -> stored.target().equals(request.target()))
         .mapToInt(LunLabel::lun)
         .findFirst();
   }
@@ -148,7 +149,7 @@ final class LunLabelImporter {
 
   /** Returns a warning if the LUN's block size differs, or may differ, from its previous one. */
   Optional<String> blockSizeWarning(int bytes) {
-    if (label.isPresent() && blocks().isEmpty() && wanted.blockSize().isEmpty()) {
+    if (label.isPresent() && blocks().isEmpty() && request.blockSize().isEmpty()) {
       return Optional.of(
           "its label does not record a block size, so it has %d-byte blocks; if it had another size before, unmap it and map it with --block-size"
               .formatted(bytes));
@@ -165,11 +166,11 @@ final class LunLabelImporter {
    * from the same state.
    */
   void restore() throws IOException {
-    Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);
-    if (place.isPresent() && seen) {
-      LunLabelUpdater.replace(place.get(), source.store(), array, label);
-    } else if (place.isPresent()) {
-      var _ = place.get().write(label);
+    Optional<LunLabelStore.LabelStorage> storage = unitFactory.arrays().labels().of(array);
+    if (storage.isPresent() && labelKnown) {
+      LunLabelUpdater.replace(storage.get(), unitFactory.store(), array, label);
+    } else if (storage.isPresent()) {
+      var _ = storage.get().write(label);
     }
   }
 
@@ -178,23 +179,23 @@ final class LunLabelImporter {
   }
 
   private LunLabelStore.StoredLabel read() throws CommandException {
-    Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);
+    Optional<LunLabelStore.LabelStorage> storage = unitFactory.arrays().labels().of(array);
     try {
-      return place.isPresent() ? place.get().read() : NO_LABEL;
+      return storage.isPresent() ? storage.get().read() : NO_LABEL;
     } catch (IOException e) {
-      if (wanted.copy()) {
+      if (request.copy()) {
         return NO_LABEL;
       }
       throw new CommandException(
           ExitCode.PROTECTED,
           "cannot read the LUN label of %s: %s; if no host relies on a reservation, add --copy, which assigns a new WWID, and give its previous --block-size"
-              .formatted(wanted.array(), e.getMessage()));
+              .formatted(request.array(), e.getMessage()));
     }
   }
 
   private long lastLabelNumber() {
     try {
-      return source.store().lastCard(array);
+      return unitFactory.store().lastLabelSequence(array);
     } catch (IOException e) {
       return 0; // Without a usable number, the label is treated as unknown to this node.
     }

@@ -33,7 +33,7 @@ public interface LunLabelStore {
      * @return the label's sequence number; 0 if the array is read-only or its disks have no room
      *     for a label
      */
-    long write(Optional<LunLabel> card) throws IOException;
+    long write(Optional<LunLabel> label) throws IOException;
   }
 
   /**
@@ -42,5 +42,5 @@ public interface LunLabelStore {
    * @param number a sequence number that increases with each change by any writer; 0 if there has
    *     never been a label
    */
-  record StoredLabel(long number, Optional<LunLabel> card) {}
+  record StoredLabel(long number, Optional<LunLabel> label) {}
 }

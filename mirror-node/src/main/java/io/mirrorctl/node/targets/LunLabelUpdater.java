@@ -9,16 +9,16 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps a LUN's on-disk label consistent with its record. It also stops the LUN from using an array whose label names another node as the owner. Using
- * another node's array would be unsafe, because this node does not know the reservations that
- * initiators made there.
+ * Keeps a LUN's on-disk label consistent with its record. It also stops the LUN from using an array
+ * whose label names another node as the owner. Using another node's array would be unsafe, because
+ * this node does not know the reservations that initiators made there.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class LunLabelUpdater {
   private static final System.Logger LOG = System.getLogger(LunLabelUpdater.class.getName());
 
-  private final LunLabelStore cards;
+  private final LunLabelStore labels;
   private final TargetStore store;
   private final String target;
   private final TargetRecord.Lun lun;
@@ -26,14 +26,14 @@ final class LunLabelUpdater {
   private volatile Optional<LunLabel> foreignLabel = Optional.empty();
 
   /** The LUN record as it was last stored, or null if the label holds only the WWID. */
-  private volatile @Nullable LunRecord kept;
+  private volatile @Nullable LunRecord storedRecord;
 
   /** Whether the store had no LUN record, in which case only the label has the WWID. */
   private volatile boolean recordMissing;
 
   LunLabelUpdater(
-      LunLabelStore cards, TargetStore store, TargetRecord target, TargetRecord.Lun lun) {
-    this.cards = cards;
+      LunLabelStore labels, TargetStore store, TargetRecord target, TargetRecord.Lun lun) {
+    this.labels = labels;
     this.store = store;
     this.target = target.name();
     this.lun = lun;
@@ -48,12 +48,12 @@ final class LunLabelUpdater {
   }
 
   /** Wraps a store so that each saved LUN record is also written to the label on the disks. */
-  LunRecordStore onDisks(LunRecordStore inner) {
+  LunRecordStore mirroredToLabel(LunRecordStore inner) {
     return new LunRecordStore() {
       @Override
       public Optional<LunRecord> load() throws IOException {
         Optional<LunRecord> found = inner.load();
-        found.ifPresent(record -> kept = record);
+        found.ifPresent(record -> storedRecord = record);
         if (found.isEmpty()) {
           recordMissing = true;
         }
@@ -61,8 +61,8 @@ final class LunLabelUpdater {
       }
 
       @Override
-      public boolean canLose() {
-        return inner.canLose();
+      public boolean canLoseRecord() {
+        return inner.canLoseRecord();
       }
 
       @Override
@@ -73,21 +73,21 @@ final class LunLabelUpdater {
       @Override
       public void save(LunRecord record) throws IOException {
         inner.save(record);
-        kept = record;
-        Optional<LunLabelStore.LabelStorage> place = cards.of(array);
-        if (place.isPresent() && foreignLabel.isEmpty()) {
-          write(place.get(), record);
+        storedRecord = record;
+        Optional<LunLabelStore.LabelStorage> storage = labels.of(array);
+        if (storage.isPresent() && foreignLabel.isEmpty()) {
+          write(storage.get(), record);
         }
       }
     };
   }
 
-  private void write(LunLabelStore.LabelStorage place, LunRecord record) throws IOException {
-    recordLabelNumber(place.write(Optional.of(label(record))));
+  private void write(LunLabelStore.LabelStorage storage, LunRecord record) throws IOException {
+    recordLabelNumber(storage.write(Optional.of(label(record))));
   }
 
   private LunLabel label(LunRecord record) throws IOException {
-    return LunLabel.of(cards.owner(), target, lun, record);
+    return LunLabel.of(labels.owner(), target, lun, record);
   }
 
   /**
@@ -95,27 +95,26 @@ final class LunLabelUpdater {
    * the array's default WWID if there is no label.
    */
   long fallbackIdentity() {
-    Optional<LunLabelStore.LabelStorage> place = cards.of(array);
+    Optional<LunLabelStore.LabelStorage> storage = labels.of(array);
     try {
-      Optional<LunLabel> card = place.isPresent() ? place.get().read().card() : Optional.empty();
-      return card.map(found -> found.record().identity()).orElseGet(() -> NaaIdentifier.of(array));
+      Optional<LunLabel> label =
+          storage.isPresent() ? storage.get().read().label() : Optional.empty();
+      return label.map(found -> found.record().identity()).orElseGet(() -> NaaIdentifier.of(array));
     } catch (IOException e) {
       return NaaIdentifier.of(array); // The admits method reports the unreadable label.
     }
   }
 
   private void recordLabelNumber(long number) throws IOException {
-    if (number > store.lastCard(array)) {
-      store.lastCard(array, number);
+    if (number > store.lastLabelSequence(array)) {
+      store.lastLabelSequence(array, number);
     }
   }
 
-  /**
-   * A callback that replaces a logical unit's LUN record with a newer one.
-   */
+  /** A callback that replaces a logical unit's LUN record with a newer one. */
   @FunctionalInterface
   interface NewerRecordHandler {
-    void take(LunRecord record) throws IOException;
+    void adopt(LunRecord record) throws IOException;
   }
 
   /**
@@ -124,11 +123,12 @@ final class LunLabelUpdater {
    * @param identity the identity of a LUN whose record is not stored on the disks
    * @return false if the array belongs to another node
    */
-  boolean admits(LunLabelStore.LabelStorage place, long identity, NewerRecordHandler newer)
+  boolean admits(
+      LunLabelStore.LabelStorage storage, long identity, NewerRecordHandler onNewerRecord)
       throws IOException {
     LunLabelStore.StoredLabel found;
     try {
-      found = place.read();
+      found = storage.read();
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
@@ -138,8 +138,9 @@ final class LunLabelUpdater {
           e.getMessage());
       return true;
     }
-    String us = cards.owner();
-    foreignLabel = found.card().filter(card -> !card.isUnmapped() && !card.owner().equals(us));
+    String localOwner = labels.owner();
+    foreignLabel =
+        found.label().filter(label -> !label.isUnmapped() && !label.owner().equals(localOwner));
     if (foreignLabel.isPresent()) {
       LOG.log(
           Level.ERROR,
@@ -149,50 +150,50 @@ final class LunLabelUpdater {
           TargetStatus.foreign(target, lun.number(), lun.array()));
       return false;
     }
-    long labelled = found.card().map(card -> card.record().identity()).orElse(identity);
-    long last = store.lastCard(array);
-    if (recordMissing && labelled != identity && found.number() <= last) {
-      newer.take(LunRecord.first(labelled));
+    long labelIdentity = found.label().map(label -> label.record().identity()).orElse(identity);
+    long lastLabelNumber = store.lastLabelSequence(array);
+    if (recordMissing && labelIdentity != identity && found.number() <= lastLabelNumber) {
+      onNewerRecord.adopt(LunRecord.initial(labelIdentity));
     }
-    LunRecord own = kept;
-    if (own == null) {
-      if (found.card().isEmpty() || found.card().get().isUnmapped()) {
-        write(place, LunRecord.first(identity));
-      } else if (found.card().get().blocks().isEmpty()) {
-        write(place, found.card().get().record());
+    LunRecord localRecord = storedRecord;
+    if (localRecord == null) {
+      if (found.label().isEmpty() || found.label().get().isUnmapped()) {
+        write(storage, LunRecord.initial(identity));
+      } else if (found.label().get().blocks().isEmpty()) {
+        write(storage, found.label().get().record());
       }
       return true;
     }
     // A release that predates labels stores a LUN record but no label number. That record is newer
     // than a stale label.
-    boolean predatesLabels = last == 0 && !recordMissing;
-    Optional<LunRecord> onDisks =
+    boolean predatesLabels = lastLabelNumber == 0 && !recordMissing;
+    Optional<LunRecord> labelRecord =
         found
-            .card()
-            .filter(card -> !card.isUnmapped() && !(card.stale() && predatesLabels))
+            .label()
+            .filter(label -> !label.isUnmapped() && !(label.stale() && predatesLabels))
             .map(LunLabel::record);
-    if (onDisks.isPresent() && found.number() > last) {
-      if (found.card().orElseThrow().stale()
-          && !onDisks.get().reservations().equals(own.reservations())) {
+    if (labelRecord.isPresent() && found.number() > lastLabelNumber) {
+      if (found.label().orElseThrow().stale()
+          && !labelRecord.get().reservations().equals(localRecord.reservations())) {
         LOG.log(
             Level.ERROR,
             "{0} is not served, because the reservations in its LUN label and those stored on this node may both be outdated; stop the hosts that rely on reservations, and then unmap the LUN and map it again to clear the reservations",
             lun.array());
         return false;
       }
-      if (!onDisks.get().equals(own)) {
+      if (!labelRecord.get().equals(localRecord)) {
         LOG.log(
             Level.WARNING,
             "{0}: using the SCSI reservations stored on the disks, which are newer than"
                 + " those stored on this node",
             lun.array());
-        newer.take(onDisks.get());
+        onNewerRecord.adopt(labelRecord.get());
       }
       recordLabelNumber(found.number());
-      own = onDisks.get();
+      localRecord = labelRecord.get();
     }
-    if (!found.card().equals(Optional.of(label(own)))) {
-      write(place, own);
+    if (!found.label().equals(Optional.of(label(localRecord)))) {
+      write(storage, localRecord);
     }
     return true;
   }
@@ -202,11 +203,11 @@ final class LunLabelUpdater {
    * all earlier labels as obsolete.
    */
   static void replace(
-      LunLabelStore.LabelStorage place, TargetStore store, UUID array, Optional<LunLabel> card)
+      LunLabelStore.LabelStorage storage, TargetStore store, UUID array, Optional<LunLabel> label)
       throws IOException {
-    long number = place.write(card);
+    long number = storage.write(label);
     if (number > 0) {
-      store.lastCard(array, number);
+      store.lastLabelSequence(array, number);
     }
   }
 
@@ -214,17 +215,17 @@ final class LunLabelUpdater {
    * Marks the label as unmapped, unless another node owns the label. The label keeps the WWID, the
    * block sizes and the last owner.
    */
-  static void markUnmapped(LunLabelStore cards, TargetStore store, UUID array) throws IOException {
-    Optional<LunLabelStore.LabelStorage> place = cards.of(array);
-    if (place.isEmpty()) {
+  static void markUnmapped(LunLabelStore labels, TargetStore store, UUID array) throws IOException {
+    Optional<LunLabelStore.LabelStorage> storage = labels.of(array);
+    if (storage.isEmpty()) {
       // The label cannot be written now, but its stored sequence number already marks it
       // as obsolete.
       return;
     }
     try {
-      Optional<LunLabel> card = place.get().read().card();
-      if (card.isPresent() && card.get().owner().equals(cards.owner())) {
-        replace(place.get(), store, array, card.map(LunLabel::unmapped));
+      Optional<LunLabel> label = storage.get().read().label();
+      if (label.isPresent() && label.get().owner().equals(labels.owner())) {
+        replace(storage.get(), store, array, label.map(LunLabel::unmapped));
       }
     } catch (IOException e) {
       LOG.log(

@@ -16,10 +16,10 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * Ensures that each LUN has a master. The LUN record alone determines which head
- * is the master. A new master can be recorded only when two conditions hold. First, every head must
- * have finished the commands that it admitted under the old LUN record. Second, if a head has died,
- * a surviving head must have taken over its unfinished work.
+ * Ensures that each LUN has a master. The LUN record alone determines which head is the master. A
+ * new master can be recorded only when two conditions hold. First, every head must have finished
+ * the commands that it admitted under the old LUN record. Second, if a head has died, a surviving
+ * head must have taken over its unfinished work.
  *
  * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
  */
@@ -27,8 +27,8 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a recovered head must stay available before it takes back the master role for a LUN. A head
-   * takes the role back only if it is the preferred head, or if the current master has no
+   * How long a recovered head must stay available before it takes back the master role for a LUN. A
+   * head takes the role back only if it is the preferred head, or if the current master has no
    * interlink.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
@@ -39,7 +39,7 @@ final class LunMasterElection {
    */
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
-  private final int own;
+  private final int localGroup;
   private final Supplier<IscsiHeadsSnapshot> heads;
   private final Env env;
   private final Map<UUID, LunElection> elections = new ConcurrentHashMap<>();
@@ -47,11 +47,11 @@ final class LunMasterElection {
   /**
    * Creates the election logic of one head.
    *
-   * @param own the tag of this head's portal group
+   * @param localGroup the tag of this head's portal group
    * @param heads supplies the current heads
    */
-  LunMasterElection(int own, Supplier<IscsiHeadsSnapshot> heads, Env env) {
-    this.own = own;
+  LunMasterElection(int localGroup, Supplier<IscsiHeadsSnapshot> heads, Env env) {
+    this.localGroup = localGroup;
     this.heads = heads;
     this.env = env;
   }
@@ -71,18 +71,19 @@ final class LunMasterElection {
    * no attempt is in progress.
    */
   void awaitElection(UUID array) {
-    LunElection care = elections.get(array);
-    if (care != null) {
-      care.taking.join();
+    LunElection election = elections.get(array);
+    if (election != null) {
+      election.takeover.join();
     }
   }
 
   /**
-   * Suppresses automatic failback, so that LUNs that currently have another master stay there. Failback is allowed again after this head's next outage. If this head is already
-   * trying to become a master, this method waits for that attempt to finish.
+   * Suppresses automatic failback, so that LUNs that currently have another master stay there.
+   * Failback is allowed again after this head's next outage. If this head is already trying to
+   * become a master, this method waits for that attempt to finish.
    */
-  void abstain() {
-    elections.values().forEach(LunElection::abstain);
+  void suppressFailback() {
+    elections.values().forEach(LunElection::suppressFailback);
     elections.keySet().forEach(this::awaitElection);
   }
 
@@ -90,21 +91,21 @@ final class LunMasterElection {
    * The failback state of this head, which determines whether it may become a LUN's master again
    * while the current master is healthy. Times are ticker readings.
    */
-  private sealed interface Candidacy {
+  private sealed interface FailbackState {
     /** This head cannot be the master, for example because it does not have the array in use. */
-    record Unavailable() implements Candidacy {}
+    record Unavailable() implements FailbackState {}
 
     /**
      * This head is unavailable, and will not try to become the LUN's master again when it returns.
      * The state changes to {@link Settled} when the head becomes available.
      */
-    record Abstained() implements Candidacy {}
+    record Suppressed() implements FailbackState {}
 
     /**
      * This head has become available again, and may take the LUN back after {@link
      * #FAILBACK_DELAY}.
      */
-    record Returning(long availableSince) implements Candidacy {}
+    record Returning(long availableSince) implements FailbackState {}
 
     /**
      * The state in which this head does not try to take the master role back (failback). Either
@@ -112,16 +113,16 @@ final class LunMasterElection {
      * If another head is the master, this head assumes that the other head was chosen on purpose.
      * This head may try a failback again if it is made the LUN's preferred head.
      */
-    record Settled(long availableSince) implements Candidacy {}
+    record Settled(long availableSince) implements FailbackState {}
   }
 
   /** Whether a LUN had a master when this head last checked. */
-  private sealed interface Leadership {
+  private sealed interface MasterPresence {
     /** The LUN has a master, or its master has only just been appointed. */
-    record Led() implements Leadership {}
+    record Present() implements MasterPresence {}
 
     /** The LUN has had no master since this ticker reading. */
-    record Vacant(long since) implements Leadership {}
+    record Vacant(long since) implements MasterPresence {}
   }
 
   /** This head's election state for one LUN. */
@@ -129,8 +130,8 @@ final class LunMasterElection {
     private final UUID array;
     private final LogicalUnitFactory.Unit unit;
 
-    private Candidacy candidacy = new Candidacy.Unavailable();
-    private Leadership leadership = new Leadership.Led();
+    private FailbackState failbackState = new FailbackState.Unavailable();
+    private MasterPresence masterPresence = new MasterPresence.Present();
 
     /**
      * Whether this head was the LUN's preferred head at the last check. The flag lets this head
@@ -138,19 +139,19 @@ final class LunMasterElection {
      */
     private boolean preferred;
 
-    private volatile CompletableFuture<Void> taking = CompletableFuture.completedFuture(null);
+    private volatile CompletableFuture<Void> takeover = CompletableFuture.completedFuture(null);
 
     LunElection(UUID array, LogicalUnitFactory.Unit unit) {
       this.array = array;
       this.unit = unit;
     }
 
-    synchronized void abstain() {
-      candidacy =
-          switch (candidacy) {
-            case Candidacy.Unavailable() -> new Candidacy.Abstained();
-            case Candidacy.Returning(long since) -> new Candidacy.Settled(since);
-            case Candidacy.Abstained _, Candidacy.Settled _ -> candidacy;
+    synchronized void suppressFailback() {
+      failbackState =
+          switch (failbackState) {
+            case FailbackState.Unavailable() -> new FailbackState.Suppressed();
+            case FailbackState.Returning(long since) -> new FailbackState.Settled(since);
+            case FailbackState.Suppressed _, FailbackState.Settled _ -> failbackState;
           };
     }
 
@@ -159,59 +160,63 @@ final class LunMasterElection {
      * master. The failback state determines whether this head may take the LUN back from a working
      * master.
      */
-    private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
+    private FailbackState nextFailbackState(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
-          switch (candidacy) {
-            case Candidacy.Unavailable _, Candidacy.Abstained _ -> time;
-            case Candidacy.Returning(long earlier) -> earlier;
-            case Candidacy.Settled(long earlier) -> earlier;
+          switch (failbackState) {
+            case FailbackState.Unavailable _, FailbackState.Suppressed _ -> time;
+            case FailbackState.Returning(long earlier) -> earlier;
+            case FailbackState.Settled(long earlier) -> earlier;
           };
       boolean wasSettled =
-          candidacy instanceof Candidacy.Settled || candidacy instanceof Candidacy.Abstained;
+          failbackState instanceof FailbackState.Settled
+              || failbackState instanceof FailbackState.Suppressed;
       return isMaster || (wasSettled && !newlyPreferred)
-          ? new Candidacy.Settled(since)
-          : new Candidacy.Returning(since);
+          ? new FailbackState.Settled(since)
+          : new FailbackState.Returning(since);
     }
 
     synchronized void checkMasters() {
-      IscsiHeadsSnapshot now = heads.get();
-      LunMasterAssignment roles = unit.state().record().roles();
+      IscsiHeadsSnapshot snapshot = heads.get();
+      LunMasterAssignment assignment = unit.state().record().roles();
       long time = env.ticker().read();
-      if (now.eligible(own, array).isEmpty()) {
-        candidacy = new Candidacy.Unavailable();
+      if (snapshot.eligible(localGroup, array).isEmpty()) {
+        failbackState = new FailbackState.Unavailable();
         return;
       }
-      Optional<IscsiHeadsSnapshot.Head> master = now.master(roles, array);
-      if (master.isPresent() || now.isMasterNew(roles)) {
-        leadership = new Leadership.Led();
-      } else if (leadership instanceof Leadership.Led) {
-        leadership = new Leadership.Vacant(time);
+      Optional<IscsiHeadsSnapshot.Head> master = snapshot.master(assignment, array);
+      if (master.isPresent() || snapshot.isMasterUnregistered(assignment)) {
+        masterPresence = new MasterPresence.Present();
+      } else if (masterPresence instanceof MasterPresence.Present) {
+        masterPresence = new MasterPresence.Vacant(time);
       }
-      boolean isPreferred = roles.preferred().filter(one -> one == own).isPresent();
+      boolean isPreferred = assignment.preferred().filter(one -> one == localGroup).isPresent();
 
-      boolean isOurs = master.filter(this::isOwn).isPresent();
+      boolean isMaster = master.filter(this::isSelf).isPresent();
       boolean newlyPreferred = isPreferred && !preferred;
-      candidacy = whileAvailable(time, isOurs, newlyPreferred);
+      failbackState = nextFailbackState(time, isMaster, newlyPreferred);
       preferred = isPreferred;
-      if (!taking.isDone() || isOurs) {
+      if (!takeover.isDone() || isMaster) {
         return;
       }
-      boolean inherits =
-          leadership instanceof Leadership.Vacant(long vacantSince)
-              && (now.successor(roles, array, usesInterlink(unit)).filter(this::isOwn).isPresent()
+      boolean shouldTakeOver =
+          masterPresence instanceof MasterPresence.Vacant(long vacantSince)
+              && (snapshot
+                      .successor(assignment, array, usesInterlink(unit))
+                      .filter(this::isSelf)
+                      .isPresent()
                   || time - vacantSince >= SUCCESSOR_TIMEOUT.toNanos());
-      boolean returns =
-          candidacy instanceof Candidacy.Returning(long availableSince)
+      boolean shouldFailBack =
+          failbackState instanceof FailbackState.Returning(long availableSince)
               && master.isPresent()
-              && (isPreferred || isOnlyPath(unit, now, master.get().entry().group()))
-              && !isOnlyPath(unit, now, own)
+              && (isPreferred || wouldBeOnlyPath(unit, snapshot, master.get().entry().group()))
+              && !wouldBeOnlyPath(unit, snapshot, localGroup)
               && time - availableSince >= FAILBACK_DELAY.toNanos();
-      if (inherits || returns) {
+      if (shouldTakeOver || shouldFailBack) {
         var done = new CompletableFuture<Void>();
-        taking = done;
+        takeover = done;
         env.ioWhenPossible(() -> {
           try {
-            take(roles.master());
+            becomeMaster(assignment.master());
           } finally {
             done.complete(null);
           }
@@ -219,13 +224,13 @@ final class LunMasterElection {
       }
     }
 
-    private boolean isOwn(IscsiHeadsSnapshot.Head head) {
-      return head.entry().group() == own;
+    private boolean isSelf(IscsiHeadsSnapshot.Head head) {
+      return head.entry().group() == localGroup;
     }
 
-    private void take(Optional<LunMasterAssignment.Master> from) {
+    private void becomeMaster(Optional<LunMasterAssignment.Master> expectedMaster) {
       try {
-        Optional<String> _ = appointMaster(unit.state(), array, from, own);
+        Optional<String> _ = appointMaster(unit.state(), array, expectedMaster, localGroup);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       }
@@ -238,18 +243,19 @@ final class LunMasterElection {
    * @return the reason why no other head became the master; empty on success
    */
   Optional<String> handOver(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
-    IscsiHeadsSnapshot now = heads.get();
-    LunMasterAssignment roles = unit.state().record().roles();
-    Optional<IscsiHeadsSnapshot.Head> master = now.master(roles, array);
-    if (master.filter(head -> head.entry().group() == own).isEmpty()) {
+    IscsiHeadsSnapshot snapshot = heads.get();
+    LunMasterAssignment assignment = unit.state().record().roles();
+    Optional<IscsiHeadsSnapshot.Head> master = snapshot.master(assignment, array);
+    if (master.filter(head -> head.entry().group() == localGroup).isEmpty()) {
       return Optional.empty();
     }
     Optional<IscsiHeadsSnapshot.Head> next =
-        now.candidates(array, usesInterlink(unit))
-            .filter(head -> head.entry().group() != own)
+        snapshot
+            .candidates(array, usesInterlink(unit))
+            .filter(head -> head.entry().group() != localGroup)
             .findFirst();
     return next.isPresent()
-        ? appointMaster(unit.state(), array, roles.master(), next.get().entry().group())
+        ? appointMaster(unit.state(), array, assignment.master(), next.get().entry().group())
         : Optional.of("no other node has it in use");
   }
 
@@ -259,29 +265,29 @@ final class LunMasterElection {
    * @return the reason why that failed; empty on success
    */
   Optional<String> failBack(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
-    IscsiHeadsSnapshot now = heads.get();
-    LunMasterAssignment roles = unit.state().record().roles();
-    if (roles.preferred().isEmpty()) {
+    IscsiHeadsSnapshot snapshot = heads.get();
+    LunMasterAssignment assignment = unit.state().record().roles();
+    if (assignment.preferred().isEmpty()) {
       return Optional.empty();
     }
-    int to = roles.preferred().get();
-    return isOnlyPath(unit, now, to)
+    int to = assignment.preferred().get();
+    return wouldBeOnlyPath(unit, snapshot, to)
         ? Optional.of("the interlink connects other nodes, so that node would be the only path")
-        : appointMaster(unit.state(), array, roles.master(), to);
+        : appointMaster(unit.state(), array, assignment.master(), to);
   }
 
   /**
    * Returns whether a head has no interlink to the other heads. If a head without an interlink
    * became the master, it would be the only path to the LUN.
    */
-  private static boolean isOnlyPath(
-      LogicalUnitFactory.Unit unit, IscsiHeadsSnapshot now, int head) {
-    return usesInterlink(unit) && now.isInReserve(head);
+  private static boolean wouldBeOnlyPath(
+      LogicalUnitFactory.Unit unit, IscsiHeadsSnapshot snapshot, int head) {
+    return usesInterlink(unit) && snapshot.isOutsideLinkedPair(head);
   }
 
   /** Returns whether the other heads reach the master only through an interlink. */
   private static boolean usesInterlink(LogicalUnitFactory.Unit unit) {
-    return unit.groups().proxy() != null;
+    return unit.groups().masterForwarder() != null;
   }
 
   /**
@@ -289,15 +295,18 @@ final class LunMasterElection {
    * The update of the LUN record may have to wait until a node is declared dead, so the set of
    * heads can change during the call.
    *
-   * @param from the current master according to the record
+   * @param expectedMaster the current master according to the record
    * @return the reason why the head cannot become the master now; empty on success
    */
   private Optional<String> appointMaster(
-      LunRecordAccessor state, UUID array, Optional<LunMasterAssignment.Master> from, int to)
+      LunRecordAccessor state,
+      UUID array,
+      Optional<LunMasterAssignment.Master> expectedMaster,
+      int to)
       throws InterruptedException {
-    Optional<String> obstacle = obstacle(to, array);
-    if (obstacle.isPresent()) {
-      return obstacle;
+    Optional<String> reason = ineligibilityReason(to, array);
+    if (reason.isPresent()) {
+      return reason;
     }
     try {
       LunRecord record =
@@ -306,7 +315,7 @@ final class LunMasterElection {
               old -> {
                 Optional<IscsiHeadsSnapshot.Head> next = heads.get().eligible(to, array);
                 Optional<LunMasterAssignment.Master> master = old.roles().master();
-                return next.isPresent() && (master.isEmpty() || master.equals(from))
+                return next.isPresent() && (master.isEmpty() || master.equals(expectedMaster))
                     ? old.with(withMaster(old.roles(), next.get()))
                     : old;
               });
@@ -316,7 +325,7 @@ final class LunMasterElection {
               .filter(head -> head.entry().group() == to)
               .isPresent()
           ? Optional.empty()
-          : obstacle(to, array)
+          : ineligibilityReason(to, array)
               .or(() -> Optional.of("another node has become the master meanwhile"));
     } catch (ScsiStatusException e) {
       LOG.log(Level.DEBUG, "head {0} is not the master of {1} yet: {2}", to, array, e.getMessage());
@@ -325,14 +334,15 @@ final class LunMasterElection {
   }
 
   /** Returns the reason why a head cannot be the master of a LUN now, or empty if it can. */
-  private Optional<String> obstacle(int head, UUID array) {
-    IscsiHeadsSnapshot now = heads.get();
-    if (now.eligible(head, array).isPresent()) {
+  private Optional<String> ineligibilityReason(int head, UUID array) {
+    IscsiHeadsSnapshot snapshot = heads.get();
+    if (snapshot.eligible(head, array).isPresent()) {
       return Optional.empty();
     }
     String node =
-        Optional.ofNullable(now.all().get(head)).map(one -> one.entry().node()).orElse("it");
-    return Optional.of(node + (now.isUp(head) ? " does not have the array assembled" : " is offline"));
+        Optional.ofNullable(snapshot.all().get(head)).map(one -> one.entry().node()).orElse("it");
+    return Optional.of(
+        node + (snapshot.isUp(head) ? " does not have the array assembled" : " is offline"));
   }
 
   /**
@@ -340,7 +350,8 @@ final class LunMasterElection {
    *
    * @return the reason why the change is not possible now; empty on success
    */
-  Optional<String> change(LogicalUnitFactory.Unit unit, UnaryOperator<LunMasterAssignment> to)
+  Optional<String> changeAssignment(
+      LogicalUnitFactory.Unit unit, UnaryOperator<LunMasterAssignment> to)
       throws InterruptedException {
     try {
       LunRecord _ =
@@ -355,9 +366,11 @@ final class LunMasterElection {
   }
 
   private static LunMasterAssignment withMaster(
-      LunMasterAssignment roles, IscsiHeadsSnapshot.Head by) {
-    LunMasterAssignment named =
-        roles.preferred().isPresent() ? roles : roles.withPreferred(by.entry().group());
-    return named.withMaster(Optional.of(by.asMaster()));
+      LunMasterAssignment assignment, IscsiHeadsSnapshot.Head head) {
+    LunMasterAssignment withPreference =
+        assignment.preferred().isPresent()
+            ? assignment
+            : assignment.withPreferred(head.entry().group());
+    return withPreference.withMaster(Optional.of(head.asMaster()));
   }
 }

@@ -23,7 +23,7 @@ final class MapLunOperation {
   private final LunArrayProvider arrays;
   private final ServedTarget target;
   private final TargetRecord record;
-  private final TargetChangeRequest.Map wanted;
+  private final TargetChangeRequest.Map request;
   private final LunArrayProvider.ArrayProperties array;
 
   /**
@@ -34,14 +34,14 @@ final class MapLunOperation {
   MapLunOperation(
       ServedTargets served,
       ServedTarget target,
-      TargetChangeRequest.Map wanted,
+      TargetChangeRequest.Map request,
       LunArrayProvider.ArrayProperties array) {
     this.served = served;
     this.store = served.store();
-    this.arrays = served.source().arrays();
+    this.arrays = served.unitFactory().arrays();
     this.target = target;
     this.record = target.record();
-    this.wanted = wanted;
+    this.request = request;
     this.array = array;
   }
 
@@ -50,18 +50,18 @@ final class MapLunOperation {
    *
    * @param connected supplies the initiators that may have a LUN of the target open; called after
    *     the disks have been read, which may be slow
-   * @param beforeOthersKnow runs after the logical unit has been created, before the change is
+   * @param beforePersist runs after the logical unit has been created, before the change is
    *     persisted
    */
-  String make(Supplier<List<String>> connected, ServedTargets.PersistAction beforeOthersKnow)
+  String execute(Supplier<List<String>> connected, ServedTargets.PersistAction beforePersist)
       throws IOException {
     UUID uuid = array.uuid();
-    ReleasedLunNumbers numbers = store.numbers(record.name());
-    var origin = new LunLabelImporter(served.source(), wanted, uuid);
-    LunRecord first = origin.firstRecord();
-    int number = number(numbers, origin, connected.get());
-    TargetRecord.Lun lun = createLun(number, origin.blocks());
-    TargetRecord now = record.with(lun);
+    ReleasedLunNumbers numbers = store.releasedNumbers(record.name());
+    var importer = new LunLabelImporter(served.unitFactory(), request, uuid);
+    LunRecord initialRecord = importer.initialRecord();
+    int number = chooseLunNumber(numbers, importer, connected.get());
+    TargetRecord.Lun lun = createLun(number, importer.blocks());
+    TargetRecord updated = record.with(lun);
     if (!lun.sharedWithNbd()) {
       arrays.claim(uuid);
     }
@@ -74,63 +74,66 @@ final class MapLunOperation {
       // Remove any LUN record of an earlier mapping. Save the new record before a target refers to
       // the array, because a mapped LUN without a record is treated as lost.
       store.removeLun(uuid);
-      store.lun(uuid).save(first);
+      store.lunRecordStore(uuid).save(initialRecord);
       labelled = true;
-      writeLabel(LunLabel.of(arrays.cards().owner(), record.name(), lun, first));
+      writeLabel(LunLabel.of(arrays.labels().owner(), record.name(), lun, initialRecord));
       // Give the array the LUN's size before any initiator sees the LUN. The size change is undone
       // if a later step fails.
-      arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
+      arrays.setAtomicWrites(uuid, lun.atomic(), request.force());
       var _ =
           served.replace(
               target,
-              now,
+              updated,
               () -> {
-                beforeOthersKnow.keep();
-                store.put(now);
+                beforePersist.persist();
+                store.put(updated);
               });
       done = true;
     } finally {
       if (!done) {
         arrays.release(uuid);
         if (labelled) {
-          origin.restore();
+          importer.restore();
         }
       }
     }
-    Optional<String> warning = origin.blockSizeWarning(lun.blockSize());
-    warning.ifPresent(text -> LOG.log(Level.WARNING, "{0}: {1}", wanted.array(), text));
+    Optional<String> warning = importer.blockSizeWarning(lun.blockSize());
+    warning.ifPresent(text -> LOG.log(Level.WARNING, "{0}: {1}", request.array(), text));
     return "%s is LUN %d of %s%s"
-        .formatted(wanted.array(), number, wanted.target(), warning.map("; "::concat).orElse(""));
+        .formatted(request.array(), number, request.target(), warning.map("; "::concat).orElse(""));
   }
 
   /** Writes the LUN label to the array's disks. */
-  private void writeLabel(LunLabel card) throws IOException {
-    Optional<LunLabelStore.LabelStorage> place = arrays.cards().of(array.uuid());
-    if (place.isPresent()) {
-      LunLabelUpdater.replace(place.get(), store, array.uuid(), Optional.of(card));
+  private void writeLabel(LunLabel label) throws IOException {
+    Optional<LunLabelStore.LabelStorage> storage = arrays.labels().of(array.uuid());
+    if (storage.isPresent()) {
+      LunLabelUpdater.replace(storage.get(), store, array.uuid(), Optional.of(label));
     }
   }
 
   /**
    * Returns a free LUN number, avoiding numbers that a host may still associate with another array.
    */
-  private int number(ReleasedLunNumbers numbers, LunLabelImporter origin, List<String> connected)
+  private int chooseLunNumber(
+      ReleasedLunNumbers numbers, LunLabelImporter importer, List<String> connected)
       throws CommandException {
     int number;
-    if (wanted.lun().isPresent()) {
-      number = wanted.lun().getAsInt();
-    } else if (origin.number().isPresent()) {
-      number = requireFormerNumberFree(origin.number().getAsInt());
+    if (request.lun().isPresent()) {
+      number = request.lun().getAsInt();
+    } else if (importer.requiredLunNumber().isPresent()) {
+      number = requireFormerNumberFree(importer.requiredLunNumber().getAsInt());
     } else {
       number =
-          numbers.choose(array.uuid(), record.numbers(), connected).orElseThrow(this::noNumber);
+          numbers
+              .choose(array.uuid(), record.lunNumbers(), connected)
+              .orElseThrow(this::noFreeNumberError);
     }
     if (record.lun(number).isPresent()) {
       throw refused(
           "LUN %d of %s is %s; omit --lun to use a free number"
               .formatted(number, record.name(), record.lun(number).get().array()));
     }
-    Set<String> users = numbers.users(number, array.uuid(), connected);
+    Set<String> users = numbers.staleInitiators(number, array.uuid(), connected);
     if (!users.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -154,18 +157,18 @@ final class MapLunOperation {
                   + " expect %s at that number; unmap the other array first, or choose a number"
                   + " with --lun")
               .formatted(
-                  wanted.array(),
+                  request.array(),
                   number,
                   record.name(),
                   record.lun(number).get().array(),
-                  wanted.array()));
+                  request.array()));
     }
     return number;
   }
 
-  private CommandException noNumber() {
+  private CommandException noFreeNumberError() {
     return refused(
-        record.luns().size() > TargetRecord.HIGHEST_LUN
+        record.luns().size() > TargetRecord.MAX_LUN
             ? "%s has %d LUNs, which is the maximum; create another target"
                 .formatted(record.name(), record.luns().size())
             : ("each free number of %s belonged to an array that a connected initiator may"
@@ -175,7 +178,7 @@ final class MapLunOperation {
 
   private TargetRecord.Lun createLun(int number, Optional<LunLabel.Blocks> recorded)
       throws CommandException {
-    String name = wanted.array();
+    String name = request.array();
     if (record.needsWriteOrdering() && !array.coherent()) {
       throw refused(
           ("%s does not order the writes of several nodes, so the heads of %s could"
@@ -183,26 +186,27 @@ final class MapLunOperation {
                   + " with --coherent")
               .formatted(name, record.name()));
     }
-    if (array.readOnly() && !wanted.readOnly()) {
+    if (array.readOnly() && !request.readOnly()) {
       throw refused(
           "%s was assembled with --readonly, so initiators could not write to it; add --read-only"
               .formatted(name));
     }
-    int least = array.blockBytes() > 512 ? 4096 : 512;
-    int block = wanted.blockSize().orElse(recorded.map(LunLabel.Blocks::logical).orElse(least));
-    if (block < least && recorded.filter(before -> before.logical() == block).isPresent()) {
+    int minBlockSize = array.blockBytes() > 512 ? 4096 : 512;
+    int block =
+        request.blockSize().orElse(recorded.map(LunLabel.Blocks::logical).orElse(minBlockSize));
+    if (block < minBlockSize && recorded.filter(before -> before.logical() == block).isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "%s was a LUN with %d-byte blocks, but the array now has %d-byte sectors; restore its sector size, or give --block-size %d if hosts no longer need its partitions and file systems"
-              .formatted(name, block, array.blockBytes(), least));
+              .formatted(name, block, array.blockBytes(), minBlockSize));
     }
-    if (block < least) {
+    if (block < minBlockSize) {
       throw refused(
           "%s has blocks of %d bytes, and a LUN cannot have smaller ones; omit --block-size"
               .formatted(name, array.blockBytes()));
     }
-    boolean thin = wanted.thin().orElse(array.givesBack());
-    if (thin && !array.givesBack()) {
+    boolean thin = request.thin().orElse(array.discardZeroes());
+    if (thin && !array.discardZeroes()) {
       throw refused(
           "the disks of %s do not support discard, so the LUN cannot be thin; use --thick"
               .formatted(name));
@@ -212,14 +216,14 @@ final class MapLunOperation {
         name,
         MdUuid.format(array.uuid()),
         thin,
-        wanted.removable(),
-        wanted.readOnly(),
+        request.removable(),
+        request.readOnly(),
         block,
         recorded
             .filter(before -> before.logical() == block)
             .map(LunLabel.Blocks::physical)
             .orElse(Math.max(block, array.physicalBlockBytes())),
-        wanted.sharedWithNbd(),
-        wanted.atomic());
+        request.sharedWithNbd(),
+        request.atomic());
   }
 }

@@ -49,17 +49,17 @@ public final class MultiHeadTargetService implements Closeable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   private final String node;
-  private final ReentrantLock changes;
+  private final ReentrantLock localChangeLock;
   private final int group;
-  private final IscsiHeadGroupMembership gates;
+  private final IscsiHeadGroupMembership headGroup;
   private final ClusterTargetStore store;
 
-  private final TargetChangeLock turn;
-  private final TargetChangeLock.ChangeFollower follow;
-  private final NodeTargetManager.PortalControl door;
-  private final IscsiHeadRegistry roster;
+  private final TargetChangeLock clusterChangeLock;
+  private final TargetChangeLock.ChangeFollower changeFollower;
+  private final NodeTargetManager.PortalControl portalControl;
+  private final IscsiHeadRegistry headRegistry;
   private final ServedTargets served;
-  private final LunMasterElection masters;
+  private final LunMasterElection election;
   private final IscsiHaAdminOperations operations;
   private final InterlinkForwardingService link;
 
@@ -78,53 +78,67 @@ public final class MultiHeadTargetService implements Closeable {
 
   private volatile List<String> portals = List.of();
   private volatile boolean open;
-  private boolean begun;
+  private boolean portalsEnabled;
 
   /**
    * Creates the service for the multi-head targets on this head.
    *
-   * @param changes the lock that serializes changes to the targets that this node serves
+   * @param localChangeLock the lock that serializes changes to the targets that this node serves
    * @param group the tag of this node's portal group
-   * @param follow makes this node apply the changes of other heads
+   * @param changeFollower makes this node apply the changes of other heads
    * @param interlink the interlink settings of this node
    */
   MultiHeadTargetService(
       String node,
-      ReentrantLock changes,
+      ReentrantLock localChangeLock,
       int group,
-      IscsiHeadGroupMembership gates,
+      IscsiHeadGroupMembership headGroup,
       ClusterTargetStore store,
-      TargetChangeLock.ChangeFollower follow,
+      TargetChangeLock.ChangeFollower changeFollower,
       LunArrayProvider arrays,
-      NodeTargetManager.PortalControl door,
+      NodeTargetManager.PortalControl portalControl,
       InterlinkForwardingService.Setup interlink,
       Env env) {
     this.node = node;
     this.env = env;
-    this.changes = changes;
+    this.localChangeLock = localChangeLock;
     this.group = group;
-    this.gates = gates;
+    this.headGroup = headGroup;
     this.store = store;
-    this.follow = follow;
-    this.turn = new TargetChangeLock(gates.lockspace(), follow, env);
-    this.door = door;
-    this.roster = new IscsiHeadRegistry(group, store);
+    this.changeFollower = changeFollower;
+    this.clusterChangeLock = new TargetChangeLock(headGroup.lockspace(), changeFollower, env);
+    this.portalControl = portalControl;
+    this.headRegistry = new IscsiHeadRegistry(group, store);
     var proxy = new ScsiCommandForwarder(this::scsiTarget, env);
     BiFunction<UUID, IscsiTargetMultipathMode, PortGroups> groups =
-        (array, mode) -> new IscsiHeadPortGroups(array, mode, group, roster::heads, proxy);
-    var source =
-        new LogicalUnitFactory(arrays, store, Optional.of(gates), Optional.of(groups), env);
-    this.served = new ServedTargets(source, gates::hasLease);
+        (array, mode) -> new IscsiHeadPortGroups(array, mode, group, headRegistry::heads, proxy);
+    var unitFactory =
+        new LogicalUnitFactory(arrays, store, Optional.of(headGroup), Optional.of(groups), env);
+    this.served = new ServedTargets(unitFactory, headGroup::hasLease);
     this.link =
         new InterlinkForwardingService(
-            interlink, node, group, gates.incarnation(), roster::heads, served, proxy, env);
-    this.masters = new LunMasterElection(group, roster::living, env);
-    this.operations = new IscsiHaAdminOperations(node, served, masters, roster, env);
+            interlink,
+            node,
+            group,
+            headGroup.incarnation(),
+            headRegistry::heads,
+            served,
+            proxy,
+            env);
+    this.election = new LunMasterElection(group, headRegistry::withCurrentLiveness, env);
+    this.operations = new IscsiHaAdminOperations(node, served, election, headRegistry, env);
     this.components =
         new IscsiTargetComponents(
-            new Component(RECORDS, turn::begin, turn, () -> gates.hasLease() ? "ok" : "held"),
             new Component(
-                LUNS, follow::follow, served::clear, () -> isReady() ? "ready" : "waiting"),
+                RECORDS,
+                clusterChangeLock::register,
+                clusterChangeLock,
+                () -> headGroup.hasLease() ? "ok" : "held"),
+            new Component(
+                LUNS,
+                changeFollower::applyChanges,
+                served::clear,
+                () -> isReady() ? "ready" : "waiting"),
             new Component(INTERLINK, link::startIfNeeded, link, this::linkState),
             new Component(
                 PORTALS, this::openPortals, this::closePortals, () -> open ? "open" : "closed"),
@@ -157,7 +171,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   IscsiHeadsSnapshot heads() {
-    return roster.heads();
+    return headRegistry.heads();
   }
 
   // Changes
@@ -166,23 +180,24 @@ public final class MultiHeadTargetService implements Closeable {
    * Changes the targets under the cluster-wide change lock, after applying all earlier changes of
    * other heads.
    *
-   * @param concernsAll whether all heads must know about the change before this method returns
+   * @param affectsAllHeads whether all heads must know about the change before this method returns
    */
-  String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
-    return turn.change(() -> {
-      follow.follow();
-      boolean concerns = concernsAll.getAsBoolean();
-      String done = change.run();
-      if (concerns) {
-        turn.awaitAll();
-        forgetFormerLuns();
+  String withChangeLock(BooleanSupplier affectsAllHeads, Await.Task<String> change)
+      throws IOException {
+    return clusterChangeLock.runExclusively(() -> {
+      changeFollower.applyChanges();
+      boolean mustAwaitHeads = affectsAllHeads.getAsBoolean();
+      String result = change.run();
+      if (mustAwaitHeads) {
+        clusterChangeLock.awaitAllHeads();
+        removeUnmappedLunRecords();
       }
-      return done;
+      return result;
     });
   }
 
   boolean hasInterlink() {
-    return link.isWanted();
+    return link.isConfigured();
   }
 
   /**
@@ -192,16 +207,17 @@ public final class MultiHeadTargetService implements Closeable {
   void becomeMaster(UUID array) throws IOException {
     awaitReady(served.units().get(array));
     refresh();
-    masters.awaitElection(array);
+    election.awaitElection(array);
   }
 
   /**
-   * Waits until a LUN is ready. Its array can be briefly unavailable during the takeover from a dead node.
+   * Waits until a LUN is ready. Its array can be briefly unavailable during the takeover from a
+   * dead node.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
-    long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
+    long deadline = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
     try {
-      while (!lun.isReady() && env.ticker().read() - until < 0) {
+      while (!lun.isReady() && env.ticker().read() - deadline < 0) {
         env.sleep(POLL_INTERVAL);
       }
     } catch (InterruptedException e) {
@@ -214,7 +230,7 @@ public final class MultiHeadTargetService implements Closeable {
    * Returns the initiators that are connected to a target at other heads, with the names of those
    * heads.
    */
-  List<String> initiatorsElsewhere(String target) {
+  List<String> remoteInitiators(String target) {
     return heads().sessions(target).stream()
         .filter(session ->
             // The sessions of this node are excluded, because its own targets have more current
@@ -229,12 +245,12 @@ public final class MultiHeadTargetService implements Closeable {
    * Returns the initiators that are logged in to other heads but can reach a LUN's array only
    * through this head.
    */
-  List<String> dependents(TargetRecord target, UUID array) {
+  List<String> dependentInitiators(TargetRecord target, UUID array) {
     boolean isAlone =
         heads().all().values().stream()
-            .noneMatch(head -> head.entry().group() != group && head.has(array));
+            .noneMatch(head -> head.entry().group() != group && head.runsArray(array));
     return isAlone && target.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY))
-        ? initiatorsElsewhere(target.name())
+        ? remoteInitiators(target.name())
         : List.of();
   }
 
@@ -242,7 +258,7 @@ public final class MultiHeadTargetService implements Closeable {
    * Removes the stored state of arrays that are no longer LUNs. Called once all heads know about a
    * change to the targets.
    */
-  private void forgetFormerLuns() throws IOException {
+  private void removeUnmappedLunRecords() throws IOException {
     Set<UUID> luns =
         store.read().stream()
             .flatMap(target -> target.luns().stream())
@@ -256,11 +272,11 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /** Starts serving the targets in the given records, jointly with the given heads. */
-  void follow(List<TargetRecord> records, IscsiHeadsSnapshot heads) throws IOException {
-    roster.updateOthers(heads);
-    served.follow(records);
-    settle();
-    if (begun) {
+  void applyClusterState(List<TargetRecord> records, IscsiHeadsSnapshot heads) throws IOException {
+    headRegistry.updateOthers(heads);
+    served.reconcile(records);
+    updatePortals();
+    if (portalsEnabled) {
       // Publish this head's sessions now, because the head that changed the targets may need to
       // know which initiators are connected here.
       refresh();
@@ -273,20 +289,20 @@ public final class MultiHeadTargetService implements Closeable {
    */
   public boolean isReady() {
     return served.units().values().stream()
-        .allMatch(unit -> unit.isReady() || unit.state().isLost() || isElsewhere(unit));
+        .allMatch(unit -> unit.isReady() || unit.state().isLost() || isServedByProxy(unit));
   }
 
   /**
    * Returns whether this head is in reserve, meaning that the interlink connects two other heads.
    */
-  public boolean isInReserve() {
-    return heads().isInReserve(group);
+  public boolean isOutsideLinkedPair() {
+    return heads().isOutsideLinkedPair(group);
   }
 
-  private boolean isElsewhere(LogicalUnitFactory.Unit unit) {
-    return unit.groups().proxy() != null
+  private boolean isServedByProxy(LogicalUnitFactory.Unit unit) {
+    return unit.groups().masterForwarder() != null
         && unit.state().isServed()
-        && heads().haveAny(unit.array());
+        && heads().anyHeadRuns(unit.array());
   }
 
   /** Sets up the LUNs whose arrays are in use on this node, but does not accept initiators yet. */
@@ -295,7 +311,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /** Starts serving all targets. */
-  public void begin() throws IOException {
+  public void start() throws IOException {
     components.startThrough(MASTERSHIP);
   }
 
@@ -304,25 +320,25 @@ public final class MultiHeadTargetService implements Closeable {
    * to serve.
    */
   private void openPortals() throws IOException {
-    changes.lock();
+    localChangeLock.lock();
     try {
-      begun = true;
-      settle();
+      portalsEnabled = true;
+      updatePortals();
     } finally {
-      changes.unlock();
+      localChangeLock.unlock();
     }
   }
 
   /** Opens or closes the portals as needed. */
-  void settle() throws IOException {
-    boolean wanted = begun && !served.all().isEmpty();
-    if (wanted && !open) {
-      door.open(this::advertise);
+  void updatePortals() throws IOException {
+    boolean shouldBeOpen = portalsEnabled && !served.all().isEmpty();
+    if (shouldBeOpen && !open) {
+      portalControl.open(this::advertise);
       open = true;
-    } else if (!wanted && open) {
+    } else if (!shouldBeOpen && open) {
       open = false;
       portals = List.of();
-      served.shut(door);
+      served.closePortals(portalControl);
     }
   }
 
@@ -332,8 +348,8 @@ public final class MultiHeadTargetService implements Closeable {
    */
   private void advertise(List<Endpoint> addresses) {
     portals = addresses.stream().map(TargetLoginHandler::advertisedAddress).toList();
-    roster.updateSelf(entry());
-    served.showAt(new ServedTargets.PortalSet(group, this::allPortals));
+    headRegistry.updateSelf(registration());
+    served.advertiseAt(new ServedTargets.PortalSet(group, this::allPortals));
   }
 
   private List<PortalAddress> allPortals() {
@@ -356,9 +372,10 @@ public final class MultiHeadTargetService implements Closeable {
    * lease.
    */
   void catchUp() throws IOException {
-    if (gates.hasLease()) {
-      var _ = Await.answer(gates.lockspace().catchUp(), "determining which nodes serve targets");
-      roster.updateOthers(store.heads());
+    if (headGroup.hasLease()) {
+      var _ =
+          Await.response(headGroup.lockspace().catchUp(), "determining which nodes serve targets");
+      headRegistry.updateOthers(store.heads());
     }
   }
 
@@ -370,8 +387,8 @@ public final class MultiHeadTargetService implements Closeable {
     publishLock.lock();
     try {
       link.startIfNeeded();
-      roster.publish(entry());
-      masters.checkMasters(served.units());
+      headRegistry.publish(registration());
+      election.checkMasters(served.units());
     } finally {
       publishLock.unlock();
     }
@@ -381,7 +398,7 @@ public final class MultiHeadTargetService implements Closeable {
    * Publishes this head's list of arrays after an array has been assembled or stopped. The other
    * heads can see the new list when this method returns.
    */
-  void arraysChanged() {
+  void onArraysChanged() {
     if (open) {
       try {
         refresh();
@@ -395,7 +412,7 @@ public final class MultiHeadTargetService implements Closeable {
     }
   }
 
-  private IscsiHeadRegistration entry() {
+  private IscsiHeadRegistration registration() {
     List<String> arrays =
         served.units().values().stream()
             .filter(LogicalUnitFactory.Unit::isReady)
@@ -404,17 +421,17 @@ public final class MultiHeadTargetService implements Closeable {
             .toList();
     Map<String, List<TargetStatus.Session>> sessions = new HashMap<>();
     served.all().forEach(target -> sessions.put(target.record().name(), target.sessions(node)));
-    return entry(arrays, sessions);
+    return registration(arrays, sessions);
   }
 
-  private IscsiHeadRegistration entry(
+  private IscsiHeadRegistration registration(
       List<String> arrays, Map<String, List<TargetStatus.Session>> sessions) {
     return new IscsiHeadRegistration(
-        group, node, gates.incarnation(), portals, link.address(), arrays, sessions);
+        group, node, headGroup.incarnation(), portals, link.address(), arrays, sessions);
   }
 
-  IscsiHeadsStatus status(Map<Long, String> dying) {
-    return new IscsiHeadsStatusBuilder(node, heads(), served, dying)
+  IscsiHeadsStatus status(Map<Long, String> pendingDeaths) {
+    return new IscsiHeadsStatusBuilder(node, heads(), served, pendingDeaths)
         .status(components.status(), link.status(), link.other().map(InterlinkPeer::name));
   }
 
@@ -429,22 +446,23 @@ public final class MultiHeadTargetService implements Closeable {
 
   /** Forgets a head; see {@link TargetOperations#forget}. */
   String forget(String head) throws IOException {
-    return turn.change(() -> {
-      IscsiHeadRegistration gone = operations().find(head).entry();
-      if (gates.isMember(gone.group())) {
+    return clusterChangeLock.runExclusively(() -> {
+      IscsiHeadRegistration removed = operations().findHead(head).entry();
+      if (headGroup.isMember(removed.group())) {
         throw TargetOperations.refused(
-            "cannot forget %s because it is in the cluster; stop it first".formatted(gone.node()));
+            "cannot forget %s because it is in the cluster; stop it first"
+                .formatted(removed.node()));
       }
-      operations.clearPreference(gone);
-      store.forget(gone);
-      follow.follow();
-      return "%s was removed from the list of iSCSI heads".formatted(gone.node());
+      operations.clearPreference(removed);
+      store.forget(removed);
+      changeFollower.applyChanges();
+      return "%s was removed from the list of iSCSI heads".formatted(removed.node());
     });
   }
 
   /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
   void handOver() {
-    if (gates.hasLease()) {
+    if (headGroup.hasLease()) {
       operations.handOver();
     }
   }
@@ -453,13 +471,13 @@ public final class MultiHeadTargetService implements Closeable {
    * Makes other heads the masters of this head's LUNs, while this head continues to serve
    * initiators. This handover is the first step in stopping a head.
    */
-  void endMastership() throws IOException {
+  void resignMastership() throws IOException {
     components.stopThrough(MASTERSHIP);
   }
 
   private void closePortals() throws IOException {
-    begun = false;
-    settle();
+    portalsEnabled = false;
+    updatePortals();
     publishIdle();
   }
 
@@ -470,8 +488,8 @@ public final class MultiHeadTargetService implements Closeable {
     publishLock.lock();
     try {
       // Without a lease, the other heads already treat this head as offline.
-      if (gates.hasLease()) {
-        store.publish(entry(List.of(), Map.of()));
+      if (headGroup.hasLease()) {
+        store.publish(registration(List.of(), Map.of()));
       }
     } catch (IOException e) {
       LOG.log(
@@ -486,14 +504,14 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /** Stops applying the target changes that other heads make. */
-  void endFollowing() {
-    turn.end();
+  void stopFollowing() {
+    clusterChangeLock.stopFollowing();
   }
 
   /** Stops serving and disconnects the remaining initiators. */
   @Override
   public void close() throws IOException {
-    endFollowing();
+    stopFollowing();
     components.stopThrough(RECORDS);
   }
 }

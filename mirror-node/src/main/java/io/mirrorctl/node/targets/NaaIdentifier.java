@@ -30,7 +30,7 @@ final class NaaIdentifier {
   }
 
   /** Formats the identifier as ESXi shows it. Linux shows the same digits after {@code wwn-0x}. */
-  static String text(long identity) {
+  static String format(long identity) {
     return "naa." + HexFormat.of().toHexDigits(identity);
   }
 }

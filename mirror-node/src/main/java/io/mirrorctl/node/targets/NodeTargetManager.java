@@ -21,9 +21,10 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Manages the iSCSI targets of a node or its cluster, and determines when this node serves each of them. A failover target has no {@code IscsiTargetMultipathMode} and is served by
- * one node (head) at a time. A standalone node is always the head of its own targets. A multi-head
- * target has a multipath mode and is served by several heads together.
+ * Manages the iSCSI targets of a node or its cluster, and determines when this node serves each of
+ * them. A failover target has no {@code IscsiTargetMultipathMode} and is served by one node (head)
+ * at a time. A standalone node is always the head of its own targets. A multi-head target has a
+ * multipath mode and is served by several heads together.
  *
  * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
  */
@@ -31,18 +32,18 @@ public final class NodeTargetManager implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeTargetManager.class.getName());
 
   /** The portal group tag of failover targets, which is the same on every node. */
-  private static final int ONLY_GROUP = 1;
+  private static final int SINGLE_HEAD_GROUP = 1;
 
   private final LunArrayProvider arrays;
   private final Env env;
-  private final TargetRegistry known;
+  private final TargetRegistry registry;
   private final TargetOperations operations;
   private final TargetLoginHandler logins;
 
   /** The lock that a thread holds while it changes the served targets. */
-  private final ReentrantLock changes = new ReentrantLock();
+  private final ReentrantLock changeLock = new ReentrantLock();
 
-  /** The arrays that {@link #claim} has made read-only for NBD clients. */
+  /** The arrays that {@link #updateNbdWriteProtection} has made read-only for NBD clients. */
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
@@ -53,13 +54,13 @@ public final class NodeTargetManager implements Closeable {
    *
    * <p>Threading: called on any thread, and must not block.
    */
-  public interface LoginReport {
+  public interface LoginListener {
 
     /** Called when an initiator's login was rejected. */
-    void refused(String initiator, String message);
+    void onLoginRefused(String initiator, String message);
 
     /** Called when a session has ended without a logout. */
-    void lost(String initiator, String message);
+    void onSessionLost(String initiator, String message);
   }
 
   /** The portals through which initiators connect to this node. */
@@ -67,9 +68,9 @@ public final class NodeTargetManager implements Closeable {
     /**
      * Starts accepting initiators.
      *
-     * @param shows called with the addresses before the first initiator connects
+     * @param onBound called with the addresses before the first initiator connects
      */
-    void open(Consumer<List<Endpoint>> shows) throws IOException;
+    void open(Consumer<List<Endpoint>> onBound) throws IOException;
 
     /**
      * Stops accepting initiators. Existing sessions may continue if other targets still need the
@@ -84,29 +85,30 @@ public final class NodeTargetManager implements Closeable {
    * @param directory the directory in which the targets are stored
    */
   public NodeTargetManager(
-      String node, Path directory, LunArrayProvider arrays, LoginReport report, Env env) {
-    this(new TargetRegistry(node, false, arrays), arrays, report, env);
-    known.beginSingle(single(Optional.empty(), new FileTargetStore(directory), null));
-    known.setHead(() -> Optional.of(node));
+      String node, Path directory, LunArrayProvider arrays, LoginListener listener, Env env) {
+    this(new TargetRegistry(node, false, arrays), arrays, listener, env);
+    registry.setFailoverTargets(
+        newFailoverSet(Optional.empty(), new FileTargetStore(directory), null));
+    registry.setHead(() -> Optional.of(node));
   }
 
   /** Creates the targets of a node that belongs to a cluster. */
-  public NodeTargetManager(String node, LunArrayProvider arrays, LoginReport report, Env env) {
-    this(new TargetRegistry(node, true, arrays), arrays, report, env);
+  public NodeTargetManager(String node, LunArrayProvider arrays, LoginListener listener, Env env) {
+    this(new TargetRegistry(node, true, arrays), arrays, listener, env);
   }
 
   private NodeTargetManager(
-      TargetRegistry known, LunArrayProvider arrays, LoginReport report, Env env) {
+      TargetRegistry registry, LunArrayProvider arrays, LoginListener listener, Env env) {
     this.arrays = arrays;
     this.env = env;
-    this.known = known;
-    this.operations = new TargetOperations(known, changes);
-    this.logins = new TargetLoginHandler(known, report, env);
+    this.registry = registry;
+    this.operations = new TargetOperations(registry, changeLock);
+    this.logins = new TargetLoginHandler(registry, listener, env);
   }
 
   /** Returns the current state of the targets. */
-  public TargetRegistry known() {
-    return known;
+  public TargetRegistry registry() {
+    return registry;
   }
 
   /** Returns the operations that operators can perform on the targets. */
@@ -121,12 +123,12 @@ public final class NodeTargetManager implements Closeable {
 
   // Targets with one head
 
-  private ServedTargets single(
-      Optional<IscsiHeadGroupMembership> gates,
+  private ServedTargets newFailoverSet(
+      Optional<IscsiHeadGroupMembership> headGroup,
       TargetStore store,
       @Nullable BooleanSupplier isHead) {
     return new ServedTargets(
-        new LogicalUnitFactory(arrays, store, gates, Optional.empty(), env), isHead);
+        new LogicalUnitFactory(arrays, store, headGroup, Optional.empty(), env), isHead);
   }
 
   /**
@@ -136,35 +138,38 @@ public final class NodeTargetManager implements Closeable {
    *     retries the load
    */
   public void load() throws IOException {
-    changes.lock();
+    changeLock.lock();
     try {
-      known.requireSingle().load();
+      registry.requireFailoverTargets().load();
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
   /**
    * Makes this node the head of the cluster's failover targets, which one head serves at a time.
    *
-   * @param gates the manager of this incarnation's gates (the cluster locks that admit commands to
-   *     LUNs)
+   * @param headGroup the manager of this incarnation's gates (the cluster locks that admit commands
+   *     to LUNs)
    * @param isHead returns whether this node is still certain to be the only active head
    */
-  public void begin(
-      IscsiHeadGroupMembership gates, ClusterTargetStore shared, BooleanSupplier isHead)
+  public void startFailoverTargets(
+      IscsiHeadGroupMembership headGroup, ClusterTargetStore clusterStore, BooleanSupplier isHead)
       throws IOException {
-    begin(Optional.of(gates), shared, isHead);
+    startFailoverTargets(Optional.of(headGroup), clusterStore, isHead);
   }
 
-  void begin(Optional<IscsiHeadGroupMembership> gates, TargetStore shared, BooleanSupplier isHead)
+  void startFailoverTargets(
+      Optional<IscsiHeadGroupMembership> headGroup,
+      TargetStore clusterStore,
+      BooleanSupplier isHead)
       throws IOException {
-    changes.lock();
+    changeLock.lock();
     try {
-      known.beginSingle(single(gates, shared, isHead));
+      registry.setFailoverTargets(newFailoverSet(headGroup, clusterStore, isHead));
       load();
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
@@ -173,53 +178,54 @@ public final class NodeTargetManager implements Closeable {
    * ignored, because only an operator can fix it.
    */
   public boolean isReady() {
-    return known.list().stream()
+    return registry.list().stream()
         .filter(target -> target.mode().equals("failover"))
         .flatMap(target -> target.luns().stream())
         .noneMatch(lun -> lun.state().equals("waiting"));
   }
 
   /** Sets the addresses at which initiators find the failover targets. */
-  public void servedAt(List<Endpoint> addresses) {
+  public void advertiseAt(List<Endpoint> addresses) {
     List<PortalAddress> portals =
         addresses.stream()
             .map(address ->
-                new PortalAddress(TargetLoginHandler.advertisedAddress(address), ONLY_GROUP))
+                new PortalAddress(TargetLoginHandler.advertisedAddress(address), SINGLE_HEAD_GROUP))
             .toList();
-    known
-        .single()
-        .ifPresent(ours -> ours.showAt(new ServedTargets.PortalSet(ONLY_GROUP, () -> portals)));
+    registry
+        .failoverTargets()
+        .ifPresent(local ->
+            local.advertiseAt(new ServedTargets.PortalSet(SINGLE_HEAD_GROUP, () -> portals)));
   }
 
   /** Notifies all nodes that this node has opened its portals and serves the failover targets. */
-  public void announceHead(ClusterTargetStore shared) throws IOException {
-    known.setHead(() -> Optional.of(known.node()));
-    shared.announceServing(known.node());
+  public void announceHead(ClusterTargetStore clusterStore) throws IOException {
+    registry.setHead(() -> Optional.of(registry.node()));
+    clusterStore.announceServing(registry.node());
   }
 
   /**
    * Stops accepting logins to the failover targets, and returns when no initiator is connected to
    * them.
    */
-  public void shut(PortalControl door) throws IOException {
-    known.requireSingle().shut(door);
+  public void closeFailoverPortals(PortalControl portalControl) throws IOException {
+    registry.requireFailoverTargets().closePortals(portalControl);
   }
 
   /**
-   * Stops serving the failover targets on this node. This method reverses {@link #begin}. No
-   * initiator may still be connected.
+   * Stops serving the failover targets on this node. This method reverses {@link
+   * #startFailoverTargets}. No initiator may still be connected.
    */
-  public void end() throws IOException {
-    changes.lock();
+  public void stopFailoverTargets() throws IOException {
+    changeLock.lock();
     try {
-      Optional<ServedTargets> ours = known.single();
-      if (ours.isPresent()) {
-        known.endSingle(ours.get());
-        claim();
-        ours.get().clear();
+      Optional<ServedTargets> local = registry.failoverTargets();
+      if (local.isPresent()) {
+        registry.clearFailoverTargets(local.get());
+        updateNbdWriteProtection();
+        local.get().clear();
       }
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
@@ -228,60 +234,62 @@ public final class NodeTargetManager implements Closeable {
   /**
    * Makes this node one of the heads that serve the cluster's multi-head targets.
    *
-   * @param gates the manager of this incarnation's gates (the cluster locks that admit commands to
-   *     LUNs)
+   * @param headGroup the manager of this incarnation's gates (the cluster locks that admit commands
+   *     to LUNs)
    * @param group the tag of this node's portal group
-   * @param door the portals. They open when there is a target to serve, but not before {@link
-   *     MultiHeadTargetService#begin}
+   * @param portalControl the portals. They open when there is a target to serve, but not before
+   *     {@link MultiHeadTargetService#start}
    */
-  public MultiHeadTargetService join(
-      IscsiHeadGroupMembership gates,
-      ClusterTargetStore shared,
+  public MultiHeadTargetService joinMultiHead(
+      IscsiHeadGroupMembership headGroup,
+      ClusterTargetStore clusterStore,
       int group,
-      PortalControl door,
+      PortalControl portalControl,
       InterlinkForwardingService.Setup interlink)
       throws IOException {
-    var ours =
+    var local =
         new MultiHeadTargetService(
-            known.node(),
-            changes,
+            registry.node(),
+            changeLock,
             group,
-            gates,
-            shared,
-            () -> follow(shared),
+            headGroup,
+            clusterStore,
+            () -> reloadFromCluster(clusterStore),
             arrays,
-            door,
+            portalControl,
             interlink,
             env);
-    known.beginJoint(ours);
-    ours.prepare();
-    return ours;
+    registry.setMultiHeadService(local);
+    local.prepare();
+    return local;
   }
 
   /**
    * Publishes that an array has started or stopped on this node. The change is published
    * immediately, because the next command on another node may depend on it.
    */
-  public void arraysChanged() {
-    known.joint().ifPresent(MultiHeadTargetService::arraysChanged);
+  public void onArraysChanged() {
+    registry.multiHeadService().ifPresent(MultiHeadTargetService::onArraysChanged);
   }
 
-  /** Stops serving the multi-head targets on this node. This method reverses {@link #join}. */
-  public void leave() throws IOException {
-    Optional<MultiHeadTargetService> ours = known.joint();
-    if (ours.isEmpty()) {
+  /**
+   * Stops serving the multi-head targets on this node. This method reverses {@link #joinMultiHead}.
+   */
+  public void leaveMultiHead() throws IOException {
+    Optional<MultiHeadTargetService> local = registry.multiHeadService();
+    if (local.isEmpty()) {
       return;
     }
     try {
       // The other heads need this head's state until they have become the masters.
-      ours.get().endMastership();
+      local.get().resignMastership();
     } finally {
-      changes.lock();
+      changeLock.lock();
       try {
-        known.endJoint();
-        ours.get().close();
+        registry.clearMultiHeadService();
+        local.get().close();
       } finally {
-        changes.unlock();
+        changeLock.unlock();
       }
     }
   }
@@ -289,31 +297,31 @@ public final class NodeTargetManager implements Closeable {
   // Any node of a cluster
 
   /** Reads the cluster's current targets and the nodes that serve them. */
-  public void follow(ClusterTargetStore shared) throws IOException {
-    Optional<ClusterTargetStore.Server> server = shared.server();
-    changes.lock();
+  public void reloadFromCluster(ClusterTargetStore clusterStore) throws IOException {
+    Optional<ClusterTargetStore.ActiveHead> server = clusterStore.activeHead();
+    changeLock.lock();
     try {
-      if (known.single().isEmpty()) {
-        known.setHead(() ->
+      if (registry.failoverTargets().isEmpty()) {
+        registry.setHead(() ->
             server
-                .filter(one -> !shared.isGone(one.incarnation()))
-                .map(ClusterTargetStore.Server::name));
+                .filter(one -> !clusterStore.isGone(one.incarnation()))
+                .map(ClusterTargetStore.ActiveHead::name));
       }
-      List<TargetRecord> records = shared.read();
+      List<TargetRecord> records = clusterStore.read();
       // Read the heads after the targets, because a head lists an array as in use before it maps
       // the array.
-      IscsiHeadsSnapshot heads = shared.heads();
-      if (!records.equals(known.inCluster())) {
-        known.setIdentities(shared.identities());
+      IscsiHeadsSnapshot heads = clusterStore.heads();
+      if (!records.equals(registry.inCluster())) {
+        registry.setIdentities(clusterStore.wwids());
       }
-      known.setClusterTargets(records, () -> heads.without(shared::isGone));
-      claim();
-      Optional<MultiHeadTargetService> ours = known.joint();
-      if (ours.isPresent()) {
-        ours.get().follow(records, heads);
+      registry.setClusterTargets(records, () -> heads.withLiveness(clusterStore::isGone));
+      updateNbdWriteProtection();
+      Optional<MultiHeadTargetService> local = registry.multiHeadService();
+      if (local.isPresent()) {
+        local.get().applyClusterState(records, heads);
       }
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
@@ -322,11 +330,11 @@ public final class NodeTargetManager implements Closeable {
    * Targets that only this node serves are skipped, because their logical units protect the arrays
    * themselves.
    */
-  private void claim() {
+  private void updateNbdWriteProtection() {
     var luns = new HashSet<UUID>();
-    for (TargetRecord target : known.inCluster()) {
+    for (TargetRecord target : registry.inCluster()) {
       for (TargetRecord.Lun lun : target.luns()) {
-        if (known.single().isPresent() && !target.hasMode()) {
+        if (registry.failoverTargets().isPresent() && !target.hasMode()) {
           claimed.remove(lun.arrayUuid());
         } else if (!lun.sharedWithNbd()) {
           luns.add(lun.arrayUuid());
@@ -337,7 +345,7 @@ public final class NodeTargetManager implements Closeable {
     claimed.retainAll(luns);
     for (UUID array : luns) {
       claimed.add(array);
-      List<String> writers = arrays.claimElsewhere(array);
+      List<String> writers = arrays.claimForRemoteLun(array);
       if (!writers.isEmpty()) {
         LOG.log(
             Level.WARNING,
@@ -354,14 +362,14 @@ public final class NodeTargetManager implements Closeable {
   @Override
   public void close() throws IOException {
     logins.reportSuppressed();
-    changes.lock();
+    changeLock.lock();
     try {
-      Optional<ServedTargets> ours = known.single();
-      if (ours.isPresent()) {
-        ours.get().store().close();
+      Optional<ServedTargets> local = registry.failoverTargets();
+      if (local.isPresent()) {
+        local.get().store().close();
       }
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 }

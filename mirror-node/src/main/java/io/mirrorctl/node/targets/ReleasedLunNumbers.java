@@ -22,9 +22,9 @@ import java.util.stream.IntStream;
  * an array was unmapped may still have that LUN open as a disk. If another array reused the LUN
  * number, a host that still had the LUN open would write to the wrong array.
  *
- * @param former the released numbers, oldest first; each number appears once
+ * @param released the released numbers, oldest first; each number appears once
  */
-record ReleasedLunNumbers(ImmutableList<Former> former) {
+record ReleasedLunNumbers(ImmutableList<ReleasedNumber> released) {
   static final ReleasedLunNumbers NONE = new ReleasedLunNumbers(ImmutableList.of());
 
   /** The maximum length of the encoded text, which must fit into a cluster record. */
@@ -39,8 +39,8 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
    * @param initiators the initiators that were connected at the time; {@link
    *     TargetChangeRequest#ANY} represents all initiators
    */
-  record Former(int number, UUID array, ImmutableSet<String> initiators) {
-    private ImmutableSet<String> stillAmong(Collection<String> connected) {
+  record ReleasedNumber(int number, UUID array, ImmutableSet<String> initiators) {
+    private ImmutableSet<String> stillConnected(Collection<String> connected) {
       return connected.stream()
           .filter(one -> initiators.contains(one) || initiators.contains(TargetChangeRequest.ANY))
           .collect(toImmutableSet());
@@ -57,45 +57,45 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
    * @param connected the connected initiators
    */
   OptionalInt choose(UUID array, Set<Integer> taken, Collection<String> connected) {
-    OptionalInt own = of(array);
-    if (own.isPresent() && !taken.contains(own.getAsInt())) {
-      return own;
+    OptionalInt previous = previousNumberOf(array);
+    if (previous.isPresent() && !taken.contains(previous.getAsInt())) {
+      return previous;
     }
-    Set<Integer> had = former.stream().map(Former::number).collect(toImmutableSet());
+    Set<Integer> everUsed = released.stream().map(ReleasedNumber::number).collect(toImmutableSet());
     OptionalInt fresh =
-        IntStream.rangeClosed(0, TargetRecord.HIGHEST_LUN)
-            .filter(number -> !taken.contains(number) && !had.contains(number))
+        IntStream.rangeClosed(0, TargetRecord.MAX_LUN)
+            .filter(number -> !taken.contains(number) && !everUsed.contains(number))
             .findFirst();
     return fresh.isPresent()
         ? fresh
-        : former.stream()
+        : released.stream()
             .filter(one -> !taken.contains(one.number()))
-            .filter(one -> one.stillAmong(connected).isEmpty())
-            .mapToInt(Former::number)
+            .filter(one -> one.stillConnected(connected).isEmpty())
+            .mapToInt(ReleasedNumber::number)
             .findFirst();
   }
 
   /** Returns the array's most recent LUN number. */
-  OptionalInt of(UUID array) {
-    return former.reversed().stream()
+  OptionalInt previousNumberOf(UUID array) {
+    return released.reversed().stream()
         .filter(one -> one.array().equals(array))
-        .mapToInt(Former::number)
+        .mapToInt(ReleasedNumber::number)
         .findFirst();
   }
 
   /** Returns whether the number belonged to an array that was unmapped. */
-  boolean has(int number) {
-    return former.stream().anyMatch(one -> one.number() == number);
+  boolean wasReleased(int number) {
+    return released.stream().anyMatch(one -> one.number() == number);
   }
 
   /**
    * Returns the connected initiators that may still associate this LUN number with a different
    * array.
    */
-  ImmutableSet<String> users(int number, UUID array, Collection<String> connected) {
-    return former.stream()
+  ImmutableSet<String> staleInitiators(int number, UUID array, Collection<String> connected) {
+    return released.stream()
         .filter(one -> one.number() == number && !one.array().equals(array))
-        .flatMap(one -> one.stillAmong(connected).stream())
+        .flatMap(one -> one.stillConnected(connected).stream())
         .collect(toImmutableSet());
   }
 
@@ -106,30 +106,32 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
   ReleasedLunNumbers withReleased(int number, UUID array, Collection<String> connected) {
     var next =
         new ReleasedLunNumbers(
-            ImmutableList.<Former>builder()
-                .addAll(withReused(number).former())
-                .add(new Former(number, array, ImmutableSet.copyOf(connected)))
+            ImmutableList.<ReleasedNumber>builder()
+                .addAll(withReused(number).released())
+                .add(new ReleasedNumber(number, array, ImmutableSet.copyOf(connected)))
                 .build());
     return next.encode().length() <= MAX_ENCODED_LENGTH ? next : next.compacted();
   }
 
   private ReleasedLunNumbers compacted() {
     return new ReleasedLunNumbers(
-        former.stream()
+        released.stream()
             .map(one ->
-                one.initiators().size() > 1 ? new Former(one.number(), one.array(), ANY) : one)
+                one.initiators().size() > 1
+                    ? new ReleasedNumber(one.number(), one.array(), ANY)
+                    : one)
             .collect(toImmutableList()));
   }
 
   /** Returns a copy without the given LUN number, because that number has been assigned again. */
   ReleasedLunNumbers withReused(int number) {
     return new ReleasedLunNumbers(
-        former.stream().filter(one -> one.number() != number).collect(toImmutableList()));
+        released.stream().filter(one -> one.number() != number).collect(toImmutableList()));
   }
 
   /** Encodes one line for each number. See docs/reference/formats.md. */
   String encode() {
-    return former.stream()
+    return released.stream()
         .map(one -> {
           List<String> words = new ArrayList<>();
           words.add(Integer.toString(one.number()));
@@ -146,7 +148,7 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
    * @throws IllegalArgumentException if the text is invalid; the message describes the problem
    */
   static ReleasedLunNumbers decode(String text) {
-    ImmutableList.Builder<Former> all = ImmutableList.builder();
+    ImmutableList.Builder<ReleasedNumber> all = ImmutableList.builder();
     for (String line : text.lines().toList()) {
       List<String> words = Splitter.on(' ').omitEmptyStrings().splitToList(line);
       checkArgument(
@@ -154,7 +156,7 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
           "\"%s\" is not a LUN number followed by the UUID of its array",
           line);
       all.add(
-          new Former(
+          new ReleasedNumber(
               Integer.parseInt(words.getFirst()),
               MdUuid.parse(words.get(1)),
               ImmutableSet.copyOf(words.subList(2, words.size()))));

@@ -28,7 +28,7 @@ final class ServedTarget {
   private static final long SESSION_END_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private final ScsiTarget scsi;
-  private final @Nullable BooleanSupplier mayAnswer;
+  private final @Nullable BooleanSupplier isAuthoritative;
   private final Env env;
   private final List<Session> sessions = new CopyOnWriteArrayList<>();
 
@@ -37,17 +37,18 @@ final class ServedTarget {
 
   private final Condition sessionEnded = lock.newCondition();
   private volatile TargetRecord record;
-  private boolean retired;
+  private boolean loginsDisabled;
 
   /**
    * Creates a target without sessions.
    *
    * @param scsi the SCSI target of the same name
-   * @param mayAnswer see {@link ServedTargets}
+   * @param isAuthoritative see {@link ServedTargets}
    */
-  ServedTarget(TargetRecord record, ScsiTarget scsi, @Nullable BooleanSupplier mayAnswer, Env env) {
+  ServedTarget(
+      TargetRecord record, ScsiTarget scsi, @Nullable BooleanSupplier isAuthoritative, Env env) {
     this.record = record;
-    this.mayAnswer = mayAnswer;
+    this.isAuthoritative = isAuthoritative;
     this.scsi = scsi;
     this.env = env;
   }
@@ -76,27 +77,27 @@ final class ServedTarget {
    *
    * @return whether those sessions have ended, so that none of their commands can still take effect
    */
-  boolean change(TargetRecord now) throws IOException {
+  boolean applyRecord(TargetRecord updated) throws IOException {
     lock.lock();
     try {
-      record = now;
+      record = updated;
       List<Session> denied = sessions.stream().filter(Predicate.not(this::isAllowed)).toList();
-      denied.forEach(session -> session.end.run());
+      denied.forEach(session -> session.terminate.run());
       return awaitEnd(denied);
     } finally {
       lock.unlock();
     }
   }
 
-  private boolean awaitEnd(List<Session> those) throws IOException {
-    long until = env.ticker().read() + SESSION_END_TIMEOUT_NANOS;
+  private boolean awaitEnd(List<Session> ending) throws IOException {
+    long deadline = env.ticker().read() + SESSION_END_TIMEOUT_NANOS;
     try {
-      while (those.stream().anyMatch(sessions::contains)) {
-        long left = until - env.ticker().read();
-        if (left <= 0) {
+      while (ending.stream().anyMatch(sessions::contains)) {
+        long remainingNanos = deadline - env.ticker().read();
+        if (remainingNanos <= 0) {
           return false;
         }
-        env.await(lock, sessionEnded, left);
+        env.await(lock, sessionEnded, remainingNanos);
       }
       return true;
     } catch (InterruptedException e) {
@@ -122,11 +123,11 @@ final class ServedTarget {
   }
 
   /** Rejects all further logins. Returns false and changes nothing if an initiator is connected. */
-  boolean retire() {
+  boolean tryDisableLogins() {
     lock.lock();
     try {
-      retired = sessions.isEmpty();
-      return retired;
+      loginsDisabled = sessions.isEmpty();
+      return loginsDisabled;
     } finally {
       lock.unlock();
     }
@@ -134,14 +135,14 @@ final class ServedTarget {
 
   /** Ends all sessions as if their connections were lost. Does not wait for them to end. */
   void disconnect() {
-    sessions.forEach(session -> session.end.run());
+    sessions.forEach(session -> session.terminate.run());
   }
 
-  /** Undoes {@link #retire}. */
-  void unretire() {
+  /** Undoes {@link #tryDisableLogins}. */
+  void enableLogins() {
     lock.lock();
     try {
-      retired = false;
+      loginsDisabled = false;
     } finally {
       lock.unlock();
     }
@@ -152,11 +153,11 @@ final class ServedTarget {
    *
    * @return empty if the initiator is no longer allowed to connect
    */
-  Optional<Nexus> connect(InitiatorPort initiator, int group, Runnable end) {
-    var session = new Session(scsi.connect(initiator, group), env.wallClock().instant(), end);
+  Optional<Nexus> connect(InitiatorPort initiator, int group, Runnable terminate) {
+    var session = new Session(scsi.connect(initiator, group), env.wallClock().instant(), terminate);
     lock.lock();
     try {
-      if (!retired && isAllowed(session)) {
+      if (!loginsDisabled && isAllowed(session)) {
         sessions.add(session);
         return Optional.of(session);
       }
@@ -188,12 +189,12 @@ final class ServedTarget {
   final class Session implements Nexus {
     private final Nexus nexus;
     private final Instant since;
-    private final Runnable end;
+    private final Runnable terminate;
 
-    private Session(Nexus nexus, Instant since, Runnable end) {
+    private Session(Nexus nexus, Instant since, Runnable terminate) {
       this.nexus = nexus;
       this.since = since;
-      this.end = end;
+      this.terminate = terminate;
     }
 
     Instant since() {
@@ -206,9 +207,11 @@ final class ServedTarget {
     }
 
     @Override
-    public ScsiCommand take(long lun, byte[] cdb) {
-      ScsiCommand command = nexus.take(lun, cdb);
-      return mayAnswer == null ? command : new LeaseGuardedScsiCommand(command, mayAnswer, end);
+    public ScsiCommand accept(long lun, byte[] cdb) {
+      ScsiCommand command = nexus.accept(lun, cdb);
+      return isAuthoritative == null
+          ? command
+          : new LeaseGuardedScsiCommand(command, isAuthoritative, terminate);
     }
 
     @Override
@@ -227,14 +230,14 @@ final class ServedTarget {
     }
 
     @Override
-    public void free() throws InterruptedException {
-      nexus.free();
+    public void releaseVolatileState() throws InterruptedException {
+      nexus.releaseVolatileState();
     }
 
     @Override
-    public CompletableFuture<Void> leave() {
+    public CompletableFuture<Void> onNexusLoss() {
       try {
-        return nexus.leave();
+        return nexus.onNexusLoss();
       } finally {
         // The session is unregistered even after an error such as running out of memory.
         unregister();

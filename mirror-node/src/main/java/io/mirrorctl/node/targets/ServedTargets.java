@@ -24,12 +24,12 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
 final class ServedTargets {
-  private final LogicalUnitFactory source;
-  private final @Nullable BooleanSupplier mayAnswer;
+  private final LogicalUnitFactory unitFactory;
+  private final @Nullable BooleanSupplier authoritative;
 
-  private final ConcurrentSkipListMap<String, ServedTarget> all = new ConcurrentSkipListMap<>();
+  private final ConcurrentSkipListMap<String, ServedTarget> targets = new ConcurrentSkipListMap<>();
   private final Map<UUID, LogicalUnitFactory.Unit> units = new ConcurrentHashMap<>();
-  private volatile Optional<PortalSet> place = Optional.empty();
+  private volatile Optional<PortalSet> portalSet = Optional.empty();
   private volatile boolean loaded;
 
   /**
@@ -43,47 +43,47 @@ final class ServedTargets {
   /**
    * Creates an empty set.
    *
-   * @param mayAnswer returns whether this node's state of the targets is currently authoritative,
-   *     meaning that no other node can have changed the state; null if no other node ever changes
-   *     the state
+   * @param authoritative returns whether this node's state of the targets is currently
+   *     authoritative, meaning that no other node can have changed the state; null if no other node
+   *     ever changes the state
    */
-  ServedTargets(LogicalUnitFactory source, @Nullable BooleanSupplier mayAnswer) {
-    this.source = source;
-    this.mayAnswer = mayAnswer;
+  ServedTargets(LogicalUnitFactory unitFactory, @Nullable BooleanSupplier authoritative) {
+    this.unitFactory = unitFactory;
+    this.authoritative = authoritative;
   }
 
-  LogicalUnitFactory source() {
-    return source;
+  LogicalUnitFactory unitFactory() {
+    return unitFactory;
   }
 
   TargetStore store() {
-    return source.store();
+    return unitFactory.store();
   }
 
-  boolean mayAnswer() {
-    return mayAnswer == null || mayAnswer.getAsBoolean();
+  boolean isAuthoritative() {
+    return authoritative == null || authoritative.getAsBoolean();
   }
 
   /** Allows initiators to log in at the given portals. */
-  void showAt(PortalSet now) {
-    place = Optional.of(now);
+  void advertiseAt(PortalSet updated) {
+    portalSet = Optional.of(updated);
   }
 
-  Optional<PortalSet> place() {
-    return place;
+  Optional<PortalSet> portalSet() {
+    return portalSet;
   }
 
   /** Returns the targets, sorted by name. */
   Collection<ServedTarget> all() {
-    return all.values();
+    return targets.values();
   }
 
   Optional<ServedTarget> find(String name) {
-    return Optional.ofNullable(all.get(name));
+    return Optional.ofNullable(targets.get(name));
   }
 
   List<TargetRecord> records() {
-    return all.values().stream().map(ServedTarget::record).toList();
+    return targets.values().stream().map(ServedTarget::record).toList();
   }
 
   /**
@@ -94,7 +94,7 @@ final class ServedTargets {
     if (!loaded) {
       // No target is removed here, because removing a target would release its LUNs.
       for (TargetRecord record : store().read()) {
-        if (record.hasMode() == source.isJoint() && !all.containsKey(record.name())) {
+        if (record.hasMode() == unitFactory.isMultiHead() && !targets.containsKey(record.name())) {
           add(record);
         }
       }
@@ -113,63 +113,65 @@ final class ServedTargets {
    * targets, which have none. A multi-head set ignores any failover targets in the list, and vice
    * versa.
    */
-  void follow(List<TargetRecord> records) throws IOException {
+  void reconcile(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();
     records.stream()
-        .filter(one -> one.hasMode() == source.isJoint())
+        .filter(one -> one.hasMode() == unitFactory.isMultiHead())
         .forEach(one -> wanted.put(one.name(), one));
     // Remove LUNs first. An array may have moved to another LUN or target, and must never be mapped
     // as two LUNs at once.
     for (ServedTarget target : List.copyOf(all())) {
       TargetRecord old = target.record();
-      TargetRecord now = wanted.get(old.name());
-      if (now == null) {
-        applyRecord(target, old.allowingOnly(List.of()));
+      TargetRecord updated = wanted.get(old.name());
+      if (updated == null) {
+        applyRecord(target, old.withInitiators(List.of()));
         remove(target);
       } else {
-        applyRecord(target, now.keeping(old.luns()));
+        applyRecord(target, updated.retainingLuns(old.luns()));
       }
     }
-    for (TargetRecord now : wanted.values()) {
-      ServedTarget known = all.get(now.name());
-      if (known == null) {
-        add(now);
+    for (TargetRecord updated : wanted.values()) {
+      ServedTarget existing = targets.get(updated.name());
+      if (existing == null) {
+        add(updated);
       } else {
-        applyRecord(known, now);
+        applyRecord(existing, updated);
       }
     }
   }
 
-  private void applyRecord(ServedTarget target, TargetRecord now) throws IOException {
-    if (!replace(target, now, () -> {})) {
+  private void applyRecord(ServedTarget target, TargetRecord updated) throws IOException {
+    if (!replace(target, updated, () -> {})) {
       throw new IOException(
           "a disk has not yet completed a request from an initiator that no longer has access to %s"
-              .formatted(now.name()));
+              .formatted(updated.name()));
     }
   }
 
   /** Adds a target with its LUNs. */
   void add(TargetRecord record) throws IOException {
-    var target = new ServedTarget(record, source.target(record.name()), mayAnswer, source.env());
+    var target =
+        new ServedTarget(
+            record, unitFactory.newTarget(record.name()), authoritative, unitFactory.env());
     try {
       for (TargetRecord.Lun lun : record.luns()) {
         target.scsi().map(lun.number(), open(record, lun).logical());
       }
     } catch (IOException e) {
-      try (Closer each =
+      try (Closer closer =
           Closer.create()) { // The arrays stay mapped as LUNs, and the caller may retry.
-        record.luns().forEach(lun -> each.register(() -> closeUnit(lun)));
-      } catch (IOException also) {
-        e.addSuppressed(also);
+        record.luns().forEach(lun -> closer.register(() -> closeUnit(lun)));
+      } catch (IOException closeFailure) {
+        e.addSuppressed(closeFailure);
       }
       throw e;
     }
-    all.put(record.name(), target);
+    targets.put(record.name(), target);
   }
 
   private LogicalUnitFactory.Unit open(TargetRecord record, TargetRecord.Lun lun)
       throws IOException {
-    LogicalUnitFactory.Unit unit = source.open(record, lun);
+    LogicalUnitFactory.Unit unit = unitFactory.open(record, lun);
     units.put(lun.arrayUuid(), unit);
     return unit;
   }
@@ -177,7 +179,7 @@ final class ServedTargets {
   /** An action that persists a change. */
   @FunctionalInterface
   interface PersistAction {
-    void keep() throws IOException;
+    void persist() throws IOException;
   }
 
   /**
@@ -185,37 +187,38 @@ final class ServedTargets {
    *
    * @return false if a disk request is still in flight for an initiator that the new record denies
    */
-  boolean replace(ServedTarget target, TargetRecord now, PersistAction change) throws IOException {
-    List<TargetRecord.Lun> gone = missing(target.record(), now);
-    List<TargetRecord.Lun> added = missing(now, target.record());
-    Map<Integer, LogicalUnitFactory.Unit> fresh = new LinkedHashMap<>();
+  boolean replace(ServedTarget target, TargetRecord updated, PersistAction change)
+      throws IOException {
+    List<TargetRecord.Lun> removed = lunDifference(target.record(), updated);
+    List<TargetRecord.Lun> added = lunDifference(updated, target.record());
+    Map<Integer, LogicalUnitFactory.Unit> opened = new LinkedHashMap<>();
     try {
       for (TargetRecord.Lun lun : added) {
-        fresh.put(lun.number(), open(now, lun));
+        opened.put(lun.number(), open(updated, lun));
       }
-      change.keep();
+      change.persist();
     } catch (IOException e) {
       try {
         close(added);
-      } catch (IOException also) {
-        e.addSuppressed(also);
+      } catch (IOException closeFailure) {
+        e.addSuppressed(closeFailure);
       }
       throw e;
     }
-    gone.forEach(lun -> target.scsi().unmap(lun.number()));
-    fresh.forEach((number, unit) -> target.scsi().map(number, unit.logical()));
-    boolean over = target.change(now);
-    close(gone);
-    return over;
+    removed.forEach(lun -> target.scsi().unmap(lun.number()));
+    opened.forEach((number, unit) -> target.scsi().map(number, unit.logical()));
+    boolean drained = target.applyRecord(updated);
+    close(removed);
+    return drained;
   }
 
-  private static List<TargetRecord.Lun> missing(TargetRecord from, TargetRecord in) {
+  private static List<TargetRecord.Lun> lunDifference(TargetRecord from, TargetRecord in) {
     return from.luns().stream().filter(lun -> !in.luns().contains(lun)).toList();
   }
 
   /** Removes a target that no initiator uses. */
   void remove(ServedTarget target) throws IOException {
-    all.remove(target.record().name());
+    targets.remove(target.record().name());
     close(target.record().luns());
   }
 
@@ -224,11 +227,11 @@ final class ServedTargets {
    * claimed, but the other arrays are still released.
    */
   private void close(List<TargetRecord.Lun> luns) throws IOException {
-    try (Closer each = Closer.create()) {
+    try (Closer closer = Closer.create()) {
       for (TargetRecord.Lun lun : luns) {
-        each.register(() -> {
+        closer.register(() -> {
           closeUnit(lun);
-          source.release(lun);
+          unitFactory.release(lun);
         });
       }
     }
@@ -237,7 +240,7 @@ final class ServedTargets {
   private void closeUnit(TargetRecord.Lun lun) throws IOException {
     LogicalUnitFactory.Unit unit = units.remove(lun.arrayUuid());
     if (unit != null) {
-      unit.rest().close();
+      unit.resources().close();
     }
   }
 
@@ -252,13 +255,13 @@ final class ServedTargets {
   }
 
   /** Stops accepting logins, and returns when no initiator is connected. */
-  void shut(NodeTargetManager.PortalControl door) throws IOException {
-    if (!mayAnswer()) {
+  void closePortals(NodeTargetManager.PortalControl portalControl) throws IOException {
+    if (!isAuthoritative()) {
       // Without a lease, the sessions' commands do not need to be completed.
       all().forEach(ServedTarget::disconnect);
     }
-    place = Optional.empty();
-    door.close();
+    portalSet = Optional.empty();
+    portalControl.close();
     all().forEach(ServedTarget::disconnect);
     for (ServedTarget target : all()) {
       target.awaitNoSessions();
@@ -270,9 +273,9 @@ final class ServedTargets {
    * connected.
    */
   void clear() throws IOException {
-    all.clear();
-    try (Closer each = Closer.create()) {
-      units.values().forEach(unit -> each.register(unit.rest()));
+    targets.clear();
+    try (Closer closer = Closer.create()) {
+      units.values().forEach(unit -> closer.register(unit.resources()));
       units.clear();
     }
   }

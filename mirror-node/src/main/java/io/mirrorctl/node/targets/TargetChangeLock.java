@@ -43,19 +43,19 @@ final class TargetChangeLock implements Closeable {
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
   private final Lockspace lockspace;
-  private final Lock turn;
-  private final Lock known;
-  private final ChangeFollower follow;
+  private final Lock writerLock;
+  private final Lock ackLock;
+  private final ChangeFollower follower;
   private final Env env;
 
   /**
-   * The local lock that a thread holds while it uses the cluster lock {@link #turn}. A thread that
-   * also needs {@link #knownLockGuard} must acquire this lock first.
+   * The local lock that a thread holds while it uses the cluster lock {@link #writerLock}. A thread
+   * that also needs {@link #ackLockGuard} must acquire this lock first.
    */
-  private final ReentrantLock changing = new ReentrantLock(true);
+  private final ReentrantLock localLock = new ReentrantLock(true);
 
-  /** Held by the thread that uses {@link #known}. */
-  private final ReentrantLock knownLockGuard = new ReentrantLock();
+  /** Held by the thread that uses {@link #ackLock}. */
+  private final ReentrantLock ackLockGuard = new ReentrantLock();
 
   /**
    * Whether another head has asked this head to apply a change. The flag is cleared when a local
@@ -69,27 +69,27 @@ final class TargetChangeLock implements Closeable {
   @FunctionalInterface
   interface ChangeFollower {
     /** Returns when all changes have taken effect on this node. */
-    void follow() throws IOException;
+    void applyChanges() throws IOException;
   }
 
-  TargetChangeLock(Lockspace lockspace, ChangeFollower follow, Env env) {
+  TargetChangeLock(Lockspace lockspace, ChangeFollower follower, Env env) {
     this.lockspace = lockspace;
-    this.follow = follow;
+    this.follower = follower;
     this.env = env;
-    this.turn = lockspace.lock("targets-turn");
-    this.known = lockspace.lock("targets-known", _ -> scheduleAcknowledgement());
+    this.writerLock = lockspace.lock("targets-turn");
+    this.ackLock = lockspace.lock("targets-known", _ -> scheduleAcknowledgement());
   }
 
   /**
    * Registers this head for target changes. From now on, another head that changes a target waits
    * until this head has applied the change too.
    */
-  void begin() throws IOException {
-    knownLockGuard.lock();
+  void register() throws IOException {
+    ackLockGuard.lock();
     try {
-      take(known, LockMode.PR, LockMode.NL, "joining the nodes that serve targets");
+      convertAndWait(ackLock, LockMode.PR, LockMode.NL, "joining the nodes that serve targets");
     } finally {
-      knownLockGuard.unlock();
+      ackLockGuard.unlock();
     }
   }
 
@@ -97,23 +97,23 @@ final class TargetChangeLock implements Closeable {
    * Runs a change to the targets, and prevents other heads from changing the targets at the same
    * time.
    */
-  <T> T change(Await.Task<T> change) throws IOException {
+  <T> T runExclusively(Await.Task<T> change) throws IOException {
     acquireLocalLock();
     try {
-      take(turn, LockMode.EX, LockMode.NL, "waiting for another change of targets");
+      convertAndWait(writerLock, LockMode.EX, LockMode.NL, "waiting for another change of targets");
       try {
         return change.run();
       } finally {
-        downConvert(turn, LockMode.NL);
+        downConvert(writerLock, LockMode.NL);
       }
     } finally {
-      changing.unlock();
+      localLock.unlock();
     }
   }
 
   private void acquireLocalLock() throws IOException {
     try {
-      if (!changing.tryLock(LOCAL_LOCK_TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
+      if (!localLock.tryLock(LOCAL_LOCK_TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
         throw new IOException(
             "an earlier change to the iSCSI targets is still in progress on this node;"
                 + " mirrorctl nodes shows which node it is waiting for");
@@ -126,19 +126,19 @@ final class TargetChangeLock implements Closeable {
 
   /**
    * Waits until all heads have applied the changes made so far. Must be called from within {@link
-   * #change}.
+   * #runExclusively}.
    */
-  void awaitAll() throws IOException {
-    knownLockGuard.lock();
+  void awaitAllHeads() throws IOException {
+    ackLockGuard.lock();
     try {
-      take(
-          known,
+      convertAndWait(
+          ackLock,
           LockMode.EX,
           LockMode.PR,
           "the change was made, but another node that serves the targets is not responding");
-      downConvert(known, LockMode.PR);
+      downConvert(ackLock, LockMode.PR);
     } finally {
-      knownLockGuard.unlock();
+      ackLockGuard.unlock();
     }
   }
 
@@ -146,18 +146,19 @@ final class TargetChangeLock implements Closeable {
    * Converts the lock to the given mode and waits for the grant. If this method fails, the lock is
    * not left in the requested mode, even if the grant arrives late.
    *
-   * @param before the mode in which the lock is currently held
+   * @param currentMode the mode in which the lock is currently held
    */
-  static void take(Lock lock, LockMode mode, LockMode before, String what) throws IOException {
-    CompletableFuture<LockOutcome> asked = lock.convert(mode);
+  static void convertAndWait(Lock lock, LockMode mode, LockMode currentMode, String operation)
+      throws IOException {
+    CompletableFuture<LockOutcome> request = lock.convert(mode);
     LockOutcome outcome;
     try {
-      outcome = Await.answer(asked, what);
+      outcome = Await.response(request, operation);
     } catch (IOException e) {
-      outcome = cancelRequest(lock, asked, before, e);
+      outcome = cancelRequest(lock, request, currentMode, e);
     }
     if (!(outcome instanceof LockOutcome.Granted)) {
-      throw new IOException(what + ": this node no longer serves targets");
+      throw new IOException(operation + ": this node no longer serves targets");
     }
   }
 
@@ -166,25 +167,25 @@ final class TargetChangeLock implements Closeable {
    * the cancellation.
    */
   private static LockOutcome cancelRequest(
-      Lock lock, CompletableFuture<LockOutcome> asked, LockMode before, IOException why)
+      Lock lock, CompletableFuture<LockOutcome> request, LockMode currentMode, IOException failure)
       throws IOException {
     lock.cancel();
     try {
-      LockOutcome outcome = Await.answer(asked, "canceling a lock request");
+      LockOutcome outcome = Await.response(request, "canceling a lock request");
       if (!(outcome instanceof LockOutcome.Cancelled)) {
         return outcome;
       }
     } catch (IOException e) { // The ZooKeeper servers are unreachable.
-      why.addSuppressed(e);
+      failure.addSuppressed(e);
       BackgroundTasks.onSuccess(
-          asked,
+          request,
           late -> {
             if (late instanceof LockOutcome.Granted) {
-              var _ = lock.convert(before);
+              var _ = lock.convert(currentMode);
             }
           });
     }
-    throw why;
+    throw failure;
   }
 
   /**
@@ -192,10 +193,13 @@ final class TargetChangeLock implements Closeable {
    * effect even if this method throws an exception while waiting for it.
    */
   private static void downConvert(Lock lock, LockMode mode) throws IOException {
-    var _ = Await.answer(lock.convert(mode), "ending a change of targets");
+    var _ = Await.response(lock.convert(mode), "ending a change of targets");
   }
 
-  /** Schedules a task that applies and acknowledges another head's change. Called on the lock manager's event loop. */
+  /**
+   * Schedules a task that applies and acknowledges another head's change. Called on the lock
+   * manager's event loop.
+   */
   private void scheduleAcknowledgement() {
     if (!releaseRequested.getAndSet(true)) {
       env.ioWhenPossible(this::applyAndAcknowledge);
@@ -203,7 +207,7 @@ final class TargetChangeLock implements Closeable {
   }
 
   private void applyAndAcknowledge() {
-    knownLockGuard.lock();
+    ackLockGuard.lock();
     try {
       releaseRequested.set(false);
       while (!closed && !tryApplyChanges()) {
@@ -213,10 +217,10 @@ final class TargetChangeLock implements Closeable {
         // Queue behind the other requests. Otherwise, with several heads, one head would always
         // regain PR mode before the last head has released the lock, and the EX request would
         // starve.
-        var again = new Step(known, LockRequest.to(LockMode.PR).behindOthers());
+        var reacquire = new Step(ackLock, LockRequest.to(LockMode.PR).behindOthers());
         var _ =
-            Await.answer(
-                lockspace.run(List.of(Step.to(known, LockMode.NL), again)),
+            Await.response(
+                lockspace.run(List.of(Step.to(ackLock, LockMode.NL), reacquire)),
                 "acknowledging a change of targets");
       }
     } catch (IOException e) {
@@ -224,13 +228,13 @@ final class TargetChangeLock implements Closeable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      knownLockGuard.unlock();
+      ackLockGuard.unlock();
     }
   }
 
   private boolean tryApplyChanges() {
     try {
-      follow.follow();
+      follower.applyChanges();
       return true;
     } catch (IOException e) {
       LOG.log(
@@ -252,7 +256,7 @@ final class TargetChangeLock implements Closeable {
    * Stops applying the target changes that other heads make. After this call, another head that
    * changes a target is blocked until this head calls {@code close}.
    */
-  void end() {
+  void stopFollowing() {
     closed = true;
   }
 
@@ -262,9 +266,9 @@ final class TargetChangeLock implements Closeable {
    */
   @Override
   public void close() throws IOException {
-    end();
-    for (Lock lock : List.of(turn, known)) {
-      var _ = Await.answer(lock.unlock(), "leaving the nodes that serve targets");
+    stopFollowing();
+    for (Lock lock : List.of(writerLock, ackLock)) {
+      var _ = Await.response(lock.unlock(), "leaving the nodes that serve targets");
     }
   }
 }

@@ -23,13 +23,13 @@ public sealed interface TargetChangeRequest {
   /** Returns the command as the operator typed it, without options. */
   default String typed() {
     return switch (this) {
- case Create _ -> "target create " + target();
- case Delete _ -> "target delete " + target();
- case Map map -> "target map %s %s".formatted(target(), map.array());
- case Unmap unmap -> "target unmap %s %s".formatted(target(), unmap.lun());
- case Allow allow -> "target allow %s %s".formatted(target(), allow.initiator());
- case Deny deny -> "target deny %s %s".formatted(target(), deny.initiator());
-};
+      case Create _ -> "target create " + target();
+      case Delete _ -> "target delete " + target();
+      case Map map -> "target map %s %s".formatted(target(), map.array());
+      case Unmap unmap -> "target unmap %s %s".formatted(target(), unmap.lun());
+      case Allow allow -> "target allow %s %s".formatted(target(), allow.initiator());
+      case Deny deny -> "target deny %s %s".formatted(target(), deny.initiator());
+    };
   }
 
   /**
@@ -94,10 +94,10 @@ public sealed interface TargetChangeRequest {
     public Map {
       target = IscsiName.of(target);
       checkArgument(
-          lun.orElse(0) >= 0 && lun.orElse(0) <= TargetRecord.HIGHEST_LUN,
+          lun.orElse(0) >= 0 && lun.orElse(0) <= TargetRecord.MAX_LUN,
           "LUN %s: the number must be from 0 to %s",
           lun.orElse(0),
-          TargetRecord.HIGHEST_LUN);
+          TargetRecord.MAX_LUN);
       checkArgument(
           blockSize.orElse(512) == 512 || blockSize.orElse(512) == 4096,
           "blocks of %s bytes: the block size of a LUN must be 512 or 4096",
@@ -107,7 +107,7 @@ public sealed interface TargetChangeRequest {
     }
 
     /** Returns a copy of this request with the given LUN number. */
-    Map at(int number) {
+    Map withLun(int number) {
       return new Map(
           target,
           array,
@@ -244,8 +244,8 @@ public sealed interface TargetChangeRequest {
   record Allow(
       String target,
       String initiator,
-      Optional<TargetRecord.Proof> chap,
-      Optional<TargetRecord.Proof> mutual)
+      Optional<TargetRecord.ChapCredential> chap,
+      Optional<TargetRecord.ChapCredential> mutual)
       implements TargetChangeRequest {
     public Allow {
       target = IscsiName.of(target);

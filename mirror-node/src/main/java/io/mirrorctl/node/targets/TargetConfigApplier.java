@@ -30,8 +30,8 @@ import java.util.stream.Stream;
 public final class TargetConfigApplier {
   private static final System.Logger LOG = System.getLogger(TargetConfigApplier.class.getName());
 
-  private final List<WantedTarget> wanted;
-  private final TargetRegistry known;
+  private final List<WantedTarget> configured;
+  private final TargetRegistry registry;
   private final TargetOperations operations;
   private final LunArrayProvider arrays;
 
@@ -48,13 +48,13 @@ public final class TargetConfigApplier {
    * The names of the targets whose configuration conflicts with another head's; see {@link
    * #compareWithOtherHeads}.
    */
-  private Set<String> disputed = Set.of();
+  private Set<String> conflicting = Set.of();
 
-  public TargetConfigApplier(List<WantedTarget> wanted, NodeTargetManager targets) {
-    this.wanted = wanted;
-    this.known = targets.known();
+  public TargetConfigApplier(List<WantedTarget> configured, NodeTargetManager targets) {
+    this.configured = configured;
+    this.registry = targets.registry();
     this.operations = targets.operations();
-    this.arrays = known.arrays();
+    this.arrays = registry.arrays();
   }
 
   /**
@@ -63,18 +63,19 @@ public final class TargetConfigApplier {
    * nodes boot would decide whose configuration takes effect. As an exception, a target is applied
    * if its entry in the configuration file has been edited since this node last started.
    */
-  public synchronized void compareWithOtherHeads(ClusterTargetStore shared) throws IOException {
-    if (!wanted.isEmpty()) {
-      disputed = TargetConfigDigests.disputed(shared, known.node(), wanted);
+  public synchronized void compareWithOtherHeads(ClusterTargetStore store) throws IOException {
+    if (!configured.isEmpty()) {
+      conflicting = TargetConfigDigests.conflictingTargets(store, registry.node(), configured);
     }
   }
 
   /**
-   * Stores a digest of each configured target in the cluster, so that the heads can detect conflicting configuration files.
+   * Stores a digest of each configured target in the cluster, so that the heads can detect
+   * conflicting configuration files.
    */
-  public void recordStart(ClusterTargetStore shared) throws IOException {
-    if (!wanted.isEmpty()) {
-      TargetConfigDigests.record(shared, known.node(), wanted);
+  public void recordStart(ClusterTargetStore store) throws IOException {
+    if (!configured.isEmpty()) {
+      TargetConfigDigests.record(store, registry.node(), configured);
     }
   }
 
@@ -98,23 +99,21 @@ public final class TargetConfigApplier {
   public synchronized void adoptRunning() {
     started = true;
     pending.clear();
-    wanted.forEach(this::warnIfDifferent);
+    configured.forEach(this::warnIfDifferent);
   }
 
-  private void warnIfDifferent(WantedTarget one) {
-    if (known.all().stream().noneMatch(one::matches)) {
+  private void warnIfDifferent(WantedTarget entry) {
+    if (registry.all().stream().noneMatch(entry::matches)) {
       LOG.log(
           Level.WARNING,
           "node {0} ignores the settings for target {1} in its configuration file, because the cluster has stored different ones. Change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
-          known.node(),
-          one.name());
+          registry.node(),
+          entry.name());
     }
   }
 
-  /**
-   * Drops a pending LUN if an operator has mapped its array or deleted its target.
-   */
-  public void changed(TargetChangeRequest change) {
+  /** Drops a pending LUN if an operator has mapped its array or deleted its target. */
+  public void onTargetChanged(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
     } else if (change instanceof TargetChangeRequest.Delete) {
@@ -124,7 +123,7 @@ public final class TargetConfigApplier {
 
   /** Returns the configuration that reproduces all current targets, including pending LUNs. */
   public List<WantedTarget> current() {
-    return known.all().stream().map(this::current).toList();
+    return registry.all().stream().map(this::current).toList();
   }
 
   private WantedTarget current(TargetRecord target) {
@@ -132,18 +131,19 @@ public final class TargetConfigApplier {
     Stream<TargetChangeRequest.Map> waiting =
         pending.stream()
             .filter(lun -> lun.target().equals(name) && !isMapped(lun.array()))
-            .filter(lun -> lun.lun().stream().noneMatch(target.numbers()::contains));
+            .filter(lun -> lun.lun().stream().noneMatch(target.lunNumbers()::contains));
     return new WantedTarget(
         name,
         target.mode(),
-        Stream.concat(target.luns().stream().map(lun -> lun.command(name)), waiting).toList(),
+        Stream.concat(target.luns().stream().map(lun -> lun.toMapRequest(name)), waiting).toList(),
         target.initiators().stream()
-            .map(one -> new TargetChangeRequest.Allow(name, one.name(), one.chap(), one.mutual()))
+            .map(entry ->
+                new TargetChangeRequest.Allow(name, entry.name(), entry.chap(), entry.mutual()))
             .toList());
   }
 
   private boolean isMapped(String array) {
-    return known.all().stream()
+    return registry.all().stream()
         .flatMap(target -> target.luns().stream())
         .anyMatch(lun -> lun.array().equals(array));
   }
@@ -155,58 +155,61 @@ public final class TargetConfigApplier {
    */
   synchronized Set<String> apply() throws IOException {
     Set<String> missing = new LinkedHashSet<>();
-    for (WantedTarget one : wanted) {
-      if (disputed.contains(one.name()) && known.localRecord(one.name()).isPresent()) {
-        warnIfDifferent(one);
+    for (WantedTarget entry : configured) {
+      if (conflicting.contains(entry.name()) && registry.localRecord(entry.name()).isPresent()) {
+        warnIfDifferent(entry);
         continue;
       }
-      createIfMissing(one);
+      createIfMissing(entry);
       operations.allowOnly(
-          one.name(), one.initiators().stream().map(TargetRecord.Initiator::of).toList());
-      applyLuns(one, missing);
+          entry.name(), entry.initiators().stream().map(TargetRecord.Initiator::of).toList());
+      applyLuns(entry, missing);
     }
     started = true;
     return missing;
   }
 
-  private void createIfMissing(WantedTarget one) throws IOException {
-    Optional<TargetRecord> made = known.localRecord(one.name());
-    if (made.isEmpty()) {
-      var _ = operations.change(new TargetChangeRequest.Create(one.name(), one.mode()));
-    } else if (!made.get().mode().equals(one.mode())) {
+  private void createIfMissing(WantedTarget entry) throws IOException {
+    Optional<TargetRecord> existing = registry.localRecord(entry.name());
+    if (existing.isEmpty()) {
+      var _ = operations.change(new TargetChangeRequest.Create(entry.name(), entry.mode()));
+    } else if (!existing.get().mode().equals(entry.mode())) {
       throw TargetOperations.refused(
           ("target %s was created %s, but the configuration defines it %s; the mode of a"
                   + " target cannot be changed, so correct the file. If you delete the target"
                   + " instead, it is recreated from the file, and LUN mappings and access rules"
                   + " that are not in the file are lost")
-              .formatted(one.name(), describeMode(made.get().mode()), describeMode(one.mode())));
+              .formatted(
+                  entry.name(), describeMode(existing.get().mode()), describeMode(entry.mode())));
     }
   }
 
   private static String describeMode(Optional<IscsiTargetMultipathMode> mode) {
-    return mode.map(one ->
+    return mode.map(entry ->
             "with mode %s%s"
                 .formatted(
-                    one.word(), one == IscsiTargetMultipathMode.BALANCED ? " and balanced" : ""))
+                    entry.word(),
+                    entry == IscsiTargetMultipathMode.BALANCED ? " and balanced" : ""))
         .orElse("without a mode");
   }
 
-  private TargetRecord record(WantedTarget one) {
-    return known.localRecord(one.name()).orElseThrow();
+  private TargetRecord record(WantedTarget entry) {
+    return registry.localRecord(entry.name()).orElseThrow();
   }
 
-  private void applyLuns(WantedTarget one, Set<String> missing) throws IOException {
-    for (TargetRecord.Lun lun : record(one).luns()) {
-      if (one.luns().stream().noneMatch(lun::matches)) {
-        var _ = operations.change(new TargetChangeRequest.Unmap(one.name(), lun.number()));
+  private void applyLuns(WantedTarget entry, Set<String> missing) throws IOException {
+    for (TargetRecord.Lun lun : record(entry).luns()) {
+      if (entry.luns().stream().noneMatch(lun::matches)) {
+        var _ = operations.change(new TargetChangeRequest.Unmap(entry.name(), lun.number()));
       }
     }
-    Map<TargetChangeRequest.Map, Integer> former = formerNumbers(one);
-    // Start with the arrays that have a previous LUN number, because hosts already know those numbers.
+    Map<TargetChangeRequest.Map, Integer> former = formerNumbers(entry);
+    // Start with the arrays that have a previous LUN number, because hosts already know those
+    // numbers.
     Set<TargetChangeRequest.Map> luns = new LinkedHashSet<>(former.keySet());
-    luns.addAll(one.luns());
+    luns.addAll(entry.luns());
     for (TargetChangeRequest.Map map : luns) {
-      if (!mapIfMissing(one, map, former)) {
+      if (!mapIfMissing(entry, map, former)) {
         missing.add(map.array());
       }
     }
@@ -216,12 +219,13 @@ public final class TargetConfigApplier {
    * Returns the LUN number that each array had before, for the arrays that are about to be mapped
    * again. This method reads from the disks of each array.
    */
-  private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
+  private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget entry)
+      throws IOException {
     Map<TargetChangeRequest.Map, Integer> former = new LinkedHashMap<>();
-    for (TargetChangeRequest.Map map : one.luns()) {
-      Optional<UUID> array = hasMatchingLun(map) ? Optional.empty() : inUse(map.array());
+    for (TargetChangeRequest.Map map : entry.luns()) {
+      Optional<UUID> array = hasMatchingLun(map) ? Optional.empty() : runningArrayUuid(map.array());
       if (array.isPresent()) {
-        formerNumber(one.name(), array.get()).ifPresent(number -> former.put(map, number));
+        formerNumber(entry.name(), array.get()).ifPresent(number -> former.put(map, number));
       }
     }
     return former;
@@ -232,14 +236,14 @@ public final class TargetConfigApplier {
    * store or the LUN label on its disks.
    */
   private OptionalInt formerNumber(String target, UUID array) throws IOException {
-    OptionalInt kept = numbers(target).of(array);
-    Optional<LunLabelStore.LabelStorage> place = arrays.cards().of(array);
-    if (kept.isPresent() || place.isEmpty()) {
-      return kept;
+    OptionalInt stored = numbers(target).previousNumberOf(array);
+    Optional<LunLabelStore.LabelStorage> storage = arrays.labels().of(array);
+    if (stored.isPresent() || storage.isEmpty()) {
+      return stored;
     }
     try {
-      return place.get().read().card().stream()
-          .filter(card -> card.target().equals(target))
+      return storage.get().read().label().stream()
+          .filter(label -> label.target().equals(target))
           .mapToInt(LunLabel::lun)
           .findFirst();
     } catch (IOException e) {
@@ -248,12 +252,14 @@ public final class TargetConfigApplier {
   }
 
   private ReleasedLunNumbers numbers(String target) throws IOException {
-    Optional<ServedTargets> among = known.servedSetOf(target);
-    return (among.isPresent() ? among.get() : known.requireSingle()).store().numbers(target);
+    Optional<ServedTargets> servedSet = registry.servedSetOf(target);
+    return (servedSet.isPresent() ? servedSet.get() : registry.requireFailoverTargets())
+        .store()
+        .releasedNumbers(target);
   }
 
   /** Returns the UUID of the array, or empty if the array cannot be mapped now. */
-  private Optional<UUID> inUse(String array) {
+  private Optional<UUID> runningArrayUuid(String array) {
     try {
       return Optional.of(arrays.find(array).uuid());
     } catch (IOException e) {
@@ -265,18 +271,18 @@ public final class TargetConfigApplier {
    * Maps the array as a LUN unless it is already mapped. Returns false if the array is not running.
    */
   private boolean mapIfMissing(
-      WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
+      WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
       throws IOException {
     if (hasMatchingLun(map)) {
       pending.remove(map);
       return true;
     }
     pending.add(map);
-    if (inUse(map.array()).isEmpty()) {
+    if (runningArrayUuid(map.array()).isEmpty()) {
       return false;
     }
     try {
-      var _ = operations.change(numbered(one, map, former));
+      var _ = operations.change(withLunNumber(entry, map, former));
       pending.remove(map);
     } catch (CommandException e) {
       if (e.code() != ExitCode.PROTECTED) {
@@ -289,7 +295,7 @@ public final class TargetConfigApplier {
   }
 
   private boolean hasMatchingLun(TargetChangeRequest.Map map) {
-    return known.localRecord(map.target()).stream()
+    return registry.localRecord(map.target()).stream()
         .flatMap(record -> record.luns().stream())
         .anyMatch(lun -> lun.matches(map));
   }
@@ -300,22 +306,22 @@ public final class TargetConfigApplier {
    * array the same number, no matter which array starts first. A node that has lost its state must
    * assign the same LUN numbers as before.
    */
-  private TargetChangeRequest.Map numbered(
-      WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
+  private TargetChangeRequest.Map withLunNumber(
+      WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
       throws IOException {
     if (map.lun().isPresent() || former.containsKey(map)) {
       return map;
     }
-    ReleasedLunNumbers numbers = numbers(one.name());
-    Set<Integer> taken = record(one).numbers();
+    ReleasedLunNumbers numbers = numbers(entry.name());
+    Set<Integer> taken = record(entry).lunNumbers();
     taken.addAll(former.values());
-    one.luns().forEach(other -> other.lun().ifPresent(taken::add));
+    entry.luns().forEach(other -> other.lun().ifPresent(taken::add));
     int number = 0;
-    for (TargetChangeRequest.Map other : one.luns()) {
+    for (TargetChangeRequest.Map other : entry.luns()) {
       if (other.lun().isPresent() || hasMatchingLun(other) || former.containsKey(other)) {
         continue;
       }
-      while (taken.contains(number) || numbers.has(number)) {
+      while (taken.contains(number) || numbers.wasReleased(number)) {
         number++;
       }
       if (other.equals(map)) {
@@ -323,15 +329,15 @@ public final class TargetConfigApplier {
       }
       number++;
     }
-    return number > TargetRecord.HIGHEST_LUN ? map : map.at(number);
+    return number > TargetRecord.MAX_LUN ? map : map.withLun(number);
   }
 
   /** Maps the pending LUNs of a previously missing array, which may now be running. */
-  public synchronized void arrived(String array) throws IOException {
-    for (WantedTarget one : wanted) {
-      for (TargetChangeRequest.Map map : one.luns()) {
+  public synchronized void mapPendingLuns(String array) throws IOException {
+    for (WantedTarget entry : configured) {
+      for (TargetChangeRequest.Map map : entry.luns()) {
         if (map.array().equals(array) && pending.contains(map)) {
-          var _ = mapIfMissing(one, map, formerNumbers(one));
+          var _ = mapIfMissing(entry, map, formerNumbers(entry));
         }
       }
     }

@@ -24,29 +24,29 @@ final class TargetConfigDigests {
    * Returns the targets that another node configures differently. A target is omitted if its entry
    * in this node's configuration has changed since the last start.
    */
-  static Set<String> disputed(ClusterTargetStore shared, String node, List<WantedTarget> entries)
-      throws IOException {
-    Map<String, String> records = shared.configDigests();
+  static Set<String> conflictingTargets(
+      ClusterTargetStore store, String node, List<WantedTarget> entries) throws IOException {
+    Map<String, String> records = store.configDigests();
     List<String> own = records.getOrDefault(digest(node), HEADER).lines().toList();
     List<String> all = records.values().stream().flatMap(String::lines).toList();
-    Set<String> disputed = new HashSet<>();
+    Set<String> conflicting = new HashSet<>();
     for (WantedTarget entry : entries) {
       String line = line(entry);
       if (own.contains(line)
           && all.stream()
               .anyMatch(other -> other.startsWith(entry.name() + " ") && !other.equals(line))) {
-        disputed.add(entry.name());
+        conflicting.add(entry.name());
       }
     }
-    return disputed;
+    return conflicting;
   }
 
   /** Replaces the record of a node. */
-  static void record(ClusterTargetStore shared, String node, List<WantedTarget> entries)
+  static void record(ClusterTargetStore store, String node, List<WantedTarget> entries)
       throws IOException {
     var text = new StringBuilder(HEADER);
     entries.forEach(entry -> text.append(line(entry)).append('\n'));
-    shared.putConfigDigests(digest(node), text.toString());
+    store.putConfigDigests(digest(node), text.toString());
   }
 
   private static String line(WantedTarget entry) {

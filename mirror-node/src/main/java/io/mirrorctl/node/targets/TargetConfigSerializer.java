@@ -44,13 +44,13 @@ public final class TargetConfigSerializer {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", initiator.initiator());
     putCredentials(keys, "chap", initiator.chap().get());
-    initiator.mutual().ifPresent(proof -> putCredentials(keys, "mutual", proof));
+    initiator.mutual().ifPresent(credentials -> putCredentials(keys, "mutual", credentials));
     return keys;
   }
 
   private static void putCredentials(
-      Map<String, Object> keys, String kind, TargetRecord.Proof proof) {
-    keys.put(kind + "-user", proof.user());
-    keys.put(kind + "-secret-file", proof.secretFile());
+      Map<String, Object> keys, String kind, TargetRecord.ChapCredential credentials) {
+    keys.put(kind + "-user", credentials.user());
+    keys.put(kind + "-secret-file", credentials.secretFile());
   }
 }

@@ -30,7 +30,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   private static final String NO_LEASE =
       "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 
-  private final TargetRegistry known;
+  private final TargetRegistry registry;
 
   /**
    * Refused logins and lost sessions are rate-limited separately, so that a flood of one kind does
@@ -40,10 +40,10 @@ final class TargetLoginHandler implements IscsiTargetLookup {
 
   private final RateLimitedReporter losses;
 
-  TargetLoginHandler(TargetRegistry known, NodeTargetManager.LoginReport report, Env env) {
-    this.known = known;
-    this.refusals = new RateLimitedReporter(report::refused, "logins were refused", env);
-    this.losses = new RateLimitedReporter(report::lost, "sessions were lost", env);
+  TargetLoginHandler(TargetRegistry registry, NodeTargetManager.LoginListener report, Env env) {
+    this.registry = registry;
+    this.refusals = new RateLimitedReporter(report::onLoginRefused, "logins were refused", env);
+    this.losses = new RateLimitedReporter(report::onSessionLost, "sessions were lost", env);
   }
 
   /**
@@ -67,32 +67,35 @@ final class TargetLoginHandler implements IscsiTargetLookup {
       return List.of();
     }
     var offers = new ArrayList<Offer>();
-    for (ServedTargets some : known.served().toList()) {
-      some.place()
-          .ifPresent(place ->
-              some.all()
-                  .forEach(target -> offer(target.record(), place, name).ifPresent(offers::add)));
+    for (ServedTargets servedSet : registry.served().toList()) {
+      servedSet
+          .portalSet()
+          .ifPresent(portalSet ->
+              servedSet
+                  .all()
+                  .forEach(
+                      target -> offer(target.record(), portalSet, name).ifPresent(offers::add)));
     }
     return offers;
   }
 
   @Override
   public Optional<String> outage() {
-    return known.hasLease() ? Optional.empty() : Optional.of(NO_LEASE);
+    return registry.hasLease() ? Optional.empty() : Optional.of(NO_LEASE);
   }
 
   @Override
   public boolean isTemporarilyUnavailable(String target, String initiator) {
-    return known.servedSetOf(target).flatMap(ServedTargets::place).isEmpty()
-        && known
+    return registry.servedSetOf(target).flatMap(ServedTargets::portalSet).isEmpty()
+        && registry
             .localRecord(target)
-            .or(() -> known.inCluster(target))
+            .or(() -> registry.inCluster(target))
             .flatMap(record -> record.entryFor(initiator))
             .isPresent();
   }
 
   private Optional<Offer> offer(
-      TargetRecord target, ServedTargets.PortalSet place, String initiator) {
+      TargetRecord target, ServedTargets.PortalSet portalSet, String initiator) {
     Optional<TargetRecord.Initiator> entry = target.entryFor(initiator);
     if (entry.isEmpty()) {
       return Optional.empty();
@@ -101,8 +104,8 @@ final class TargetLoginHandler implements IscsiTargetLookup {
       return Optional.of(
           new Offer(
               target.name(),
-              place.group(),
-              place.portals().get(),
+              portalSet.group(),
+              portalSet.portals().get(),
               ChapSecretReader.of(entry.get())));
     } catch (IOException e) {
       refusals.report(
@@ -113,24 +116,24 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   @Override
-  public Nexus connect(String target, InitiatorPort initiator, int group, Runnable end)
-      throws Unavailable {
-    Optional<ServedTargets> among = known.servedSetOf(target);
+  public Nexus connect(String target, InitiatorPort initiator, int group, Runnable terminate)
+      throws UnavailableException {
+    Optional<ServedTargets> owningSet = registry.servedSetOf(target);
     if (outage().isPresent()) {
-      throw new Unavailable(NO_LEASE);
+      throw new UnavailableException(NO_LEASE);
     }
-    return among
-        .flatMap(some -> some.find(target))
-        .orElseThrow(() -> new Unavailable(target + " was deleted a moment ago"))
-        .connect(initiator, group, end)
+    return owningSet
+        .flatMap(servedSet -> servedSet.find(target))
+        .orElseThrow(() -> new UnavailableException(target + " was deleted a moment ago"))
+        .connect(initiator, group, terminate)
         .orElseThrow(() ->
-            new Unavailable(
+            new UnavailableException(
                 "access to %s has just been revoked for %s".formatted(target, initiator.name())));
   }
 
   @Override
-  public void refused(String initiator, String peer, String why) {
-    String reason = outage().orElseGet(() -> why + advice(initiator).orElse(""));
+  public void onLoginRefused(String initiator, String peer, String cause) {
+    String reason = outage().orElseGet(() -> cause + advice(initiator).orElse(""));
     refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
   }
 
@@ -140,9 +143,9 @@ final class TargetLoginHandler implements IscsiTargetLookup {
    */
   private Optional<String> advice(String initiator) {
     List<String> targets =
-        known
+        registry
             .served()
-            .flatMap(some -> some.records().stream())
+            .flatMap(servedSet -> servedSet.records().stream())
             .filter(record -> record.entryFor(initiator).isEmpty())
             .map(TargetRecord::name)
             .toList();
@@ -152,13 +155,13 @@ final class TargetLoginHandler implements IscsiTargetLookup {
             "; to allow it, run: mirrorctl target allow %s %s"
                 .formatted(
                     targets.size() == 1 ? targets.getFirst() : "TARGET",
-                    ShellQuoter.of(initiator)));
+                    ShellQuoter.quote(initiator)));
   }
 
   @Override
-  public void lost(String target, InitiatorPort initiator, String why) {
+  public void onSessionLost(String target, InitiatorPort initiator, String cause) {
     losses.report(
-        initiator.name(), "lost its session at %s: %s".formatted(target, outage().orElse(why)));
+        initiator.name(), "lost its session at %s: %s".formatted(target, outage().orElse(cause)));
   }
 
   /**
@@ -166,8 +169,8 @@ final class TargetLoginHandler implements IscsiTargetLookup {
    * individually.
    */
   void reportSuppressed() {
-    refusals.reportRest();
-    losses.reportRest();
+    refusals.reportSuppressed();
+    losses.reportSuppressed();
   }
 
   /**
@@ -185,7 +188,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
     private final BiConsumer<String, String> listener;
     private final String kind;
     private final Env env;
-    private final Cache<String, Boolean> named;
+    private final Cache<String, Boolean> recentlyReported;
 
     /** The number of incidents that have been counted but not yet reported. */
     private long suppressed;
@@ -194,37 +197,37 @@ final class TargetLoginHandler implements IscsiTargetLookup {
      * Creates a reporter for one kind of incident.
      *
      * @param listener receives the subject and the rest of a sentence, as {@link
-     *     NodeTargetManager.LoginReport} does
+     *     NodeTargetManager.LoginListener} does
      * @param kind the text that follows "8 more", such as "logins were refused"
      */
     RateLimitedReporter(BiConsumer<String, String> listener, String kind, Env env) {
       this.listener = listener;
       this.kind = kind;
       this.env = env;
-      this.named =
+      this.recentlyReported =
           CacheBuilder.newBuilder().ticker(env.ticker()).expireAfterWrite(REPORT_INTERVAL).build();
     }
 
     synchronized void report(String initiator, String message) {
-      named.cleanUp();
-      if (named.getIfPresent(initiator) != null) {
+      recentlyReported.cleanUp();
+      if (recentlyReported.getIfPresent(initiator) != null) {
         return;
       }
-      if (named.size() < MAX_NAMED_INITIATORS) {
-        named.put(initiator, true);
+      if (recentlyReported.size() < MAX_NAMED_INITIATORS) {
+        recentlyReported.put(initiator, true);
         listener.accept(initiator, message);
       } else if (suppressed++ == 0) {
         Future<?> _ =
             env.timer()
                 .schedule(
-                    () -> env.ioWhenPossible(this::reportRest),
+                    () -> env.ioWhenPossible(this::reportSuppressed),
                     REPORT_INTERVAL.toSeconds(),
                     TimeUnit.SECONDS);
       }
     }
 
     /** Immediately reports the number of suppressed incidents, if there are any. */
-    synchronized void reportRest() {
+    synchronized void reportSuppressed() {
       if (suppressed > 0) {
         listener.accept(
             suppressed + " more", kind + " in the last minute, too many to list individually");

@@ -22,70 +22,71 @@ import java.util.stream.Stream;
  * <p>Threading: may be used from any thread; changes are applied one at a time.
  */
 public final class TargetOperations {
-  private final TargetRegistry known;
+  private final TargetRegistry registry;
 
-  private final ReentrantLock changes;
+  private final ReentrantLock changeLock;
 
   /**
    * Creates the operations for a node's targets.
    *
-   * @param changes the lock that a thread holds while it changes what this node serves
+   * @param changeLock the lock that a thread holds while it changes what this node serves
    */
-  TargetOperations(TargetRegistry known, ReentrantLock changes) {
-    this.known = known;
+  TargetOperations(TargetRegistry registry, ReentrantLock changeLock) {
+    this.registry = registry;
 
-    this.changes = changes;
+    this.changeLock = changeLock;
   }
 
   /** Applies a change to a target. */
   public String change(TargetChangeRequest change) throws IOException {
-    return runExclusively(() -> isJoint(change), () -> changeHere(change));
+    return runExclusively(() -> isMultiHead(change), () -> changeLocally(change));
   }
 
   /**
    * Applies a change while no other thread or node changes the targets.
    *
-   * @param concernsAll whether all heads must have applied the change before this method returns
+   * @param affectsAllHeads whether all heads must have applied the change before this method
+   *     returns
    */
-  private String runExclusively(BooleanSupplier concernsAll, Await.Task<String> change)
+  private String runExclusively(BooleanSupplier affectsAllHeads, Await.Task<String> change)
       throws IOException {
-    Optional<MultiHeadTargetService> joint = known.joint();
-    return joint.isPresent()
-        ? joint.get().inTurn(concernsAll, () -> locked(change))
-        : locked(change);
+    Optional<MultiHeadTargetService> multiHead = registry.multiHeadService();
+    return multiHead.isPresent()
+        ? multiHead.get().withChangeLock(affectsAllHeads, () -> runLocked(change))
+        : runLocked(change);
   }
 
-  private String locked(Await.Task<String> change) throws IOException {
-    changes.lock();
+  private String runLocked(Await.Task<String> change) throws IOException {
+    changeLock.lock();
     try {
       return change.run();
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
   /** Returns whether the change concerns a target that several nodes serve together. */
-  private boolean isJoint(TargetChangeRequest change) {
+  private boolean isMultiHead(TargetChangeRequest change) {
     return change instanceof TargetChangeRequest.Create create
         ? create.mode().isPresent()
-        : known.inCluster(change.target()).filter(TargetRecord::hasMode).isPresent();
+        : registry.inCluster(change.target()).filter(TargetRecord::hasMode).isPresent();
   }
 
-  private String changeHere(TargetChangeRequest change) throws IOException {
+  private String changeLocally(TargetChangeRequest change) throws IOException {
     if (change instanceof TargetChangeRequest.Create
-        && known.inCluster(change.target()).isPresent()) {
-      throw exists(change.target());
+        && registry.inCluster(change.target()).isPresent()) {
+      throw alreadyExists(change.target());
     }
-    if (!isJoint(change)) {
-      ServedTargets served = known.requireSingle();
+    if (!isMultiHead(change)) {
+      ServedTargets served = registry.requireFailoverTargets();
       served.load();
       return change(served, change);
     }
-    MultiHeadTargetService joint = known.requireJoint();
-    String done = change(joint.served(), change);
-    joint.settle();
-    joint.refresh();
-    return done;
+    MultiHeadTargetService multiHead = registry.requireMultiHeadService();
+    String message = change(multiHead.served(), change);
+    multiHead.updatePortals();
+    multiHead.refresh();
+    return message;
   }
 
   private String change(ServedTargets served, TargetChangeRequest change) throws IOException {
@@ -100,133 +101,139 @@ public final class TargetOperations {
     };
   }
 
-  private String create(ServedTargets served, TargetChangeRequest.Create wanted)
+  private String create(ServedTargets served, TargetChangeRequest.Create request)
       throws IOException {
-    String name = wanted.target();
-    if (wanted.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY))
-        && !known.requireJoint().hasInterlink()) {
+    String name = request.target();
+    if (request.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY))
+        && !registry.requireMultiHeadService().hasInterlink()) {
       throw refused(
           "node %s has no interlink, which --mode proxy needs on each node that serves the target; start them with --interlink"
-              .formatted(known.node()));
+              .formatted(registry.node()));
     }
     if (served.find(name).isPresent()) {
-      throw exists(name);
+      throw alreadyExists(name);
     }
-    var record = new TargetRecord(name, wanted.mode(), List.of(), List.of());
+    var record = new TargetRecord(name, request.mode(), List.of(), List.of());
     served.store().put(record);
     served.add(record);
     return "%s was created; next: mirrorctl target map %s ARRAY, then mirrorctl target allow %s INITIATOR"
         .formatted(name, name, name);
   }
 
-  private static CommandException exists(String target) {
+  private static CommandException alreadyExists(String target) {
     return refused("target %s already exists; mirrorctl target list shows it".formatted(target));
   }
 
   private String delete(ServedTargets served, ServedTarget target) throws IOException {
     String name = target.record().name();
-    List<String> elsewhere =
-        known.joint().map(joint -> joint.initiatorsElsewhere(name)).orElse(List.of());
-    if (!elsewhere.isEmpty() || !target.retire()) {
+    List<String> remoteInitiators =
+        registry
+            .multiHeadService()
+            .map(multiHead -> multiHead.remoteInitiators(name))
+            .orElse(List.of());
+    if (!remoteInitiators.isEmpty() || !target.tryDisableLogins()) {
       throw new CommandException(
           ExitCode.PROTECTED,
           ("%s was not deleted, because %s may be using it; log out on that host, or"
                   + " revoke the host's access with mirrorctl target deny %s INITIATOR")
               .formatted(
                   name,
-                  String.join(", ", elsewhere.isEmpty() ? target.initiators() : elsewhere),
+                  String.join(
+                      ", ", remoteInitiators.isEmpty() ? target.initiators() : remoteInitiators),
                   name));
     }
     try {
       served.store().remove(name);
     } catch (IOException e) {
-      target.unretire();
+      target.enableLogins();
       throw e;
     }
     served.remove(target);
     return name + " is deleted";
   }
 
-  private String map(ServedTargets served, ServedTarget target, TargetChangeRequest.Map wanted)
+  private String map(ServedTargets served, ServedTarget target, TargetChangeRequest.Map request)
       throws IOException {
-    LunArrayProvider.ArrayProperties array = known.arrays().find(wanted.array());
-    Optional<TargetRegistry.Use> use = known.anyUse(array.uuid());
+    LunArrayProvider.ArrayProperties array = registry.arrays().find(request.array());
+    Optional<TargetRegistry.LunUsage> use = registry.usageOnAnyNode(array.uuid());
     if (use.isPresent()) {
       throw refused(
           "%s is %s already; unmap it first with mirrorctl target unmap %s %d"
-              .formatted(wanted.array(), use.get(), use.get().target(), use.get().lun().number()));
+              .formatted(request.array(), use.get(), use.get().target(), use.get().lun().number()));
     }
-    ServedTargets.PersistAction beforeOthersKnow =
+    ServedTargets.PersistAction beforePublish =
         target.record().hasMode()
-            ? () -> known.requireJoint().becomeMaster(array.uuid())
+            ? () -> registry.requireMultiHeadService().becomeMaster(array.uuid())
             : () -> {};
-    return new MapLunOperation(served, target, wanted, array)
-        .make(() -> connected(target), beforeOthersKnow);
+    return new MapLunOperation(served, target, request, array)
+        .execute(() -> connectedInitiators(target), beforePublish);
   }
 
   /** Returns the initiators that may have a LUN of the target open. */
-  private List<String> connected(ServedTarget target) {
+  private List<String> connectedInitiators(ServedTarget target) {
     return Stream.concat(
             target.initiators().stream(),
-            known.heads().sessions(target.record().name()).stream()
+            registry.heads().sessions(target.record().name()).stream()
                 .map(TargetStatus.Session::initiator))
         .distinct()
         .toList();
   }
 
   /**
-   * Returns the initiators that may be using the target. The result includes the {@link #connected}
-   * initiators and all initiators that the target's access list names. A listed initiator is
-   * included even if it is not connected, because its host may have lost the connection only
-   * briefly.
+   * Returns the initiators that may be using the target. The result includes the {@link
+   * #connectedInitiators} initiators and all initiators that the target's access list names. A
+   * listed initiator is included even if it is not connected, because its host may have lost the
+   * connection only briefly.
    */
-  private List<String> users(ServedTarget target) {
-    Stream<String> known =
+  private List<String> possibleUsers(ServedTarget target) {
+    Stream<String> allowed =
         target.record().initiators().stream()
             .map(TargetRecord.Initiator::name)
             .filter(name -> !name.equals(TargetChangeRequest.ANY));
-    return Stream.concat(connected(target).stream(), known).distinct().toList();
+    return Stream.concat(connectedInitiators(target).stream(), allowed).distinct().toList();
   }
 
-  private String unmap(ServedTargets served, ServedTarget target, TargetChangeRequest.Unmap wanted)
+  private String unmap(ServedTargets served, ServedTarget target, TargetChangeRequest.Unmap request)
       throws IOException {
     TargetRecord record = target.record();
     TargetRecord.Lun lun =
         record
-            .lun(wanted.lun())
+            .lun(request.lun())
             .orElseThrow(() ->
                 refused(
                     "%s has no LUN %d; to list its LUNs, run mirrorctl target list"
-                        .formatted(record.name(), wanted.lun())));
-    TargetRecord now = record.without(lun);
+                        .formatted(record.name(), request.lun())));
+    TargetRecord updated = record.without(lun);
     TargetStore store = served.store();
     ReleasedLunNumbers numbers =
-        store.numbers(record.name()).withReleased(lun.number(), lun.arrayUuid(), users(target));
+        store
+            .releasedNumbers(record.name())
+            .withReleased(lun.number(), lun.arrayUuid(), possibleUsers(target));
     var _ =
         served.replace(
             target,
-            now,
+            updated,
             () -> {
               // Record the released LUN number first, so that it cannot be reused.
-              store.putNumbers(record.name(), numbers);
-              store.put(now);
+              store.putReleasedNumbers(record.name(), numbers);
+              store.put(updated);
             });
     return "%s is no longer a LUN of %s".formatted(lun.array(), record.name());
   }
 
   private static String allow(
-      ServedTargets served, ServedTarget target, TargetChangeRequest.Allow wanted)
+      ServedTargets served, ServedTarget target, TargetChangeRequest.Allow request)
       throws IOException {
-    TargetRecord.Initiator entry = TargetRecord.Initiator.of(wanted);
+    TargetRecord.Initiator entry = TargetRecord.Initiator.of(request);
     var _ = ChapSecretReader.of(entry);
-    TargetRecord now = target.record().with(entry);
-    replace(served, target, now);
+    TargetRecord updated = target.record().with(entry);
+    replace(served, target, updated);
     return "%s may log in to %s%s%s"
         .formatted(
             isAny(entry.name()) ? "any initiator" : entry.name(),
-            now.name(),
+            updated.name(),
             entry.chap().map(proof -> " as " + proof.user()).orElse(""),
-            served.place().isPresent()
+            served.portalSet().isPresent()
                 ? ""
                 : ", once this node has a portal: start it with --iscsi ADDR");
   }
@@ -235,12 +242,12 @@ public final class TargetOperations {
    * Replaces the target's record. If the new record excludes an initiator, this method waits until
    * no request from that initiator can take effect.
    */
-  private static void replace(ServedTargets served, ServedTarget target, TargetRecord now)
+  private static void replace(ServedTargets served, ServedTarget target, TargetRecord updated)
       throws IOException {
-    if (!served.replace(target, now, () -> served.store().put(now))) {
+    if (!served.replace(target, updated, () -> served.store().put(updated))) {
       throw refused(
           "%s no longer allows those initiators, but a disk still has a request from them in flight, which may yet take effect; see mirrorctl why"
-              .formatted(now.name()));
+              .formatted(updated.name()));
     }
   }
 
@@ -250,13 +257,15 @@ public final class TargetOperations {
 
   /** Replaces the allowed initiators of a target that this node serves with the given entries. */
   void allowOnly(String name, List<TargetRecord.Initiator> entries) throws IOException {
-    Optional<TargetRecord> joint = known.localRecord(name).filter(TargetRecord::hasMode);
-    if (joint.isEmpty()) {
-      var _ = locked(() -> allowOnly(known.requireSingle(), name, entries));
-    } else if (!joint.get().initiators().equals(entries)) {
+    Optional<TargetRecord> multiHead = registry.localRecord(name).filter(TargetRecord::hasMode);
+    if (multiHead.isEmpty()) {
+      var _ = runLocked(() -> allowOnly(registry.requireFailoverTargets(), name, entries));
+    } else if (!multiHead.get().initiators().equals(entries)) {
       // If nothing changes, there is no need to wait for other nodes.
       var _ =
-          runExclusively(() -> true, () -> allowOnly(known.requireJoint().served(), name, entries));
+          runExclusively(
+              () -> true,
+              () -> allowOnly(registry.requireMultiHeadService().served(), name, entries));
     }
   }
 
@@ -266,22 +275,22 @@ public final class TargetOperations {
     for (TargetRecord.Initiator entry : entries) {
       // In a cluster, a head that lacks an initiator's secret refuses that initiator and serves the
       // others.
-      if (!known.isShared() || !target.record().initiators().contains(entry)) {
+      if (!registry.isClustered() || !target.record().initiators().contains(entry)) {
         var _ = ChapSecretReader.of(entry);
       }
     }
-    TargetRecord now = target.record().allowingOnly(entries);
-    if (!now.equals(target.record())) {
-      replace(served, target, now);
+    TargetRecord updated = target.record().withInitiators(entries);
+    if (!updated.equals(target.record())) {
+      replace(served, target, updated);
     }
     return name;
   }
 
   private static String deny(
-      ServedTargets served, ServedTarget target, TargetChangeRequest.Deny wanted)
+      ServedTargets served, ServedTarget target, TargetChangeRequest.Deny request)
       throws IOException {
     TargetRecord record = target.record();
-    String name = wanted.initiator();
+    String name = request.initiator();
     if (!isAny(name) && record.entry(TargetChangeRequest.ANY).isPresent()) {
       throw refused(
           ("%s allows any initiator, so %s cannot be denied individually; allow the"
@@ -308,20 +317,20 @@ public final class TargetOperations {
   /** Resumes serving an array as a LUN although its reservations have been lost. */
   public String renew(String array) throws IOException {
     LunRecordAccessor state =
-        known
+        registry
             .served()
-            .flatMap(some -> some.unit(array).stream())
+            .flatMap(targets -> targets.unit(array).stream())
             .findFirst()
             .orElseThrow(() ->
                 refused(
                     "%s is not a LUN that node %s serves; mirrorctl target list shows which node serves it"
-                        .formatted(array, known.node())))
+                        .formatted(array, registry.node())))
             .state();
     if (!state.isLost()) {
       throw refused("the reservations of %s are not lost; nothing was changed".formatted(array));
     }
     try {
-      state.renew();
+      state.replaceLostRecord();
     } catch (IOException e) {
       throw refused("%s is not served yet: %s".formatted(array, e.getMessage()));
     }
@@ -330,7 +339,7 @@ public final class TargetOperations {
 
   /** Returns the operator commands for the heads that serve targets together. */
   public IscsiHaAdminOperations headOperations() throws IOException {
-    return known.requireJoint().operations();
+    return registry.requireMultiHeadService().operations();
   }
 
   /**
@@ -338,7 +347,7 @@ public final class TargetOperations {
    * preferred the removed head, the LUN now prefers its current master.
    */
   public String forget(String head) throws IOException {
-    return known.requireJoint().forget(head);
+    return registry.requireMultiHeadService().forget(head);
   }
 
   private static ServedTarget find(ServedTargets served, String name) throws CommandException {

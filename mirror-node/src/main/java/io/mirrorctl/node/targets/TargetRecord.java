@@ -35,7 +35,7 @@ public record TargetRecord(
     List<Lun> luns,
     List<Initiator> initiators) {
   /** The highest LUN number. All initiators can address LUNs up to this number. */
-  static final int HIGHEST_LUN = 255;
+  static final int MAX_LUN = 255;
 
   private static final int VERSION = 1;
 
@@ -77,7 +77,7 @@ public record TargetRecord(
           boolean atomic) {
 
     public Lun {
-      checkArgument(number >= 0 && number <= HIGHEST_LUN, "LUN %s", number);
+      checkArgument(number >= 0 && number <= MAX_LUN, "LUN %s", number);
       checkArgument(
           blockSize == 512 || blockSize == 4096, "unsupported block size of %s bytes", blockSize);
       uuid = MdUuid.format(MdUuid.parse(uuid));
@@ -88,7 +88,7 @@ public record TargetRecord(
     }
 
     /** Returns the properties of the LUN that initiators see. */
-    LogicalUnitProperties shape() {
+    LogicalUnitProperties properties() {
       return new LogicalUnitProperties(
           arrayUuid(), array, blockSize, physicalBlockSize, thin, removable, readOnly, atomic);
     }
@@ -103,7 +103,7 @@ public record TargetRecord(
     }
 
     /** Returns the command that creates exactly this LUN. */
-    TargetChangeRequest.Map command(String target) {
+    TargetChangeRequest.Map toMapRequest(String target) {
       return TargetChangeRequest.Map.builder(target, array)
           .lun(number)
           .thin(thin)
@@ -116,15 +116,15 @@ public record TargetRecord(
     }
 
     /** Returns whether the given command would create this LUN. */
-    boolean matches(TargetChangeRequest.Map wanted) {
-      return wanted.array().equals(array)
-          && wanted.lun().orElse(number) == number
-          && wanted.thin().orElse(thin) == thin
-          && wanted.blockSize().orElse(blockSize) == blockSize
-          && wanted.removable() == removable
-          && wanted.readOnly() == readOnly
-          && wanted.sharedWithNbd() == sharedWithNbd
-          && wanted.atomic() == atomic;
+    boolean matches(TargetChangeRequest.Map request) {
+      return request.array().equals(array)
+          && request.lun().orElse(number) == number
+          && request.thin().orElse(thin) == thin
+          && request.blockSize().orElse(blockSize) == blockSize
+          && request.removable() == removable
+          && request.readOnly() == readOnly
+          && request.sharedWithNbd() == sharedWithNbd
+          && request.atomic() == atomic;
     }
   }
 
@@ -133,14 +133,15 @@ public record TargetRecord(
    *
    * @param name the name of the initiator, or {@link TargetChangeRequest#ANY}
    */
-  public record Initiator(String name, Optional<Proof> chap, Optional<Proof> mutual) {
+  public record Initiator(
+      String name, Optional<ChapCredential> chap, Optional<ChapCredential> mutual) {
     public Initiator {
       name = TargetChangeRequest.initiatorName(name);
     }
 
     /** Returns the entry that the given command creates. */
-    static Initiator of(TargetChangeRequest.Allow wanted) {
-      return new Initiator(wanted.initiator(), wanted.chap(), wanted.mutual());
+    static Initiator of(TargetChangeRequest.Allow request) {
+      return new Initiator(request.initiator(), request.chap(), request.mutual());
     }
   }
 
@@ -150,10 +151,10 @@ public record TargetRecord(
    * @param secretFile the absolute path of the file that contains the secret; the secret is not
    *     stored anywhere else
    */
-  public record Proof(String user, String secretFile) {
+  public record ChapCredential(String user, String secretFile) {
     private static final int MAX_USER_LENGTH = 255;
 
-    public Proof {
+    public ChapCredential {
       checkArgument(
           !user.isEmpty()
               && user.length() <= MAX_USER_LENGTH
@@ -189,7 +190,7 @@ public record TargetRecord(
   }
 
   /** Returns the numbers of this target's LUNs. */
-  Set<Integer> numbers() {
+  Set<Integer> lunNumbers() {
     return luns.stream().map(Lun::number).collect(toSet());
   }
 
@@ -217,13 +218,13 @@ public record TargetRecord(
     return withLuns(luns.stream().filter(one -> !one.equals(lun)).toList());
   }
 
-  private TargetRecord withLuns(List<Lun> now) {
-    return new TargetRecord(name, mode, now, initiators);
+  private TargetRecord withLuns(List<Lun> newLuns) {
+    return new TargetRecord(name, mode, newLuns, initiators);
   }
 
   /** Returns a copy that retains only the LUNs in the given list. */
-  TargetRecord keeping(List<Lun> known) {
-    return withLuns(luns.stream().filter(known::contains).toList());
+  TargetRecord retainingLuns(List<Lun> retained) {
+    return withLuns(luns.stream().filter(retained::contains).toList());
   }
 
   TargetRecord with(Initiator initiator) {
@@ -237,7 +238,7 @@ public record TargetRecord(
             .build());
   }
 
-  TargetRecord allowingOnly(List<Initiator> entries) {
+  TargetRecord withInitiators(List<Initiator> entries) {
     return new TargetRecord(name, mode, luns, entries);
   }
 

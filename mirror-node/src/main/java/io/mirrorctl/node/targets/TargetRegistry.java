@@ -24,27 +24,27 @@ import org.jspecify.annotations.Nullable;
  */
 public final class TargetRegistry {
   private final String node;
-  private final boolean isShared;
+  private final boolean isClustered;
   private final LunArrayProvider arrays;
 
   /**
    * The failover targets, which are served by one head at a time. The field is null when another
    * node of the cluster may be serving these targets.
    */
-  private volatile @Nullable ServedTargets single;
+  private volatile @Nullable ServedTargets failoverTargets;
 
   /** The multi-head targets; null while this node is not one of their heads. */
-  private volatile @Nullable MultiHeadTargetService joint;
+  private volatile @Nullable MultiHeadTargetService multiHeadService;
 
   /**
    * Whether this node has ever served the multi-head targets as a head. A former head becomes a
    * head again when it rejoins the cluster.
    */
-  private volatile boolean isHead;
+  private volatile boolean hasBeenHead;
 
   /**
-   * Checks whether the lease under which this node last served targets is still valid. It is kept after the targets are closed,
-   * because sessions and logins may still be running.
+   * Checks whether the lease under which this node last served targets is still valid. It is kept
+   * after the targets are closed, because sessions and logins may still be running.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -52,7 +52,7 @@ public final class TargetRegistry {
   private volatile Supplier<Optional<String>> head = Optional::empty;
 
   /** The cluster's targets as of the last time that this node read them. */
-  private volatile List<TargetRecord> records = List.of();
+  private volatile List<TargetRecord> clusterTargets = List.of();
 
   private volatile Supplier<IscsiHeadsSnapshot> heads = () -> IscsiHeadsSnapshot.NONE;
 
@@ -65,7 +65,7 @@ public final class TargetRegistry {
    * @param initiators the initiators that are connected to the target, either on this node or on
    *     another head that depends on this node for the LUN
    */
-  public record Use(String target, TargetRecord.Lun lun, List<String> initiators) {
+  public record LunUsage(String target, TargetRecord.Lun lun, List<String> initiators) {
     @Override
     public String toString() {
       return "LUN %d of %s".formatted(lun.number(), target);
@@ -75,50 +75,51 @@ public final class TargetRegistry {
   /**
    * Creates an empty registry.
    *
-   * @param isShared whether the node belongs to a cluster
+   * @param isClustered whether the node belongs to a cluster
    */
-  TargetRegistry(String node, boolean isShared, LunArrayProvider arrays) {
+  TargetRegistry(String node, boolean isClustered, LunArrayProvider arrays) {
     this.node = node;
-    this.isShared = isShared;
+    this.isClustered = isClustered;
     this.arrays = arrays;
   }
 
   // Updates
 
-  void beginSingle(ServedTargets ours) {
-    hasLease = ours::mayAnswer;
-    single = ours;
+  void setFailoverTargets(ServedTargets local) {
+    hasLease = local::isAuthoritative;
+    failoverTargets = local;
   }
 
-  void endSingle(ServedTargets ours) {
-    single = null;
+  void clearFailoverTargets(ServedTargets local) {
+    failoverTargets = null;
     head = Optional::empty;
     // If loading did not finish, keep the earlier records, which are more complete.
-    if (ours.isLoaded()) {
-      records =
-          Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
+    if (local.isLoaded()) {
+      clusterTargets =
+          Stream.concat(
+                  clusterTargets.stream().filter(TargetRecord::hasMode), local.records().stream())
               .toList();
     }
   }
 
-  void beginJoint(MultiHeadTargetService ours) {
-    hasLease = ours.served()::mayAnswer;
-    joint = ours;
-    isHead = true;
+  void setMultiHeadService(MultiHeadTargetService local) {
+    hasLease = local.served()::isAuthoritative;
+    multiHeadService = local;
+    hasBeenHead = true;
   }
 
-  void endJoint() {
-    joint = null;
+  void clearMultiHeadService() {
+    multiHeadService = null;
   }
 
-  void setHead(Supplier<Optional<String>> now) {
-    head = now;
+  void setHead(Supplier<Optional<String>> headSupplier) {
+    head = headSupplier;
   }
 
   /** Sets the cluster's targets, and a supplier of the heads that serve the multi-head targets. */
-  void setClusterTargets(List<TargetRecord> now, Supplier<IscsiHeadsSnapshot> by) {
-    records = List.copyOf(now);
-    heads = by;
+  void setClusterTargets(List<TargetRecord> targets, Supplier<IscsiHeadsSnapshot> headsSupplier) {
+    clusterTargets = List.copyOf(targets);
+    heads = headsSupplier;
   }
 
   void setIdentities(Map<UUID, Long> stored) {
@@ -135,8 +136,8 @@ public final class TargetRegistry {
     return arrays;
   }
 
-  boolean isShared() {
-    return isShared;
+  boolean isClustered() {
+    return isClustered;
   }
 
   /**
@@ -144,15 +145,15 @@ public final class TargetRegistry {
    * changed the targets that this node serves or served most recently.
    */
   boolean hasLease() {
-    return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
+    return hasLease.getAsBoolean() && served().allMatch(ServedTargets::isAuthoritative);
   }
 
-  Optional<ServedTargets> single() {
-    return Optional.ofNullable(single);
+  Optional<ServedTargets> failoverTargets() {
+    return Optional.ofNullable(failoverTargets);
   }
 
-  Optional<MultiHeadTargetService> joint() {
-    return Optional.ofNullable(joint);
+  Optional<MultiHeadTargetService> multiHeadService() {
+    return Optional.ofNullable(multiHeadService);
   }
 
   /**
@@ -160,10 +161,10 @@ public final class TargetRegistry {
    *
    * @throws CommandException if the failover targets cannot be changed on this node
    */
-  ServedTargets requireSingle() throws CommandException {
+  ServedTargets requireFailoverTargets() throws CommandException {
     // This node may still be listed as the head if it has just stopped serving.
     Optional<String> other = head().filter(name -> !name.equals(node));
-    return single()
+    return failoverTargets()
         .orElseThrow(() ->
             refused(
                 other.isPresent()
@@ -177,13 +178,13 @@ public final class TargetRegistry {
    *
    * @throws CommandException if they cannot be changed on this node
    */
-  MultiHeadTargetService requireJoint() throws CommandException {
-    if (!isShared) {
+  MultiHeadTargetService requireMultiHeadService() throws CommandException {
+    if (!isClustered) {
       throw refused(
           "node %s belongs to no cluster, so no other node serves targets with it".formatted(node));
     }
-    List<String> others = heads.get().names();
-    return joint()
+    List<String> others = heads.get().servingNames();
+    return multiHeadService()
         .orElseThrow(() ->
             refused(
                 "node %s serves no targets, so it cannot change them; %s"
@@ -199,21 +200,23 @@ public final class TargetRegistry {
    * multi-head targets form another.
    */
   Stream<ServedTargets> served() {
-    return Stream.concat(single().stream(), joint().map(MultiHeadTargetService::served).stream());
+    return Stream.concat(
+        failoverTargets().stream(),
+        multiHeadService().map(MultiHeadTargetService::served).stream());
   }
 
   /** Returns the set of served targets that contains the named target. */
   Optional<ServedTargets> servedSetOf(String target) {
-    return served().filter(some -> some.find(target).isPresent()).findFirst();
+    return served().filter(targets -> targets.find(target).isPresent()).findFirst();
   }
 
   /** Returns the record of the named target, or empty if this node does not serve it. */
   Optional<TargetRecord> localRecord(String name) {
-    return servedSetOf(name).flatMap(some -> some.find(name)).map(ServedTarget::record);
+    return servedSetOf(name).flatMap(targets -> targets.find(name)).map(ServedTarget::record);
   }
 
   Optional<LogicalUnitFactory.Unit> unit(UUID array) {
-    return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
+    return served().flatMap(targets -> Stream.ofNullable(targets.units().get(array))).findFirst();
   }
 
   /** Returns whether the cluster lists the named node as a head, even if that node is down. */
@@ -225,67 +228,68 @@ public final class TargetRegistry {
    * Returns whether all arrays of the failover targets are running on this node. Does not block.
    */
   public boolean hasAllFailoverArrays() {
-    return single().map(ServedTargets::records).orElse(records).stream()
+    return failoverTargets().map(ServedTargets::records).orElse(clusterTargets).stream()
         .filter(target -> !target.hasMode())
         .flatMap(target -> target.luns().stream())
-        .allMatch(lun -> arrays.cards().of(lun.arrayUuid()).isPresent());
+        .allMatch(lun -> arrays.labels().of(lun.arrayUuid()).isPresent());
   }
 
   /** Returns how an array is used, if it is a LUN that this node serves. */
-  public Optional<Use> use(UUID array) {
+  public Optional<LunUsage> localUsage(UUID array) {
     return served()
-        .flatMap(some -> some.all().stream())
+        .flatMap(targets -> targets.all().stream())
         .flatMap(target ->
             target.record().lun(array).stream()
-                .map(lun -> new Use(target.record().name(), lun, users(target, array))))
+                .map(lun -> new LunUsage(target.record().name(), lun, users(target, array))))
         .findFirst();
   }
 
   private List<String> users(ServedTarget target, UUID array) {
     Stream<String> elsewhere =
-        joint().stream().flatMap(ours -> ours.dependents(target.record(), array).stream());
+        multiHeadService().stream()
+            .flatMap(local -> local.dependentInitiators(target.record(), array).stream());
     return Stream.concat(target.initiators().stream(), elsewhere).toList();
   }
 
   /**
-   * Returns how an array is used as a LUN. Unlike {@link #use}, this method first reads the recent
-   * changes that other nodes have made.
+   * Returns how an array is used as a LUN. Unlike {@link #localUsage}, this method first reads the
+   * recent changes that other nodes have made.
    */
-  public Optional<Use> useNow(UUID array) throws IOException {
-    MultiHeadTargetService ours = joint;
-    if (ours != null && use(array).isPresent()) {
-      ours.catchUp();
+  public Optional<LunUsage> refreshedUsage(UUID array) throws IOException {
+    MultiHeadTargetService local = multiHeadService;
+    if (local != null && localUsage(array).isPresent()) {
+      local.catchUp();
     }
-    return use(array);
+    return localUsage(array);
   }
 
   // Targets that any node serves
 
   /** Returns the cluster's targets. The list is empty on a standalone node. */
   List<TargetRecord> inCluster() {
-    return records;
+    return clusterTargets;
   }
 
   Optional<TargetRecord> inCluster(String name) {
-    return records.stream().filter(target -> target.name().equals(name)).findFirst();
+    return clusterTargets.stream().filter(target -> target.name().equals(name)).findFirst();
   }
 
   /** Returns how an array is used, if it is a LUN of any node. */
-  Optional<Use> anyUse(UUID array) {
-    Stream<Use> elsewhere =
-        records.stream()
+  Optional<LunUsage> usageOnAnyNode(UUID array) {
+    Stream<LunUsage> elsewhere =
+        clusterTargets.stream()
             .flatMap(target ->
-                target.lun(array).map(lun -> new Use(target.name(), lun, List.of())).stream());
-    return use(array).or(elsewhere::findFirst);
+                target.lun(array).map(lun -> new LunUsage(target.name(), lun, List.of())).stream());
+    return localUsage(array).or(elsewhere::findFirst);
   }
 
   /** Returns the records of all targets, whichever node serves them, sorted by name. */
   List<TargetRecord> all() {
-    Optional<ServedTargets> alone = single().filter(ServedTargets::isLoaded);
+    Optional<ServedTargets> loaded = failoverTargets().filter(ServedTargets::isLoaded);
     return Stream.concat(
-            alone.stream().flatMap(ours -> ours.records().stream()),
-            records.stream()
-                .filter(target -> alone.isEmpty() || target.hasMode())
+            loaded.stream().flatMap(local -> local.records().stream()),
+            clusterTargets.stream()
+                .filter(target -> loaded.isEmpty() || target.hasMode())
                 .map(target -> localRecord(target.name()).orElse(target)))
         .sorted(Comparator.comparing(TargetRecord::name))
         .toList();
@@ -293,26 +297,26 @@ public final class TargetRegistry {
 
   /** Returns the status of all targets, sorted by name. */
   public List<TargetStatus> list() {
-    Optional<ServedTargets> ours = single().filter(ServedTargets::isLoaded);
-    List<String> alone = head().stream().toList();
-    IscsiHeadsSnapshot together = heads();
+    Optional<ServedTargets> local = failoverTargets().filter(ServedTargets::isLoaded);
+    List<String> failoverHead = head().stream().toList();
+    IscsiHeadsSnapshot snapshot = heads();
     Stream<TargetStatus> here =
-        ours.stream()
-            .flatMap(some -> some.all().stream())
-            .map(target -> status(target.record(), alone, target.sessions(node)));
+        local.stream()
+            .flatMap(targets -> targets.all().stream())
+            .map(target -> status(target.record(), failoverHead, target.sessions(node)));
     Stream<TargetStatus> others =
-        records.stream()
-            .filter(target -> ours.isEmpty() || target.hasMode())
+        clusterTargets.stream()
+            .filter(target -> local.isEmpty() || target.hasMode())
             .map(target ->
                 target.hasMode()
-                    ? status(target, together.names(), together.sessions(target.name()))
-                    : status(target, alone, List.of()));
+                    ? status(target, snapshot.servingNames(), snapshot.sessions(target.name()))
+                    : status(target, failoverHead, List.of()));
     return Stream.concat(here, others).sorted(Comparator.comparing(TargetStatus::iqn)).toList();
   }
 
   private TargetStatus status(
       TargetRecord target, List<String> heads, List<TargetStatus.Session> sessions) {
-    return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit, identities);
+    return TargetStatus.of(target, isClustered, heads, sessions, arrays, this::unit, identities);
   }
 
   /** Returns the node that serves the failover targets, if there is one. */
@@ -322,7 +326,7 @@ public final class TargetRegistry {
 
   /** Returns the nodes that serve the multi-head targets. */
   IscsiHeadsSnapshot heads() {
-    return joint().map(MultiHeadTargetService::heads).orElseGet(heads);
+    return multiHeadService().map(MultiHeadTargetService::heads).orElseGet(heads);
   }
 
   /**
@@ -331,7 +335,9 @@ public final class TargetRegistry {
    * @param dying the node incarnations that are not yet declared dead, each with the reason
    */
   public IscsiHeadsStatus heads(Map<Long, String> dying) throws CommandException {
-    return joint == null && isHead ? IscsiHeadsStatus.unknown(node) : requireJoint().status(dying);
+    return multiHeadService == null && hasBeenHead
+        ? IscsiHeadsStatus.unknown(node)
+        : requireMultiHeadService().status(dying);
   }
 
   /**
@@ -350,7 +356,7 @@ public final class TargetRegistry {
    * discovery through another node does not reveal the paths through these heads.
    */
   public List<String> headsWithoutAddress() {
-    return heads().withoutAddress();
+    return heads().headsWithoutAddress();
   }
 
   /** The path to the multi-head targets through one head. */
@@ -358,7 +364,7 @@ public final class TargetRegistry {
 
   /** Returns the paths to the targets that several nodes serve, including paths that are down. */
   public List<HeadPath> paths() {
-    return records.stream().noneMatch(TargetRecord::hasMode)
+    return clusterTargets.stream().noneMatch(TargetRecord::hasMode)
         ? List.of()
         : heads().all().values().stream()
             .map(one ->
@@ -374,6 +380,6 @@ public final class TargetRegistry {
    * connection over which one iSCSI head forwards SCSI commands to another.
    */
   public Optional<IscsiHeadsStatus.Link> link() {
-    return joint().flatMap(ours -> ours.status(Map.of()).link());
+    return multiHeadService().flatMap(local -> local.status(Map.of()).link());
   }
 }

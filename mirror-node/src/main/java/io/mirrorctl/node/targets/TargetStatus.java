@@ -42,7 +42,7 @@ public record TargetStatus(
    */
   static TargetStatus of(
       TargetRecord target,
-      boolean isShared,
+      boolean isClustered,
       List<String> heads,
       List<Session> sessions,
       LunArrayProvider arrays,
@@ -50,7 +50,10 @@ public record TargetStatus(
       Map<UUID, Long> identities) {
     return new TargetStatus(
         target.name(),
-        target.mode().map(IscsiTargetMultipathMode::word).orElse(isShared ? "failover" : "single"),
+        target
+            .mode()
+            .map(IscsiTargetMultipathMode::word)
+            .orElse(isClustered ? "failover" : "single"),
         target.mode().equals(Optional.of(IscsiTargetMultipathMode.BALANCED)),
         target.mode().isPresent() ? Optional.empty() : heads.stream().findFirst(),
         heads,
@@ -89,12 +92,12 @@ public record TargetStatus(
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     UUID array = lun.arrayUuid();
-    BlockDevice medium = arrays.medium(lun, ordered, Optional.empty());
+    BlockDevice medium = arrays.openMedium(lun, ordered, Optional.empty());
     Optional<LogicalUnitFactory.Unit> unit = units.apply(array);
     return new Lun(
         lun.number(),
         medium.name(),
-        NaaIdentifier.text(
+        NaaIdentifier.format(
             unit.map(one -> one.state().record().identity())
                 .orElseGet(() -> identities.getOrDefault(array, NaaIdentifier.of(array)))),
         lun.thin(),
@@ -110,7 +113,7 @@ public record TargetStatus(
     if (unit.isPresent() && unit.get().state().isLost()) {
       return "lost";
     }
-    boolean isForeign = unit.isPresent() && unit.get().stranger().get().isPresent();
+    boolean isForeign = unit.isPresent() && unit.get().foreignLabel().get().isPresent();
     return medium.sizeBytes() == 0 ? "waiting" : isForeign ? "foreign" : "ready";
   }
 

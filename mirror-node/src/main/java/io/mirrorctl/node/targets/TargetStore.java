@@ -29,34 +29,34 @@ interface TargetStore extends Closeable {
   void remove(String name) throws IOException;
 
   /** Returns the LUN numbers that the target used earlier for arrays that are now unmapped. */
-  ReleasedLunNumbers numbers(String target) throws IOException;
+  ReleasedLunNumbers releasedNumbers(String target) throws IOException;
 
   /**
    * Stores the target's previously used LUN numbers. The change is durable when this method
    * returns.
    */
-  void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException;
+  void putReleasedNumbers(String target, ReleasedLunNumbers numbers) throws IOException;
 
   /**
    * Returns the store for an array's LUN record. The store keeps the record as long as the array is
    * mapped; see docs/reference/formats.md.
    */
-  LunRecordStore lun(UUID array);
+  LunRecordStore lunRecordStore(UUID array);
 
   /**
-   * Returns the sequence number of the last LUN label that this node wrote to the array's disks or adopted from them. Any
-   * label with a lower number is obsolete, even if the array is no longer mapped as a LUN. Returns
-   * 0 if this store does not keep its LUN records in labels on the disks.
+   * Returns the sequence number of the last LUN label that this node wrote to the array's disks or
+   * adopted from them. Any label with a lower number is obsolete, even if the array is no longer
+   * mapped as a LUN. Returns 0 if this store does not keep its LUN records in labels on the disks.
    */
-  default long lastCard(UUID array) throws IOException {
+  default long lastLabelSequence(UUID array) throws IOException {
     return 0;
   }
 
   /**
    * Stores the sequence number of the last LUN label that this node used for the array; see {@link
-   * #lastCard(UUID)}.
+   * #lastLabelSequence(UUID)}.
    */
-  default void lastCard(UUID array, long number) throws IOException {}
+  default void lastLabelSequence(UUID array, long number) throws IOException {}
 
   /** Removes the array's LUN record, including any reservations. */
   void removeLun(UUID array) throws IOException;

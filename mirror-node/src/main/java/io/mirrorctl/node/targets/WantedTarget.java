@@ -36,16 +36,16 @@ public record WantedTarget(
 
   /** Checks the CHAP secret files, and returns one sentence for each problem found. */
   public List<String> secretFileProblems() {
-    List<String> wrong = new ArrayList<>();
+    List<String> problems = new ArrayList<>();
     for (TargetChangeRequest.Allow initiator : initiators) {
       try {
         var _ = ChapSecretReader.of(TargetRecord.Initiator.of(initiator));
       } catch (IOException e) {
-        wrong.add(
+        problems.add(
             "%s cannot log in: %s".formatted(initiator.initiator(), CommandFailure.of(e).text()));
       }
     }
-    return wrong;
+    return problems;
   }
 
   /** Returns whether a stored target already has exactly these settings. */

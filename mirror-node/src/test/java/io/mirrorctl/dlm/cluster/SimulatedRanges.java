@@ -48,7 +48,7 @@ public final class SimulatedRanges implements SharedRanges {
   /** Runs a request, ordered with the requests of other nodes. */
   public void ordered(long offset, long length, boolean writes, Request request)
       throws IOException {
-    ranges.ordered(
+    ranges.runLocked(
         writes ? LockMode.PW : LockMode.PR, offset * SCALE, length * SCALE, request::run);
   }
 
@@ -69,11 +69,11 @@ public final class SimulatedRanges implements SharedRanges {
 
   /** Reports that a slot has been taken over. */
   public void takenOver() {
-    ranges.takenOver();
+    ranges.onSlotTakenOver();
   }
 
   /** Fails all waiting and future requests. */
   public void end(String reason) {
-    ranges.end(reason);
+    ranges.close(reason);
   }
 }

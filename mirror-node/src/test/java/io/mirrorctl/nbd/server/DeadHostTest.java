@@ -27,7 +27,8 @@ class DeadHostTest {
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
 
   @Test
-  void itDoesNotKeepTheArrayFromBeingStopped(@TempDir Path directory) throws Exception {
+  void aDeadHostsAttachmentExpiresSoThatTheArrayCanBeStopped(@TempDir Path directory)
+      throws Exception {
     Path a = directory.resolve("a");
     Path b = directory.resolve("b");
     new NewFiles(List.of(a, b), 8 << 20, 64 << 10)
@@ -35,14 +36,15 @@ class DeadHostTest {
     try (OtherHost host = OtherHost.start();
         MirrorNode node = MirrorNode.local("n1")) {
       var _ = node.assemble("vol", a.toString(), b.toString());
-      var uri = new NbdUri(false, node.serveNbd(host.near() + ":0"), "vol", Optional.empty());
+      var uri =
+          new NbdUri(false, node.serveNbd(host.localAddress() + ":0"), "vol", Optional.empty());
       try (NbdDevice _ =
           host.call(env -> NbdDevice.attach(uri, NbdClientConfig.DEFAULT, H1, false, env))) {
         assertThatThrownBy(() -> node.stop("vol"))
             .hasMessageContaining("h1 has it attached")
             .hasMessageContaining("If h1 is dead, try again");
 
-        host.pullOut();
+        host.unplug();
 
         await()
             .atMost(TestTimeout.AFTER)

@@ -21,7 +21,7 @@ class ByteSizeTest {
     "8388607T,9223370937343148032",
     "10B,10"
   })
-  void unitsAreOf1024(String text, long bytes) {
+  void unitsArePowersOf1024(String text, long bytes) {
     assertThat(ByteSize.parse(text)).isEqualTo(new ByteSize(bytes));
   }
 
@@ -33,7 +33,7 @@ class ByteSizeTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"", "-1", "1.5G", "G", "1X", "1 0", "9999999999999999999", "0x10"})
-  void everythingElseIsRefused(String text) {
+  void anInvalidSizeIsRejected(String text) {
     assertThatThrownBy(() -> ByteSize.parse(text))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining(text);
@@ -56,6 +56,6 @@ class ByteSizeTest {
     "9223372036854775807,8.0 EiB"
   })
   void sizesAreFormattedInAHumanReadableUnit(long bytes, String text) {
-    assertThat(ByteSize.text(bytes)).isEqualTo(text);
+    assertThat(ByteSize.format(bytes)).isEqualTo(text);
   }
 }

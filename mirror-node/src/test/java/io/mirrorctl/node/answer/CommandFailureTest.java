@@ -34,7 +34,7 @@ class CommandFailureTest {
   }
 
   @Test
-  void theErrorsOfFilesSayWhatIsWrong() {
+  void fileErrorsStateTheirCause() {
     assertThat(CommandFailure.of(new NoSuchFileException("/a")).text())
         .isEqualTo("/a: no such file or directory");
     assertThat(CommandFailure.of(new AccessDeniedException("/a")).text())
@@ -71,7 +71,7 @@ class CommandFailureTest {
   }
 
   @Test
-  void aBugSaysThatItIsOne() {
+  void aBugIsReportedAsABug() {
     var failure = CommandFailure.of(new IllegalStateException("3 < 2"));
 
     assertThat(failure.code()).isEqualTo(ExitCode.FAILED);

@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 /** Tests the messages for operators while dead nodes await a fence command. */
 class FencingReportTest {
   private final List<ClusterEvent> events = new ArrayList<>();
-  private final MembershipEventForwarder life =
+  private final MembershipEventForwarder forwarder =
       new MembershipEventForwarder(
           "n1",
           number -> "n" + number,
@@ -23,7 +23,7 @@ class FencingReportTest {
           Env.system());
 
   @Test
-  void itNamesWhoseCommandsCountAndWhoWillNotWait() {
+  void theReportNamesNodesWithAFenceCommandAndNodesThatWillNotWait() {
     assertThat(new FencingReport(false, List.of(), List.of("n3")).text()).isEqualTo("not required");
     assertThat(new FencingReport(true, List.of("n1", "n2"), List.of()).text())
         .isEqualTo("required, by the fence command of n1, n2");
@@ -37,16 +37,16 @@ class FencingReportTest {
   @Test
   void aJoinBlockedByAnUnfencedNodeExplainsHowToProceed() {
     var failure = new IOException("no place");
-    assertThat(life.notJoined(failure)).isSameAs(failure);
-    life.unfenced(new Incarnation(2, 7), "nobody is asked");
+    assertThat(forwarder.joinFailure(failure)).isSameAs(failure);
+    forwarder.unfenced(new Incarnation(2, 7), "nobody is asked");
     assertThat(events.getLast().message())
         .endsWith("mirrorctl eject n2 --fenced on a node that is up");
-    assertThat(life.notJoined(failure))
+    assertThat(forwarder.joinFailure(failure))
         .hasMessageStartingWith("no place; first start a node that has --fence")
         .hasMessageContaining(
             "n2 can no longer write, start this node once with --fence exec:true");
-    life.joined();
-    life.unfenced(new Incarnation(3, 8), "the switch is off");
+    forwarder.markJoined();
+    forwarder.unfenced(new Incarnation(3, 8), "the switch is off");
     assertThat(events.getLast().name()).isEqualTo("unfenced");
     assertThat(events.getLast().message())
         .endsWith(

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Test;
 
 class NodeLastSeenTimesTest {
   private static final NodeLastSeenTimes LOST =
-      NodeLastSeenTimes.NONE.with(Set.of(1, 2), 1000).withLost(2, 2000);
+      NodeLastSeenTimes.NONE.withSeen(Set.of(1, 2), 1000).withLost(2, 2000);
 
   @Test
   void theEntryIsAsDocumented() {
@@ -18,17 +18,17 @@ class NodeLastSeenTimesTest {
   }
 
   @Test
-  void aDeadNodeIsMissedUntilItIsBackOrGivenUp() {
+  void aDeadNodeIsLostUntilItRejoinsOrIsCleared() {
     assertThat(LOST.isLost(2)).isTrue();
     assertThat(LOST.isLost(1)).isFalse();
-    assertThat(LOST.with(Set.of(2), 3000).isLost(2)).isFalse();
+    assertThat(LOST.withSeen(Set.of(2), 3000).isLost(2)).isFalse();
     assertThat(LOST.withLostCleared(2).isLost(2)).isFalse();
-    assertThat(LOST.withLostCleared(2).of(2)).isEqualTo(2000);
+    assertThat(LOST.withLostCleared(2).lastSeenMillis(2)).isEqualTo(2000);
     assertThat(LOST.withLostCleared(3)).isEqualTo(LOST);
   }
 
   @Test
-  void whatIsNotOursIsNamed() {
+  void aMalformedLineIsQuotedInTheError() {
     assertThatThrownBy(
             () -> NodeLastSeenTimes.decode(Bytes.utf8("mirrorctl-seen 1\n2 2000 gone\n")))
         .hasMessageContaining("2 2000 gone");

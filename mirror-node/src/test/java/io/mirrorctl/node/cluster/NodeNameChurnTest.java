@@ -27,7 +27,7 @@ class NodeNameChurnTest {
     WHO_MAY_BE_RESTARTING
   }
 
-  private final Map<Integer, String> there = new HashMap<>();
+  private final Map<Integer, String> liveNodes = new HashMap<>();
   private final Map<Integer, Set<String>> tenures = new HashMap<>();
   private final Map<Integer, Long> gone = new HashMap<>();
   private NodeNumberMap known = NodeNumberMap.NONE;
@@ -37,7 +37,7 @@ class NodeNameChurnTest {
   private int renamed;
 
   /** Runs one simulation and returns the violation, if any. */
-  private static Optional<String> life(long seed, Bug bug) {
+  private static Optional<String> simulate(long seed, Bug bug) {
     var cluster = new NodeNameChurnTest();
     var random = new SplittableRandom(seed);
     for (int step = 0; step < STEPS; step++) {
@@ -53,17 +53,17 @@ class NodeNameChurnTest {
     now += random.nextLong(10_000);
     switch (random.nextInt(5)) {
       case 0, 1 -> {
-        return come("container-" + ++names, bug);
+        return join("container-" + ++names, bug);
       }
       case 2 -> {
-        return come("container-" + random.nextInt(Math.max(1, names - 100), names + 2), bug);
+        return join("container-" + random.nextInt(Math.max(1, names - 100), names + 2), bug);
       }
       case 3 -> {
-        if (!there.isEmpty()) {
-          int number = pick(there.keySet(), random);
-          there.remove(number);
+        if (!liveNodes.isEmpty()) {
+          int number = pick(liveNodes.keySet(), random);
+          liveNodes.remove(number);
           gone.put(number, now);
-          seen = seen.with(Set.of(number), now);
+          seen = seen.withSeen(Set.of(number), now);
           if (random.nextBoolean()) {
             tenures.put(number, Set.of("array"));
           }
@@ -82,14 +82,14 @@ class NodeNameChurnTest {
     return numbers.stream().sorted().skip(random.nextInt(numbers.size())).findFirst().orElseThrow();
   }
 
-  private Optional<String> come(String name, Bug bug) {
-    Optional<Integer> number = known.numberOf(name).or(known::free);
+  private Optional<String> join(String name, Bug bug) {
+    Optional<Integer> number = known.numberOf(name).or(known::lowestFreeNumber);
     if (number.isEmpty()) {
       number =
           new NodeNumberReusePolicy(
                   known,
                   new ClusterRoster(
-                      bug == Bug.WHO_IS_THERE ? Set.of() : there.keySet(),
+                      bug == Bug.WHO_IS_THERE ? Set.of() : liveNodes.keySet(),
                       Set.of(),
                       Optional.empty()),
                   bug == Bug.SLOTS_THAT_WAIT ? Map.of() : tenures,
@@ -99,44 +99,45 @@ class NodeNameChurnTest {
       if (number.isEmpty()) {
         return Optional.empty(); // The node retries later.
       }
-      Optional<String> wrong = wrong(number.get());
+      Optional<String> wrong = findViolation(number.get());
       if (wrong.isPresent()) {
         return wrong;
       }
       renamed++;
     }
     known = known.with(number.get(), name);
-    there.put(number.get(), name);
-    Set<Integer> all = new HashSet<>(there.keySet());
-    seen = seen.with(all, now);
+    liveNodes.put(number.get(), name);
+    Set<Integer> all = new HashSet<>(liveNodes.keySet());
+    seen = seen.withSeen(all, now);
     return Optional.empty();
   }
 
-  private Optional<String> wrong(int number) {
-    if (there.containsKey(number)) {
+  private Optional<String> findViolation(int number) {
+    if (liveNodes.containsKey(number)) {
       return Optional.of("two nodes have number " + number);
     }
     if (tenures.containsKey(number)) {
       return Optional.of("the slot of number %d waits for a takeover".formatted(number));
     }
-    return now - gone.getOrDefault(number, 0L) < NodeNumberReusePolicy.RESTART.toMillis()
+    return now - gone.getOrDefault(number, 0L)
+            < NodeNumberReusePolicy.RESTART_GRACE_PERIOD.toMillis()
         ? Optional.of("the node of number %d has just gone".formatted(number))
         : Optional.empty();
   }
 
   @Tag("slow")
   @Test
-  void aNumberNeverGoesToAnotherWhileItsNodeMayNeedIt() {
+  void aNumberIsNeverReassignedWhileItsNodeMayNeedIt() {
     for (long seed = 0; seed < 50; seed++) {
-      assertThat(life(seed, Bug.NONE)).as("seed %d", seed).isEmpty();
+      assertThat(simulate(seed, Bug.NONE)).as("seed %d", seed).isEmpty();
     }
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource(names = "NONE", mode = EnumSource.Mode.EXCLUDE)
-  void aBugThatIsPlantedIsFound(Bug bug) {
-    assertThat(LongStream.range(0, 50).filter(seed -> life(seed, bug).isPresent()).findFirst())
+  void aPlantedBugIsDetected(Bug bug) {
+    assertThat(LongStream.range(0, 50).filter(seed -> simulate(seed, bug).isPresent()).findFirst())
         .isPresent();
   }
 }

@@ -74,15 +74,15 @@ class NodeNumberAssignmentTest {
         .number();
   }
 
-  private void later(Duration time) {
+  private void advanceClock(Duration time) {
     now.addAndGet(time.toMillis());
   }
 
   /** Assigns all node numbers to the names n1 to n64, in that order. */
   private void claimAll() throws IOException {
-    for (int number = 1; number <= NodeNumberMap.HIGHEST; number++) {
+    for (int number = 1; number <= NodeNumberMap.MAX_NUMBER; number++) {
       assertThat(claim("n" + number)).isEqualTo(number);
-      later(Duration.ofSeconds(1));
+      advanceClock(Duration.ofSeconds(1));
     }
   }
 
@@ -101,7 +101,7 @@ class NodeNumberAssignmentTest {
   }
 
   @Test
-  void aNumberThatIsAnothersIsRefusedWithItsOwner() throws IOException {
+  void anotherNodesNumberIsRefusedWithItsOwner() throws IOException {
     claim("a");
 
     assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node a");
@@ -112,7 +112,7 @@ class NodeNumberAssignmentTest {
   void whenAllNumbersAreAssignedThatOfTheLongestAbsentNodeIsReused() throws IOException {
     claimAll();
     claim("n1"); // This node was absent longest, but has returned.
-    later(Duration.ofSeconds(20));
+    advanceClock(Duration.ofSeconds(20));
     assertThat(claim("new")).isEqualTo(2);
     assertThat(claim("n1")).isEqualTo(1);
     assertThat(claim("n2")).as("it comes back and has no number any more").isEqualTo(3);
@@ -122,10 +122,10 @@ class NodeNumberAssignmentTest {
 
   @Tag("slow")
   @Test
-  void thousandsOfNamesHaveANumberOneAfterTheOther() throws IOException {
+  void thousandsOfSuccessiveNamesGetANumberWithBoundedState() throws IOException {
     for (int life = 0; life < 2_000; life++) {
-      assertThat(claim("container-" + life)).isBetween(1, NodeNumberMap.HIGHEST);
-      later(Duration.ofSeconds(1));
+      assertThat(claim("container-" + life)).isBetween(1, NodeNumberMap.MAX_NUMBER);
+      advanceClock(Duration.ofSeconds(1));
     }
     assertThat(store.read(NodeNumberMap.PATH).join().orElseThrow().data().size()).isLessThan(2_000);
     assertThat(store.read(NodeLastSeenTimes.PATH).join().orElseThrow().data().size())
@@ -134,9 +134,9 @@ class NodeNumberAssignmentTest {
   }
 
   @Test
-  void theNumberOfWhoIsThereOrLeftWorkOrMayBeRestartingStays() throws Exception {
+  void aNumberIsNotReusedIfItsNodeIsUpAwaitsTakeoverOrMayBeRestarting() throws Exception {
     claimAll();
-    later(Duration.ofHours(1));
+    advanceClock(Duration.ofHours(1));
     try (LockManager first = LockManager.join(cluster(), 1)) {
       LockManager second = LockManager.join(cluster(), 2);
       Lockspace array = second.lockspace("array");
@@ -146,7 +146,7 @@ class NodeNumberAssignmentTest {
       assertThat(claim("a")).isEqualTo(3);
       assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node n1;");
       assertThatThrownBy(() -> claim("b", 2)).hasMessageContaining("number 2 belongs to node n2;");
-      for (int number = 4; number <= NodeNumberMap.HIGHEST; number++) {
+      for (int number = 4; number <= NodeNumberMap.MAX_NUMBER; number++) {
         claim("n" + number);
       }
       assertThatThrownBy(() -> claim("b"))
@@ -155,15 +155,15 @@ class NodeNumberAssignmentTest {
           .hasMessageContaining("1 is down, with a slot in an array")
           .hasMessageContaining("62 are down for less than 30 s");
       LeaveOutcome _ = first.lockspace("array").takenOver(0, 2, Set.of()).join();
-      later(Duration.ofHours(1));
+      advanceClock(Duration.ofHours(1));
       assertThat(claim("b")).isEqualTo(2);
     }
   }
 
   @Test
-  void nobodyGetsAnothersNumberWhileANodeThatTakesNamesForFixedIsThere() throws Exception {
+  void noNumberIsReusedWhileANodeOfAnEarlierReleaseIsAMember() throws Exception {
     claimAll();
-    later(Duration.ofHours(1));
+    advanceClock(Duration.ofHours(1));
     try (LockManager _ = LockManager.join(cluster(), 7)) {
       makeEarlierRelease(7);
       assertThatThrownBy(() -> claim("new"))
@@ -182,47 +182,47 @@ class NodeNumberAssignmentTest {
   }
 
   @Test
-  void aDeathIsKeptAlsoWhereTheFirstNodeLeftIsOfAnEarlierRelease() throws Exception {
+  void aDeathIsRecordedEvenIfTheFirstSurvivorRunsAnEarlierRelease() throws Exception {
     for (String name : List.of("old", "new", "dead")) {
       claim(name);
     }
     try (LockManager _ = LockManager.join(cluster(), 1);
         LockManager _ = LockManager.join(cluster(), 2)) {
       makeEarlierRelease(1);
-      new DepartureRecorder(store, 2, () -> Instant.ofEpochMilli(now.get()))
-          .died(new Incarnation(3, 3));
+      new NodeDepartureRecorder(store, 2, () -> Instant.ofEpochMilli(now.get()))
+          .recordDeath(new Incarnation(3, 3));
     }
-    assertThat(DepartureRecorder.seen(store).isLost(3)).isTrue();
+    assertThat(NodeDepartureRecorder.readLastSeen(store).isLost(3)).isTrue();
   }
 
   @Test
-  void anEjectedNodeIsNotLostWhetherItsDeathIsKeptBeforeOrAfter() throws Exception {
+  void anEjectedNodeIsNotLostWhetherItsDeathIsRecordedBeforeOrAfter() throws Exception {
     for (String name : List.of("keeper", "before", "after")) {
       claim(name);
     }
-    var keeper = new DepartureRecorder(store, 1, () -> Instant.ofEpochMilli(now.get()));
+    var keeper = new NodeDepartureRecorder(store, 1, () -> Instant.ofEpochMilli(now.get()));
     try (LockManager _ = LockManager.join(cluster(), 1)) {
-      keeper.died(new Incarnation(2, 2));
-      keeper.ejected(new Incarnation(2, 2));
-      keeper.ejected(new Incarnation(3, 3));
-      keeper.died(new Incarnation(3, 3));
-      assertThat(DepartureRecorder.seen(store).sights().values())
+      keeper.recordDeath(new Incarnation(2, 2));
+      keeper.recordEjection(new Incarnation(2, 2));
+      keeper.recordEjection(new Incarnation(3, 3));
+      keeper.recordDeath(new Incarnation(3, 3));
+      assertThat(NodeDepartureRecorder.readLastSeen(store).byNode().values())
           .noneMatch(NodeLastSeenTimes.Sighting::lost);
 
-      keeper.died(new Incarnation(3, 4)); // The node returned, and then died without being ejected.
-      assertThat(DepartureRecorder.seen(store).isLost(3)).isTrue();
+      keeper.recordDeath(
+          new Incarnation(3, 4)); // The node returned, and then died without being ejected.
+      assertThat(NodeDepartureRecorder.readLastSeen(store).isLost(3)).isTrue();
     }
   }
 
   private ClusterMembership take(ClusterConfig config) throws IOException {
-    return ClusterMembership.take(
+    return ClusterMembership.join(
         config, ClusterMembership.newSelf(config), Env.system(), _ -> {}, () -> false);
   }
 
   @Tag("slow")
   @Test
-  void whoseNumberWentToAnotherWhileItWaitedToJoinLeavesAndIsNotFencedByTheOthersName()
-      throws Exception {
+  void aNodeLeavesIfItsNumberWasReassignedWhileItWasJoining() throws Exception {
     ClusterConfig config =
         ClusterConfig.of("c", "dead", zookeeper.connectString())
             .withSessionTimeout(Duration.ofSeconds(8));

@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 class NodeNumberMapTest {
 
   @Test
-  void whatIsWrittenIsTextThatIsReadAgain() {
+  void theMapRoundTripsAsText() {
     NodeNumberMap numbers = NodeNumberMap.NONE.with(2, "b").with(1, "host-a.example");
 
     assertThat(numbers.encode().text()).isEqualTo("mirrorctl-names 1\n1 host-a.example\n2 b\n");
@@ -39,11 +39,11 @@ class NodeNumberMapTest {
   @Test
   void theLowestFreeNumberIsTheNext() {
     NodeNumberMap numbers = NodeNumberMap.NONE.with(1, "a").with(3, "c");
-    assertThat(numbers.free()).contains(2);
-    for (int number = 1; number <= NodeNumberMap.HIGHEST; number++) {
+    assertThat(numbers.lowestFreeNumber()).contains(2);
+    for (int number = 1; number <= NodeNumberMap.MAX_NUMBER; number++) {
       numbers = numbers.with(number, "n" + number);
     }
-    assertThat(numbers.free()).isEmpty();
+    assertThat(numbers.lowestFreeNumber()).isEmpty();
   }
 
   @Test

@@ -44,7 +44,7 @@ class ShellCommandFenceAgentTest {
   }
 
   @Test
-  void anyOtherStatusIsNotYetWithTheLastLineOfItsErrors() {
+  void aNonzeroStatusLeavesTheFenceUnconfirmedAndReportsTheLastErrorLine() {
     assertThat(fence("echo one >&2; echo 'no power switch' >&2; exit 7"))
         .isEqualTo(new Answer.NotYet("the fence command exited with status 7: no power switch"));
     assertThat(fence("exit 1"))
@@ -52,7 +52,7 @@ class ShellCommandFenceAgentTest {
   }
 
   @Test
-  void aCommandThatDoesNotEndIsKilledWithAllThatItStarted() throws IOException {
+  void aHungCommandIsKilledWithItsChildren() throws IOException {
     Path pids = directory.resolve("pids");
 
     do { // Retry if the command was killed before it had started.

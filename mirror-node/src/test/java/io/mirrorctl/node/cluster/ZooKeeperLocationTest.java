@@ -27,14 +27,14 @@ class ZooKeeperLocationTest {
       String address, String root, String znode, String asText) {
     ZooKeeperLocation place = ZooKeeperLocation.of(address, Optional.ofNullable(root));
 
-    assertThat(place.cluster("c").root()).isEqualTo(znode);
+    assertThat(place.optionsFor("c").root()).isEqualTo(znode);
     assertThat(place).hasToString(asText);
     assertThat(ZooKeeperLocation.of(asText, Optional.empty())).isEqualTo(place);
-    assertThat(ZooKeeperLocation.of(place.cluster("c"))).isEqualTo(place);
+    assertThat(ZooKeeperLocation.of(place.optionsFor("c"))).isEqualTo(place);
   }
 
   @Test
-  void clustersOfOneNameBelowTwoRootsKnowNothingOfEachOther(@TempDir Path directory)
+  void clustersWithTheSameNameUnderDifferentRootsAreIndependent(@TempDir Path directory)
       throws Exception {
     try (var zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         MirrorNode one = join("one", zookeeper.connectString() + "/mirrors");

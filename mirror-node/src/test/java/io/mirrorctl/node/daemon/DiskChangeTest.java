@@ -31,12 +31,12 @@ class DiskChangeTest {
 
   /** On a shared array, the spare takes the role only after the command has returned. */
   @Test
-  void aSpareTakesThePlaceOfAMissingMember() {
+  void aSpareReplacesAMissingMember() {
     assertThat(given("degraded")).isEqualTo("/c takes the place of a missing member");
   }
 
   @Test
-  void aSpareOfAWholeArrayStaysOneUntilTheArrayGrows() {
+  void aSpareOfAHealthyArrayStaysASpareUntilTheArrayGrows() {
     assertThat(given("clean")).contains("is a spare", "mirrorctl grow vol --members 3");
   }
 }

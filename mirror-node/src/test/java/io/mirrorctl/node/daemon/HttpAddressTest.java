@@ -17,14 +17,14 @@ class HttpAddressTest {
     "0.0.0.0:9100, 0.0.0.0:9100, true",
     "[::]:9100, [::]:9100, true"
   })
-  void withoutAHostItIsForThisHostOnly(String text, String address, boolean open) {
+  void anAddressWithoutAHostUsesLoopback(String text, String address, boolean open) {
     assertThat(HttpAddress.parse(text)).hasToString(address);
     assertThat(HttpAddress.parse(text).isOpenToOthers()).isEqualTo(open);
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"", "host", "unix:/run/x", "host:70000", "::1:80", "http://x:1/"})
-  void everythingElseIsRefusedWithWhatIsExpected(String text) {
+  void anInvalidAddressIsRejectedWithTheExpectedFormat(String text) {
     assertThatThrownBy(() -> HttpAddress.parse(text))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("\"" + text + "\" must be host:port");

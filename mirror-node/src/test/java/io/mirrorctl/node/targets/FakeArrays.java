@@ -28,7 +28,7 @@ final class FakeArrays implements LunArrayProvider {
   boolean inUse = true;
   boolean endFails;
   Optional<String> stuck = Optional.empty();
-  FakeLunLabels cards = new FakeLunLabels("node n1");
+  FakeLunLabels labels = new FakeLunLabels("node n1");
 
   @Override
   public ArrayProperties find(String array) throws IOException {
@@ -40,7 +40,8 @@ final class FakeArrays implements LunArrayProvider {
   }
 
   @Override
-  public BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+  public BlockDevice openMedium(
+      TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
     String name = lun.array();
     UUID array = MdUuid.parse(lun.uuid());
     opened.add(array);
@@ -48,7 +49,7 @@ final class FakeArrays implements LunArrayProvider {
       @Override
       public long sizeBytes() {
         try {
-          LunLabelStore.LabelStorage place = cards.of(array).orElseThrow();
+          LunLabelStore.LabelStorage place = labels.of(array).orElseThrow();
           boolean isFit = admission.isEmpty() || admission.get().admits(place);
           return isFit ? size : 0;
         } catch (IOException e) {
@@ -68,8 +69,8 @@ final class FakeArrays implements LunArrayProvider {
   }
 
   @Override
-  public LunLabelStore cards() {
-    return cards;
+  public LunLabelStore labels() {
+    return labels;
   }
 
   @Override
@@ -81,13 +82,13 @@ final class FakeArrays implements LunArrayProvider {
   public void claimEverywhere(UUID array) {}
 
   @Override
-  public List<String> claimElsewhere(UUID array) {
+  public List<String> claimForRemoteLun(UUID array) {
     claimed.add(array);
     return List.of();
   }
 
   @Override
-  public void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException {
+  public void setAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException {
     assertThat(claimed).as("nobody else writes before").contains(array);
     if (endFails) {
       throw new IOException("the end of the array cannot be written");

@@ -12,9 +12,10 @@ import java.util.concurrent.ConcurrentHashMap;
  * Fake LUN labels that persist when a node stops.
  *
  * @param notes the notes as stored on the disks; a sealed note counts as stale
- * @param away the arrays that are not running
+ * @param unreachable the arrays that are not running
  */
-record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunLabelStore {
+record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> unreachable)
+    implements LunLabelStore {
 
   FakeLunLabels(String owner) {
     this(owner, new ConcurrentHashMap<>());
@@ -26,12 +27,12 @@ record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> away) implem
 
   /** Returns the LUN label of an array that has one. */
   LunLabel card(UUID array) throws IOException {
-    return place(array).read().card().orElseThrow();
+    return place(array).read().label().orElseThrow();
   }
 
   @Override
   public Optional<LabelStorage> of(UUID array) {
-    return away.contains(array) ? Optional.empty() : Optional.of(place(array));
+    return unreachable.contains(array) ? Optional.empty() : Optional.of(place(array));
   }
 
   private LabelStorage place(UUID array) {

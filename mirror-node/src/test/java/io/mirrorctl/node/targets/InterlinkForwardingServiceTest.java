@@ -51,7 +51,7 @@ class InterlinkForwardingServiceTest {
     served.add(
         new TargetRecord(
             TARGET, Optional.of(IscsiTargetMultipathMode.PROXY), List.of(lun), List.of()));
-    return link(1, heads, served).terms();
+    return link(1, heads, served).settings();
   }
 
   private static InterlinkForwardingService link(
@@ -103,13 +103,13 @@ class InterlinkForwardingServiceTest {
         .as("who becomes the master first")
         .containsExactly(2, 3, 1);
 
-    IscsiHeadsSnapshot left = heads.without(incarnation -> incarnation == 4);
+    IscsiHeadsSnapshot left = heads.withLiveness(incarnation -> incarnation == 4);
     assertThat(other(1, left)).contains("n3");
     assertThat(other(3, left)).contains("n1");
   }
 
   @Test
-  void headsThatSeeAnArrayInDifferentSizesDiffer() throws IOException {
+  void headsThatSeeDifferentArraySizesAreIncompatible() throws IOException {
     IscsiHeadsSnapshot both = IscsiHeadsSnapshot.of(List.of(head(1, true), head(2, true)));
     assertThat(terms(1 << 20, both)).isEqualTo(terms(1 << 20, both)).isNotEqualTo(terms(512, both));
   }

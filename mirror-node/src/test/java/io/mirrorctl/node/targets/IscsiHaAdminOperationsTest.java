@@ -25,11 +25,11 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       here.create(A);
       here.map(A, "vol");
       there.follow();
-      there.targets.leave();
+      there.targets.leaveMultiHead();
       here.follow();
       assertThatThrownBy(() -> here.targets.operations().headOperations().failOver())
           .hasMessage("n1 is still the master of vol: no other node has it in use");
-      assertThat(here.joint.heads().names()).containsExactly("n1");
+      assertThat(here.multiHead.heads().servingNames()).containsExactly("n1");
     }
   }
 
@@ -42,9 +42,10 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       here.map(A, "vol");
       assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
-      there.targets.leave();
+      there.targets.leaveMultiHead();
       there.gates.close();
-      assertThat(here.targets.operations().forget("n2")).contains("n2 was removed from the list of iSCSI heads");
+      assertThat(here.targets.operations().forget("n2"))
+          .contains("n2 was removed from the list of iSCSI heads");
     }
   }
 
@@ -55,23 +56,23 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       here.create(A);
       here.map(A, "one");
       here.map(A, "two");
-      for (UUID array : here.joint.served().units().keySet()) {
+      for (UUID array : here.multiHead.served().units().keySet()) {
         assertThat(isMaster(here, array)).isTrue();
       }
-      there.joint.refresh();
-      here.targets.follow(here.store);
+      there.multiHead.refresh();
+      here.targets.reloadFromCluster(here.store);
       List<LunRecordAccessor> busy =
-          there.joint.served().units().values().stream()
+          there.multiHead.served().units().values().stream()
               .map(LogicalUnitFactory.Unit::state)
               .toList();
       for (LunRecordAccessor state : busy) {
         LunRecord _ = state.enter();
       }
-      var stop = CompletableFuture.runAsync(here.joint::handOver);
+      var stop = CompletableFuture.runAsync(here.multiHead::handOver);
       until(() -> busy.stream().allMatch(IscsiHaAdminOperationsTest::isWanted));
       busy.forEach(LunRecordAccessor::leave);
       stop.join();
-      assertThat(here.joint.status(Map.of()).luns())
+      assertThat(here.multiHead.status(Map.of()).luns())
           .hasSize(2)
           .allMatch(lun -> lun.master().equals(Optional.of("n2")));
     }
@@ -79,15 +80,16 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
 
   @Tag("slow")
   @Test
-  void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
+  void aFailoverFailsIfTheNewMasterDiesFirst() throws Exception {
     try (var here = new MultiHeadTestNode(server, 1)) {
       var answer = new FutureTask<>(() -> here.targets.operations().headOperations().failOver());
       try (var there = new MultiHeadTestNode(server, 2)) {
         here.create(A);
         here.map(A, "vol");
-        there.joint.refresh();
-        here.targets.follow(here.store);
-        LunRecordAccessor busy = there.joint.served().units().values().iterator().next().state();
+        there.multiHead.refresh();
+        here.targets.reloadFromCluster(here.store);
+        LunRecordAccessor busy =
+            there.multiHead.served().units().values().iterator().next().state();
         LunRecord _ = busy.enter();
         Thread _ = Thread.ofVirtual().start(answer);
         until(() -> isWanted(busy));
@@ -98,7 +100,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
   }
 
   private static List<Optional<String>> preferred(MultiHeadTestNode asked) {
-    return asked.joint.status(Map.of()).luns().stream()
+    return asked.multiHead.status(Map.of()).luns().stream()
         .map(IscsiHeadsStatus.Lun::preferred)
         .toList();
   }
@@ -126,15 +128,16 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       }
       until(() -> {
         there.follow();
-        return there.joint.heads().names().equals(List.of("n2"));
+        return there.multiHead.heads().servingNames().equals(List.of("n2"));
       });
       assertThat(there.store.heads().all()).containsOnlyKeys(1, 2);
 
-      assertThat(there.targets.operations().forget("n1")).contains("n1 was removed from the list of iSCSI heads");
+      assertThat(there.targets.operations().forget("n1"))
+          .contains("n1 was removed from the list of iSCSI heads");
 
       assertThat(there.store.heads().all()).containsOnlyKeys(2);
-      assertThat(there.joint.heads().all()).containsOnlyKeys(2);
-      there.joint.refresh();
+      assertThat(there.multiHead.heads().all()).containsOnlyKeys(2);
+      there.multiHead.refresh();
       until(() -> preferred(there).equals(List.of(Optional.of("n2"))));
     }
   }
@@ -148,31 +151,31 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
           new IscsiHeadRegistration(
               2, "n2", former, List.of(), Optional.empty(), List.of(), Map.of()));
       here.follow();
-      assertThat(here.joint.heads().isUp(2)).isFalse();
+      assertThat(here.multiHead.heads().isUp(2)).isFalse();
       assertThatThrownBy(() -> here.targets.operations().forget("n2"))
           .hasMessage("cannot forget n2 because it is in the cluster; stop it first");
     }
   }
 
   @Test
-  void thePreferredHeadThatGaveALunUpTakesItWhenItIsChosenAgain() throws Exception {
+  void aPreferredHeadThatResignedBecomesMasterWhenItIsChosenAgain() throws Exception {
     try (var here = new MultiHeadTestNode(server, 1);
         var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
-      there.joint.refresh();
-      here.targets.follow(here.store);
+      there.multiHead.refresh();
+      here.targets.reloadFromCluster(here.store);
       assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
 
       assertThat(here.targets.operations().headOperations().prefer("vol", "n1"))
           .isEqualTo("vol prefers n1, which is its master whenever that node is available");
 
-      assertThat(here.joint.status(Map.of()).luns().getFirst().master()).contains("n1");
+      assertThat(here.multiHead.status(Map.of()).luns().getFirst().master()).contains("n1");
       assertThat(here.targets.operations().headOperations().prefer("vol", "n2"))
           .contains("whenever that node is available");
-      there.targets.leave();
-      here.targets.follow(here.store);
+      there.targets.leaveMultiHead();
+      here.targets.reloadFromCluster(here.store);
       assertThat(here.targets.operations().headOperations().prefer("vol", "n2"))
           .isEqualTo(
               "vol prefers n2, which is not its master now: n2 does not have the array assembled");
@@ -186,9 +189,9 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
         var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
-      there.joint.refresh();
-      here.targets.follow(here.store);
-      LunRecordAccessor busy = there.joint.served().units().values().iterator().next().state();
+      there.multiHead.refresh();
+      here.targets.reloadFromCluster(here.store);
+      LunRecordAccessor busy = there.multiHead.served().units().values().iterator().next().state();
       LunRecord _ = busy.enter(); // A disk does not respond on that head.
       assertThatThrownBy(() -> here.targets.operations().headOperations().failOver())
           .hasMessage(
@@ -215,8 +218,10 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
   }
 
   @Test
-  void aLunPrefersItsMasterInsteadOfAForgottenHeadUnlessThatWasIt() {
-    assertThat(IscsiHaAdminOperations.without(preferringFirst(2), 1).preferred()).contains(2);
-    assertThat(IscsiHaAdminOperations.without(preferringFirst(1), 1).preferred()).isEmpty();
+  void forgettingThePreferredHeadPrefersTheMasterUnlessItIsTheSameHead() {
+    assertThat(IscsiHaAdminOperations.withoutPreference(preferringFirst(2), 1).preferred())
+        .contains(2);
+    assertThat(IscsiHaAdminOperations.withoutPreference(preferringFirst(1), 1).preferred())
+        .isEmpty();
   }
 }

@@ -41,8 +41,9 @@ class IscsiHeadPortGroupsTest {
             new ScsiCommandForwarder(_ -> Optional.empty(), Env.system()));
     LunMasterAssignment preferring1 = LunMasterAssignment.NONE.withPreferred(1);
 
-    assertThat(groups.by(led(preferring1, heads, 2))).noneMatch(PortGroup::preferred);
-    assertThat(groups.by(led(preferring1, heads, 1)))
+    assertThat(groups.groupsFor(recordWithMaster(preferring1, heads, 2)))
+        .noneMatch(PortGroup::preferred);
+    assertThat(groups.groupsFor(recordWithMaster(preferring1, heads, 1)))
         .filteredOn(PortGroup::preferred)
         .extracting(PortGroup::tag)
         .containsExactly(1);
@@ -50,7 +51,7 @@ class IscsiHeadPortGroupsTest {
 
   /** The Linux initiator does this at login, and the operator's choice must survive it. */
   @Test
-  void anInitiatorThatChoosesTheMasterLeavesThePreferredHead() {
+  void anInitiatorsChoiceOfMasterDoesNotChangeThePreferredHead() {
     IscsiHeadsSnapshot heads = IscsiHeadsSnapshot.of(List.of(head(1), head(2)));
     var groups =
         new IscsiHeadPortGroups(
@@ -62,7 +63,7 @@ class IscsiHeadPortGroupsTest {
 
     LunMasterAssignment roles =
         groups
-            .master(led(LunMasterAssignment.NONE.withPreferred(1), heads, 1), 2)
+            .withMaster(recordWithMaster(LunMasterAssignment.NONE.withPreferred(1), heads, 1), 2)
             .orElseThrow()
             .roles();
 
@@ -72,14 +73,14 @@ class IscsiHeadPortGroupsTest {
 
   /** Returns the access states in the order of the port groups. */
   private static List<AccessState> states(IscsiHeadPortGroups groups, LunRecord record) {
-    return groups.by(record).stream().map(PortGroup::state).toList();
+    return groups.groupsFor(record).stream().map(PortGroup::state).toList();
   }
 
   @ParameterizedTest
   @EnumSource(IscsiTargetMultipathMode.class)
-  void theStatesOfThePathsFollowFromWhoHasWhat(IscsiTargetMultipathMode mode) {
+  void pathStatesDependOnTheMasterTheArrayAndTheInterlink(IscsiTargetMultipathMode mode) {
     IscsiHeadsSnapshot both = IscsiHeadsSnapshot.of(List.of(head(1), head(2)));
-    LunRecord led = led(LunMasterAssignment.NONE, both, 1);
+    LunRecord assignment = recordWithMaster(LunMasterAssignment.NONE, both, 1);
     var now = new AtomicReference<>(both);
     var time = new AtomicLong();
     Env system = Env.system();
@@ -98,60 +99,69 @@ class IscsiHeadPortGroupsTest {
     var link = new ScsiCommandForwarder(_ -> Optional.empty(), env);
     var groups = new IscsiHeadPortGroups(ARRAY, mode, 1, now::get, link);
 
-    assertThat(states(groups, led)).containsExactly(AccessState.OPTIMIZED, mode.others());
+    assertThat(states(groups, assignment))
+        .containsExactly(AccessState.OPTIMIZED, mode.nonMasterState());
 
-    now.set(both.without(incarnation -> incarnation == 2));
-    assertThat(states(groups, led))
+    now.set(both.withLiveness(incarnation -> incarnation == 2));
+    assertThat(states(groups, assignment))
         .as("the other head is away")
         .containsExactly(AccessState.OPTIMIZED, AccessState.UNAVAILABLE);
 
     now.set(both.with(entry(1, List.of())));
-    assertThat(states(groups, led))
+    assertThat(states(groups, assignment))
         .as("the master has lost the array")
         .containsExactly(
-            mode == IscsiTargetMultipathMode.PROXY ? mode.others() : AccessState.UNAVAILABLE,
-            mode.others());
+            mode == IscsiTargetMultipathMode.PROXY
+                ? mode.nonMasterState()
+                : AccessState.UNAVAILABLE,
+            mode.nonMasterState());
 
     now.set(both.with(entry(2, List.of())));
-    assertThat(states(groups, led))
+    assertThat(states(groups, assignment))
         .as("the other head has lost the array")
         .containsExactly(
             AccessState.OPTIMIZED,
-            mode == IscsiTargetMultipathMode.PROXY ? mode.others() : AccessState.UNAVAILABLE);
+            mode == IscsiTargetMultipathMode.PROXY
+                ? mode.nonMasterState()
+                : AccessState.UNAVAILABLE);
 
     now.set(both.with(entry(1, List.of())).with(entry(2, List.of())));
-    assertThat(states(groups, led))
+    assertThat(states(groups, assignment))
         .as("both have lost it")
         .containsExactly(AccessState.UNAVAILABLE, AccessState.UNAVAILABLE);
 
     now.set(both);
     time.addAndGet(Duration.ofSeconds(3).toNanos());
-    assertThat(states(groups, led))
+    assertThat(states(groups, assignment))
         .as("the interlink has been down for 3 s")
         .containsExactly(
             AccessState.OPTIMIZED,
-            mode == IscsiTargetMultipathMode.PROXY ? AccessState.UNAVAILABLE : mode.others());
+            mode == IscsiTargetMultipathMode.PROXY
+                ? AccessState.UNAVAILABLE
+                : mode.nonMasterState());
 
     now.set(both.with(entry(1, List.of())));
-    assertThat(states(groups, led))
+    assertThat(states(groups, assignment))
         .as("the master has lost the array, and the interlink is down")
         .containsExactly(
             AccessState.UNAVAILABLE,
-            mode == IscsiTargetMultipathMode.PROXY ? AccessState.UNAVAILABLE : mode.others());
+            mode == IscsiTargetMultipathMode.PROXY
+                ? AccessState.UNAVAILABLE
+                : mode.nonMasterState());
   }
 
   /** Each head reports all paths to initiators, and initiators use the latest report. */
   @Test
-  void onlyTheTwoHeadsOfTheInterlinkReachTheMasterAndAllSaySo() {
+  void allHeadsReportThatOnlyTheInterlinkedHeadsReachTheMaster() {
     IscsiHeadsSnapshot three = IscsiHeadsSnapshot.of(List.of(head(1), head(2), head(3)));
-    LunRecord led = led(LunMasterAssignment.NONE, three, 1);
-    LunRecord ledByThird = led(LunMasterAssignment.NONE, three, 3);
+    LunRecord assignment = recordWithMaster(LunMasterAssignment.NONE, three, 1);
+    LunRecord ledByThird = recordWithMaster(LunMasterAssignment.NONE, three, 3);
     for (int own = 1; own <= 3; own++) {
       var link = new ScsiCommandForwarder(_ -> Optional.empty(), Env.system());
       var groups =
           new IscsiHeadPortGroups(ARRAY, IscsiTargetMultipathMode.PROXY, own, () -> three, link);
 
-      assertThat(states(groups, led))
+      assertThat(states(groups, assignment))
           .containsExactly(
               AccessState.OPTIMIZED, AccessState.NON_OPTIMIZED, AccessState.UNAVAILABLE);
       assertThat(states(groups, ledByThird))
@@ -159,10 +169,11 @@ class IscsiHeadPortGroupsTest {
     }
   }
 
-  private static LunRecord led(LunMasterAssignment roles, IscsiHeadsSnapshot heads, int master) {
-    LunMasterAssignment led =
+  private static LunRecord recordWithMaster(
+      LunMasterAssignment roles, IscsiHeadsSnapshot heads, int master) {
+    LunMasterAssignment assignment =
         roles.withMaster(heads.eligible(master, ARRAY).map(IscsiHeadsSnapshot.Head::asMaster));
-    return LunRecord.first(0x3000_0000_0000_0001L).with(led);
+    return LunRecord.initial(0x3000_0000_0000_0001L).with(assignment);
   }
 
   private static IscsiHeadsSnapshot.Head head(int group) {

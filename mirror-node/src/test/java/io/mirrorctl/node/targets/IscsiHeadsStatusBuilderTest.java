@@ -36,7 +36,7 @@ class IscsiHeadsStatusBuilderTest {
   }
 
   @Test
-  void aHeadWhosePortalsAreClosedLacksNoAddress() {
+  void aHeadWithClosedPortalsIsNotReportedAsLackingAnAddress() {
     assertThat(status(head(1), head(2)).reason()).isEmpty();
     assertThat(status(head(1, "10.0.0.1:3260"), head(2)).reason()).isEmpty();
   }

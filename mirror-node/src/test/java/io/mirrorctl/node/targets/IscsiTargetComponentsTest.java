@@ -13,7 +13,7 @@ class IscsiTargetComponentsTest {
   private final List<String> done = new ArrayList<>();
 
   /** The step that fails, such as "begin b". */
-  private String bad = "";
+  private String failingStep = "";
 
   private final IscsiTargetComponents components =
       new IscsiTargetComponents(component("a"), component("b"), component("c"));
@@ -24,7 +24,7 @@ class IscsiTargetComponentsTest {
 
   private void note(String what) throws IOException {
     done.add(what);
-    if (what.equals(bad)) {
+    if (what.equals(failingStep)) {
       throw new IOException(what);
     }
   }
@@ -46,7 +46,7 @@ class IscsiTargetComponentsTest {
 
   @Test
   void aComponentThatFailsToStartBlocksItsDependentsAndIsStillStopped() throws IOException {
-    bad = "begin b";
+    failingStep = "begin b";
     assertThatThrownBy(() -> components.startThrough("c")).hasMessage("begin b");
     components.stopThrough("a");
     assertThat(done).containsExactly("begin a", "begin b", "end b", "end a");
@@ -55,7 +55,7 @@ class IscsiTargetComponentsTest {
   @Test
   void aComponentThatFailsToStopDoesNotKeepOthersFromStopping() throws IOException {
     components.startThrough("c");
-    bad = "end b";
+    failingStep = "end b";
     assertThatThrownBy(() -> components.stopThrough("a")).hasMessage("end b");
     assertThat(done).endsWith("end c", "end b", "end a");
   }

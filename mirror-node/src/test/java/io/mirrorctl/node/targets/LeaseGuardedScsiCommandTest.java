@@ -43,7 +43,7 @@ class LeaseGuardedScsiCommandTest {
 
     private boolean note(ForwardedCommand forwarded) {
       commands.add(forwarded);
-      return counts.add(forwarded.countsFor()) && counts.add(forwarded.mayWaitFor());
+      return counts.add(forwarded.remainingValidityNanos()) && counts.add(forwarded.maxWaitNanos());
     }
 
     @Override
@@ -58,7 +58,7 @@ class LeaseGuardedScsiCommandTest {
     }
 
     @Override
-    public void ended(NexusSession session) {}
+    public void onEnded(NexusSession session) {}
   }
 
   private static final class Initiator implements ScsiCommand.Caller {
@@ -70,17 +70,17 @@ class LeaseGuardedScsiCommandTest {
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return LEFT;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return WAIT;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       results.add(result);
     }
   }
@@ -89,7 +89,7 @@ class LeaseGuardedScsiCommandTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             return master;
           }
         };
@@ -103,7 +103,7 @@ class LeaseGuardedScsiCommandTest {
 
   private static ScsiCommand take(Nexus session, String cdb) {
     byte[] bytes = HexFormat.of().parseHex(cdb);
-    return new LeaseGuardedScsiCommand(session.take(0, bytes), () -> true, () -> {});
+    return new LeaseGuardedScsiCommand(session.accept(0, bytes), () -> true, () -> {});
   }
 
   @Test
@@ -122,7 +122,7 @@ class LeaseGuardedScsiCommandTest {
   }
 
   @Test
-  void anAnswerOfTheMasterNeedsTheLeaseOfThisHead() throws IOException {
+  void aResponseFromTheMasterRequiresTheLocalLease() throws IOException {
     var master = new Master();
     Nexus session = connectBehind(master);
     // The first command of a new session
@@ -130,12 +130,12 @@ class LeaseGuardedScsiCommandTest {
     var hasLease = new AtomicBoolean(true);
     var isOver = new AtomicBoolean();
     var initiator = new Initiator();
-    ScsiCommand write = session.take(0, HexFormat.of().parseHex("2a000000000500000100"));
+    ScsiCommand write = session.accept(0, HexFormat.of().parseHex("2a000000000500000100"));
     var command = new LeaseGuardedScsiCommand(write, hasLease::get, () -> isOver.set(true));
     assertThat(command.start(Batch.withoutFiles(), ByteBuffer.allocate(512), initiator)).isTrue();
 
     hasLease.set(false);
-    master.commands.getLast().ended(ScsiResult.GOOD);
+    master.commands.getLast().onEnded(ScsiResult.GOOD);
 
     assertThat(initiator.results).as("the answer").containsExactly(ScsiResult.UNANSWERED);
     assertThat(isOver).isTrue();

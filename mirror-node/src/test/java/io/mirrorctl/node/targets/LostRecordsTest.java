@@ -24,18 +24,18 @@ import org.junit.jupiter.api.Test;
 class LostRecordsTest extends MultiNodeFixture {
 
   private static String state(MultiHeadTestNode node) {
-    return node.joint.status(Map.of()).luns().stream()
+    return node.multiHead.status(Map.of()).luns().stream()
         .map(lun -> "%s %s".formatted(lun.array(), lun.trouble().isPresent() ? "lost" : "served"))
         .collect(joining(", "));
   }
 
   private static LunRecordAccessor unit(MultiHeadTestNode node, String array) {
-    return node.joint.served().units().get(node.arrays.find(array).uuid()).state();
+    return node.multiHead.served().units().get(node.arrays.find(array).uuid()).state();
   }
 
-  private static void look(MultiHeadTestNode node) {
+  private static void refresh(MultiHeadTestNode node) {
     try {
-      node.joint.refresh();
+      node.multiHead.refresh();
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -81,12 +81,12 @@ class LostRecordsTest extends MultiNodeFixture {
               .operations()
               .change(new TargetChangeRequest.Allow(A, TargetChangeRequest.ANY));
       array = last.arrays.find("vol").uuid();
-      last.targets.leave();
+      last.targets.leaveMultiHead();
       last.store.removeLun(array);
     }
     try (var one = new MultiHeadTestNode(server, 2);
         var two = new MultiHeadTestNode(server, 3)) {
-      until(one.joint::isReady); // Readiness does not wait for an operator.
+      until(one.multiHead::isReady); // Readiness does not wait for an operator.
       assertThat(state(one)).isEqualTo("good served, vol lost");
       assertThat(state(two)).isEqualTo("good served, vol lost");
       Nexus session = one.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
@@ -104,8 +104,8 @@ class LostRecordsTest extends MultiNodeFixture {
 
       until(() -> state(one).equals("good served, vol served"));
       until(() -> {
-        look(one);
-        look(two);
+        refresh(one);
+        refresh(two);
         one.follow();
         return outcome(session, 1, READY).equals("GOOD");
       });
@@ -116,7 +116,7 @@ class LostRecordsTest extends MultiNodeFixture {
 
   @Tag("slow")
   @Test
-  void aLunIsRefusedOnceItsRecordIsRemovedAsTheHeadDiesThatAloneKnewIt() throws Exception {
+  void aLunIsRefusedIfItsRecordIsRemovedAndTheOnlyHeadWithACopyDies() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1);
         var other = new MultiHeadTestNode(server, 2)) {
       node.create(A);
@@ -130,7 +130,7 @@ class LostRecordsTest extends MultiNodeFixture {
       until(() -> outcome(session, 0, WRITE).equals("GOOD"));
 
       // The record has been written by then.
-      unit(node, "vol").listen((_, _) -> node.member.close());
+      unit(node, "vol").addListener((_, _) -> node.member.close());
       assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(ScsiStatusException.class);
       other.store.removeLun(node.arrays.find("vol").uuid());
       until(() -> unit(other, "vol").isLost());
@@ -138,7 +138,7 @@ class LostRecordsTest extends MultiNodeFixture {
 
       assertThat(other.targets.operations().renew("vol")).contains("served again");
       until(() -> {
-        look(other);
+        refresh(other);
         return outcome(session, 0, WRITE).equals("GOOD");
       });
     }

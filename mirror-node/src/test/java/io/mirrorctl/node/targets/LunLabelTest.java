@@ -28,13 +28,13 @@ class LunLabelTest {
       """;
 
   @Test
-  void aCardIsLinesOfText() throws IOException {
+  void aLabelIsEncodedAsLinesOfText() throws IOException {
     var card =
         new LunLabel(
             "node n1 of ours",
             "iqn.2026-01.com.example:disks",
             7,
-            LunRecord.first(0x3000000000000001L));
+            LunRecord.initial(0x3000000000000001L));
     assertThat(card.encode()).isEqualTo(TEXT);
     assertThat(LunLabel.decode(TEXT)).isEqualTo(card);
   }
@@ -54,7 +54,7 @@ class LunLabelTest {
   }
 
   @Test
-  void whatWasChangedAtRandomIsReadOrRefused() {
+  void aRandomlyMutatedLabelRoundTripsOrIsRejected() {
     var random = new SplittableRandom(5);
     for (int i = 0; i < 2000; i++) {
       var text = new StringBuilder(TEXT);

@@ -36,7 +36,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     assertThat(outcome(host, lun, "5f 01 05 0000 00000018 00", key + none + rest))
         .isEqualTo("GOOD");
     host.close();
-    LunRecord record = arrays.cards.card(ARRAY).record();
+    LunRecord record = arrays.labels.card(ARRAY).record();
     assertThat(record.reservations().held()).isPresent();
     return record;
   }
@@ -59,9 +59,9 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       var wanted = new WantedTarget(DISKS, List.of(map(), map("other")), List.of(allow(HOST)));
       assertThat(new TargetConfigApplier(List.of(wanted), targets).apply()).isEmpty();
 
-      assertThat(targets.known().localRecord(DISKS).orElseThrow().lun(1).orElseThrow().array())
+      assertThat(targets.registry().localRecord(DISKS).orElseThrow().lun(1).orElseThrow().array())
           .isEqualTo("vol");
-      LunRecord after = arrays.cards.card(ARRAY).record();
+      LunRecord after = arrays.labels.card(ARRAY).record();
       assertThat(after.reservations()).isEqualTo(before.reservations());
       assertThat(after.identity()).isEqualTo(before.identity());
     }
@@ -77,43 +77,45 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     }
     Path first = directory;
     directory = Files.createTempDirectory(directory, "n2");
-    arrays.cards = new FakeLunLabels("node n2", arrays.cards.notes());
+    arrays.labels = new FakeLunLabels("node n2", arrays.labels.notes());
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       assertThatThrownBy(() -> targets.operations().change(map()))
           .hasMessageContaining("LUN 0 of %s on node n1".formatted(DISKS))
           .hasMessageContaining("--moved")
           .hasMessageContaining("--copy");
-      assertThat(targets.known().localRecord(DISKS).orElseThrow().luns()).isEmpty();
+      assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns()).isEmpty();
 
       targets.operations().change(known(true, false));
-      LunLabel now = arrays.cards.card(ARRAY);
+      LunLabel now = arrays.labels.card(ARRAY);
       assertThat(now.owner()).isEqualTo("node n2");
       assertThat(now.record().reservations()).isEqualTo(before.reservations());
 
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
-      assertThat(arrays.cards.card(ARRAY).isUnmapped()).isTrue();
-      assertThat(arrays.cards.card(ARRAY).record()).isEqualTo(LunRecord.first(before.identity()));
+      assertThat(arrays.labels.card(ARRAY).isUnmapped()).isTrue();
+      assertThat(arrays.labels.card(ARRAY).record())
+          .isEqualTo(LunRecord.initial(before.identity()));
       assertThatThrownBy(() -> targets.operations().change(known(true, false)))
           .hasMessageContaining("omit --moved");
       targets.operations().change(known(false, true));
-      assertThat(targets.known().list().getFirst().luns().getFirst().identity())
+      assertThat(targets.registry().list().getFirst().luns().getFirst().identity())
           .startsWith("naa.3")
           .doesNotContain(HexFormat.of().toHexDigits(before.identity()));
     }
     directory = first;
-    arrays.cards = new FakeLunLabels("node n1", arrays.cards.notes());
+    arrays.labels = new FakeLunLabels("node n1", arrays.labels.notes());
     // This node has the LUN in its files, and does not know about the other node.
     try (NodeTargetManager targets = open()) {
       Nexus host = connect(targets, HOST, () -> {});
       assertThat(outcome(host, 0, WRITE, "00".repeat(512))).isNotEqualTo("GOOD");
       host.close();
-      assertThat(targets.known().list().getFirst().luns().getFirst().state()).isEqualTo("foreign");
+      assertThat(targets.registry().list().getFirst().luns().getFirst().state())
+          .isEqualTo("foreign");
     }
   }
 
   private static Reservations reserved(NodeTargetManager targets) {
-    return targets.known().unit(ARRAY).orElseThrow().state().record().reservations();
+    return targets.registry().unit(ARRAY).orElseThrow().state().record().reservations();
   }
 
   private void copyState(Path from, Path to) throws IOException {
@@ -143,13 +145,13 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     copyState(state, late);
     copyState(old, state);
     try (NodeTargetManager targets = open()) {
-      assertThat(targets.known().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
+      assertThat(targets.registry().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
       assertThat(reserved(targets).held()).as("the disks are newer").isPresent();
     }
     Path record = state.resolve(ARRAY + ".lun");
     Files.copy(old.resolve(ARRAY + ".lun"), record, StandardCopyOption.REPLACE_EXISTING);
     try (NodeTargetManager targets = open()) {
-      assertThat(targets.known().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
+      assertThat(targets.registry().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
       assertThat(reserved(targets).held()).as("an earlier release has changed the file").isEmpty();
     }
   }
@@ -160,12 +162,12 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       LunRecord _ = reserve(targets);
-      arrays.cards.away().add(ARRAY);
+      arrays.labels.unreachable().add(ARRAY);
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
-      arrays.cards.away().clear();
+      arrays.labels.unreachable().clear();
       targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
       targets.operations().change(new TargetChangeRequest.Map(DISKS + "2", "vol"));
-      assertThat(arrays.cards.card(ARRAY).record().reservations()).isEqualTo(Reservations.NONE);
+      assertThat(arrays.labels.card(ARRAY).record().reservations()).isEqualTo(Reservations.NONE);
     }
   }
 
@@ -174,10 +176,10 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(known(false, true));
-      String name = targets.known().list().getFirst().luns().getFirst().identity();
+      String name = targets.registry().list().getFirst().luns().getFirst().identity();
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       targets.operations().change(map());
-      assertThat(targets.known().list().getFirst().luns().getFirst().identity()).isEqualTo(name);
+      assertThat(targets.registry().list().getFirst().luns().getFirst().identity()).isEqualTo(name);
     }
   }
 
@@ -195,7 +197,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       var wanted = new WantedTarget(DISKS, List.of(map("new"), map()), List.of());
       assertThat(new TargetConfigApplier(List.of(wanted), targets).apply()).isEmpty();
       assertThat(numberOf(targets)).isZero();
-      assertThat(targets.known().localRecord(DISKS).orElseThrow().luns()).hasSize(2);
+      assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns()).hasSize(2);
     }
   }
 
@@ -207,11 +209,12 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       targets.operations().change(map());
       before = reserve(targets);
     }
-    arrays.cards.notes().compute(ARRAY, (_, note) -> new Note(note.number(), note.text()));
+    arrays.labels.notes().compute(ARRAY, (_, note) -> new Note(note.number(), note.text()));
     try (NodeTargetManager targets = open()) {
-      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isTrue();
-      assertThat(arrays.cards.card(ARRAY).blocks()).contains(new LunLabel.Blocks(512, 4096));
-      assertThat(arrays.cards.card(ARRAY).record().reservations()).isEqualTo(before.reservations());
+      assertThat(targets.registry().unit(ARRAY).orElseThrow().isReady()).isTrue();
+      assertThat(arrays.labels.card(ARRAY).blocks()).contains(new LunLabel.Blocks(512, 4096));
+      assertThat(arrays.labels.card(ARRAY).record().reservations())
+          .isEqualTo(before.reservations());
     }
   }
 
@@ -222,7 +225,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       targets.operations().change(map());
       var _ = reserve(targets);
     }
-    arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
+    arrays.labels.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
     directory = Files.createTempDirectory(directory, "container");
     var forced = TargetChangeRequest.Map.builder(DISKS, "vol").force(true).moved(true).build();
     try (NodeTargetManager targets = open()) {
@@ -269,14 +272,14 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       var _ = reserve(targets);
     }
     copyState(old, state);
-    arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
+    arrays.labels.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
 
     try (NodeTargetManager targets = open()) {
 
-      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isFalse();
+      assertThat(targets.registry().unit(ARRAY).orElseThrow().isReady()).isFalse();
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       targets.operations().change(map());
-      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isTrue();
+      assertThat(targets.registry().unit(ARRAY).orElseThrow().isReady()).isTrue();
     }
   }
 }

@@ -32,7 +32,7 @@ class LunMasterElectionTest {
   private final AtomicBoolean lacksThread = new AtomicBoolean();
 
   /** An action that runs before the next task. */
-  private final AtomicReference<Runnable> meanwhile = new AtomicReference<>(() -> {});
+  private final AtomicReference<Runnable> beforeNextTask = new AtomicReference<>(() -> {});
 
   private final Env env = env();
   private final LunMasterElection first = new LunMasterElection(1, this::heads, env);
@@ -59,7 +59,7 @@ class LunMasterElectionTest {
     if (lacksThread.getAndSet(false)) {
       throw new OutOfMemoryError("unable to create native thread");
     }
-    meanwhile.getAndSet(() -> {}).run();
+    beforeNextTask.getAndSet(() -> {}).run();
     task.run();
   }
 
@@ -73,11 +73,11 @@ class LunMasterElectionTest {
         Map.of(
             ARRAY,
             new LogicalUnitFactory.Unit(
-                logical, state, PortGroups.ONE_HEAD, disk, Optional::empty, disk));
-    look();
+                logical, state, PortGroups.SINGLE_HEAD, disk, Optional::empty, disk));
+    runElections();
     assertThat(master()).contains(1);
     assertThat(state.record().roles().preferred()).contains(1);
-    look();
+    runElections();
   }
 
   private IscsiHeadsSnapshot heads() {
@@ -97,31 +97,32 @@ class LunMasterElectionTest {
     return state.record().roles().master().map(LunMasterAssignment.Master::group);
   }
 
-  private void look() {
+  private void runElections() {
     if (firstIsUp) {
       first.checkMasters(units);
     }
     second.checkMasters(units);
   }
 
-  private void pass(Duration time) {
+  private void advanceClock(Duration time) {
     now += time.toNanos();
-    look();
+    runElections();
   }
 
   @Test
   void theNextHeadImmediatelyTakesALunThatTheMasterCannotServe() {
     firstHasArray = false;
-    look();
+    runElections();
     assertThat(master()).contains(2);
   }
 
   @Test
-  void aHeadLeavesTheLunToANewMasterOfWhichItHasNotHeardYet() throws Exception {
-    IscsiHeadsSnapshot old = heads().without(incarnation -> incarnation == 1);
+  void aHeadWithAStaleViewDoesNotDisplaceANewMaster() throws Exception {
+    IscsiHeadsSnapshot old = heads().withLiveness(incarnation -> incarnation == 1);
     var late = new LunMasterElection(2, () -> old, env);
     var back = new LunMasterAssignment.Master(1, 3); // The next incarnation of the head
-    assertThat(first.change(units.get(ARRAY), roles -> roles.withMaster(Optional.of(back))))
+    assertThat(
+            first.changeAssignment(units.get(ARRAY), roles -> roles.withMaster(Optional.of(back))))
         .isEmpty();
     late.checkMasters(units);
     assertThat(master()).contains(1);
@@ -132,18 +133,19 @@ class LunMasterElectionTest {
     IscsiHeadsSnapshot alone =
         IscsiHeadsSnapshot.of(List.of(new IscsiHeadsSnapshot.Head(entry(2, true), true)));
     var late = new LunMasterElection(2, () -> alone, env);
-    assertThat(first.change(units.get(ARRAY), roles -> roles.withMaster(Optional.empty())))
+    assertThat(
+            first.changeAssignment(units.get(ARRAY), roles -> roles.withMaster(Optional.empty())))
         .isEmpty();
-    meanwhile.set(() -> first.checkMasters(units));
+    beforeNextTask.set(() -> first.checkMasters(units));
     late.checkMasters(units);
     assertThat(master()).contains(1);
   }
 
   @Test
-  void aHeadThatHasNoThreadForItTakesTheLunOnceItHas() {
+  void aHeadBecomesMasterOnceAThreadIsAvailable() {
     firstHasArray = false;
     lacksThread.set(true);
-    look();
+    runElections();
     second.awaitElection(ARRAY);
     assertThat(master()).contains(2);
   }
@@ -152,23 +154,23 @@ class LunMasterElectionTest {
   void thePreferredHeadIsTheMasterAgainWhenItHasBeenBackForHalfAMinute() {
     firstIsUp = false;
     firstHasArray = false;
-    look();
+    runElections();
     assertThat(master()).contains(2);
 
     firstIsUp = true;
-    pass(Duration.ofSeconds(60)); // The head is back but does not have the array yet.
+    advanceClock(Duration.ofSeconds(60)); // The head is back but does not have the array yet.
     firstHasArray = true;
-    look();
-    pass(LunMasterElection.FAILBACK_DELAY.minusNanos(1));
+    runElections();
+    advanceClock(LunMasterElection.FAILBACK_DELAY.minusNanos(1));
     assertThat(master()).contains(2);
-    pass(Duration.ofNanos(1));
+    advanceClock(Duration.ofNanos(1));
     assertThat(master()).contains(1);
   }
 
   @Test
   void aHeadThatResignedAsMasterDoesNotFailBackAutomatically() throws Exception {
     assertThat(first.handOver(ARRAY, units.get(ARRAY))).isEmpty();
-    pass(LunMasterElection.FAILBACK_DELAY.multipliedBy(2));
+    advanceClock(LunMasterElection.FAILBACK_DELAY.multipliedBy(2));
     assertThat(master()).contains(2);
     assertThat(first.failBack(ARRAY, units.get(ARRAY))).isEmpty();
     assertThat(master()).contains(1);
@@ -178,24 +180,25 @@ class LunMasterElectionTest {
   void aReturnedHeadThatIsRelievedDoesNotFailBackUntilItHasBeenDownAgain() {
     for (boolean abstains : new boolean[] {true, false}) {
       firstHasArray = false;
-      look();
+      runElections();
       firstHasArray = true;
-      look();
+      runElections();
       if (abstains) {
-        first.abstain();
+        first.suppressFailback();
       }
-      pass(LunMasterElection.FAILBACK_DELAY);
+      advanceClock(LunMasterElection.FAILBACK_DELAY);
       assertThat(master()).contains(abstains ? 2 : 1);
     }
   }
 
   @Test
   void aHeadThatIsPreferredAgainTakesTheLunAlthoughItResignedBefore() throws Exception {
-    pass(LunMasterElection.FAILBACK_DELAY);
+    advanceClock(LunMasterElection.FAILBACK_DELAY);
     assertThat(first.handOver(ARRAY, units.get(ARRAY))).isEmpty();
     for (int preferred : new int[] {2, 1}) {
-      assertThat(first.change(units.get(ARRAY), roles -> roles.withPreferred(preferred))).isEmpty();
-      look();
+      assertThat(first.changeAssignment(units.get(ARRAY), roles -> roles.withPreferred(preferred)))
+          .isEmpty();
+      runElections();
     }
     assertThat(master()).contains(1);
   }
@@ -219,7 +222,7 @@ class LunMasterElectionTest {
     var groups = new IscsiHeadPortGroups(ARRAY, IscsiTargetMultipathMode.PROXY, head, heads, link);
     LogicalUnitFactory.Unit old = units.get(ARRAY);
     return new LogicalUnitFactory.Unit(
-        old.logical(), state, groups, old.medium(), Optional::empty, old.rest());
+        old.logical(), state, groups, old.medium(), Optional::empty, old.resources());
   }
 
   @Test
@@ -230,7 +233,7 @@ class LunMasterElectionTest {
     var third = new LunMasterElection(3, () -> all, env);
     Map<UUID, LogicalUnitFactory.Unit> lun = Map.of(ARRAY, proxied(3, () -> all));
     assertThat(
-            first.change(
+            first.changeAssignment(
                 units.get(ARRAY), roles -> roles.withMaster(Optional.of(youngest.asMaster()))))
         .isEmpty();
     third.checkMasters(lun);
@@ -246,7 +249,7 @@ class LunMasterElectionTest {
   void thePreferredHeadDoesNotBecomeTheOnlyPathWhileTheInterlinkConnectsOthers() throws Exception {
     firstIsUp = false;
     firstHasArray = false;
-    look();
+    runElections();
     assertThat(master()).contains(2);
 
     var all =
@@ -260,7 +263,7 @@ class LunMasterElectionTest {
     assertThat(back.failBack(ARRAY, unit).orElse("")).contains("the only path");
     assertThat(master()).contains(2);
 
-    all.set(all.get().without(incarnation -> incarnation == 3));
+    all.set(all.get().withLiveness(incarnation -> incarnation == 3));
     back.checkMasters(Map.of(ARRAY, unit));
     assertThat(master()).contains(1);
   }

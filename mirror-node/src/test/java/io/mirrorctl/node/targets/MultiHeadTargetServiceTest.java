@@ -22,10 +22,10 @@ import org.junit.jupiter.api.Test;
 /** Tests how heads change their targets and apply the changes of other heads. */
 class MultiHeadTargetServiceTest extends MultiNodeFixture {
 
-  private static final int LONGEST_NAME = 223;
+  private static final int MAX_NAME_LENGTH = 223;
 
   @Test
-  void anArrayThatHasGoneToAnotherTargetMeanwhileIsOneLun() throws Exception {
+  void anArrayMovedToAnotherTargetRemainsASingleLun() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1)) {
       node.create(A);
       node.create(B);
@@ -35,33 +35,34 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       // Simulate a change by another head, of which this head learns only at the end.
       node.store.put(node.record(B).without(lun));
       node.store.put(node.record(A).with(lun));
-      node.targets.follow(node.store);
+      node.targets.reloadFromCluster(node.store);
 
       assertThat(node.arrays.used).containsExactly("vol");
-      assertThat(node.joint.served().units()).hasSize(1);
+      assertThat(node.multiHead.served().units()).hasSize(1);
       assertThat(node.record(A).luns()).containsExactly(lun);
       assertThat(node.record(B).luns()).isEmpty();
     }
   }
 
   @Test
-  void aTargetWithALunThatCannotBeServedKeepsNothing() throws Exception {
+  void aTargetWithALunThatCannotBeServedReleasesAllItsArrays() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1)) {
       node.create(A);
       node.map(A, "vol");
       node.map(A, "bad");
       TargetRecord record = node.record(A);
       node.store.remove(A);
-      node.targets.follow(node.store);
+      node.targets.reloadFromCluster(node.store);
       assertThat(node.arrays.used).isEmpty();
 
       node.store.put(record);
       UUID bad = node.arrays.find("bad").uuid();
       node.store.removeLun(bad);
       var _ =
-          Await.answer(
+          Await.response(
               node.luns.put(bad.toString(), "of another release", OptionalInt.empty()), "writing");
-      assertThatThrownBy(() -> node.targets.follow(node.store)).isInstanceOf(IOException.class);
+      assertThatThrownBy(() -> node.targets.reloadFromCluster(node.store))
+          .isInstanceOf(IOException.class);
       assertThat(node.arrays.used).isEmpty();
     }
   }
@@ -73,15 +74,15 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       here.create(A);
       var _ = here.targets.operations().change(new TargetChangeRequest.Allow(A, HOST));
       Nexus session = there.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
-      there.joint.refresh();
+      there.multiHead.refresh();
       assertThatThrownBy(() -> here.targets.operations().change(new TargetChangeRequest.Delete(A)))
           .hasMessageContaining("was not deleted, because " + HOST + " (at n2) may be using it");
 
       session.close();
-      there.joint.refresh();
+      there.multiHead.refresh();
       assertThat(here.targets.operations().change(new TargetChangeRequest.Delete(A)))
           .isEqualTo(A + " is deleted");
-      assertThat(there.joint.served().all()).isEmpty();
+      assertThat(there.multiHead.served().all()).isEmpty();
     }
   }
 
@@ -89,7 +90,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
   @Test
   void aRegistrationIsRefusedWhenTheRecordIsFullAndOthersContinue() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1)) {
-      String target = Strings.padEnd(A, LONGEST_NAME, '-');
+      String target = Strings.padEnd(A, MAX_NAME_LENGTH, '-');
       node.create(target);
       node.map(target, "vol");
       var _ =
@@ -101,7 +102,8 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       var sessions = new ArrayList<Nexus>();
       String end = "GOOD";
       while (end.equals("GOOD")) {
-        String host = Strings.padEnd("%s%03d".formatted(HOST, sessions.size()), LONGEST_NAME, '-');
+        String host =
+            Strings.padEnd("%s%03d".formatted(HOST, sessions.size()), MAX_NAME_LENGTH, '-');
         Nexus session =
             node.targets.logins().connect(target, new InitiatorPort(host, 1), 1, () -> {});
         sessions.add(session);
@@ -137,7 +139,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
             seen.add(outcome(session, 0, WRITE));
           };
 
-      next.joint.begin();
+      next.multiHead.start();
 
       assertThat(seen).containsExactly(A, "GOOD");
     }
@@ -161,7 +163,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       }
       done.set(true);
       hearing.join();
-      assertThat(here.joint.status(Map.of()).luns())
+      assertThat(here.multiHead.status(Map.of()).luns())
           .hasSize(10)
           .allMatch(lun -> lun.master().equals(Optional.of("n2")));
     }

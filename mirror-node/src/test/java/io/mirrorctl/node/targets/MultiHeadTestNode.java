@@ -10,7 +10,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.RealMember;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginListener;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Duration;
@@ -31,7 +31,7 @@ final class MultiHeadTestNode implements AutoCloseable {
   final ClusterTextRecordStore luns;
   final IscsiHeadGroupMembership gates;
   final NodeTargetManager targets;
-  final MultiHeadTargetService joint;
+  final MultiHeadTargetService multiHead;
 
   /** A hook that runs as soon as initiators can connect. */
   Runnable opened = () -> {};
@@ -46,9 +46,9 @@ final class MultiHeadTestNode implements AutoCloseable {
     store = new ClusterTargetStore(node);
     luns = new ClusterTextRecordStore(node, "luns");
     gates = IscsiHeadGroupMembership.join(node, member.membership(), Map.of());
-    targets = new NodeTargetManager("n" + number, arrays, new Unheard(), Env.system());
-    joint =
-        targets.join(
+    targets = new NodeTargetManager("n" + number, arrays, new NoOpLoginReport(), Env.system());
+    multiHead =
+        targets.joinMultiHead(
             gates,
             store,
             number,
@@ -65,7 +65,7 @@ final class MultiHeadTestNode implements AutoCloseable {
             new InterlinkForwardingService.Setup(
                 Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
     if (begins) {
-      joint.begin();
+      multiHead.start();
     }
   }
 
@@ -84,19 +84,19 @@ final class MultiHeadTestNode implements AutoCloseable {
 
   void follow() {
     try {
-      targets.follow(store);
+      targets.reloadFromCluster(store);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
   }
 
   TargetRecord record(String target) {
-    return joint.served().find(target).orElseThrow().record();
+    return multiHead.served().find(target).orElseThrow().record();
   }
 
   @Override
   public void close() {
-    joint.endFollowing();
+    multiHead.stopFollowing();
     member.close();
   }
 
@@ -105,7 +105,7 @@ final class MultiHeadTestNode implements AutoCloseable {
     /** The names of the arrays that LUNs are using. */
     final List<String> used = new CopyOnWriteArrayList<>();
 
-    private final FakeLunLabels cards = new FakeLunLabels("cluster c");
+    private final FakeLunLabels labels = new FakeLunLabels("cluster c");
 
     /** The number of further lookups that find an array not yet running. */
     final AtomicInteger away = new AtomicInteger();
@@ -116,7 +116,7 @@ final class MultiHeadTestNode implements AutoCloseable {
     }
 
     @Override
-    public BlockDevice medium(
+    public BlockDevice openMedium(
         TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
       String name = lun.array();
       used.add(name);
@@ -134,8 +134,8 @@ final class MultiHeadTestNode implements AutoCloseable {
     }
 
     @Override
-    public LunLabelStore cards() {
-      return cards;
+    public LunLabelStore labels() {
+      return labels;
     }
 
     @Override
@@ -145,22 +145,22 @@ final class MultiHeadTestNode implements AutoCloseable {
     public void claimEverywhere(UUID array) {}
 
     @Override
-    public List<String> claimElsewhere(UUID array) {
+    public List<String> claimForRemoteLun(UUID array) {
       return List.of();
     }
 
     @Override
-    public void keepAtomicWrites(UUID array, boolean keeps, boolean force) {}
+    public void setAtomicWrites(UUID array, boolean keeps, boolean force) {}
 
     @Override
     public void release(UUID array) {}
   }
 
-  private static final class Unheard implements LoginReport {
+  private static final class NoOpLoginReport implements LoginListener {
     @Override
-    public void refused(String initiator, String message) {}
+    public void onLoginRefused(String initiator, String message) {}
 
     @Override
-    public void lost(String initiator, String message) {}
+    public void onSessionLost(String initiator, String message) {}
   }
 }

@@ -41,8 +41,8 @@ abstract class MultiNodeFixture {
   }
 
   static boolean isMaster(MultiHeadTestNode node, UUID array) {
-    LunRecord record = node.joint.served().units().get(array).state().record();
-    return node.joint.heads().master(record.roles(), array).isPresent();
+    LunRecord record = node.multiHead.served().units().get(array).state().record();
+    return node.multiHead.heads().master(record.roles(), array).isPresent();
   }
 
   static void until(BooleanSupplier condition) {

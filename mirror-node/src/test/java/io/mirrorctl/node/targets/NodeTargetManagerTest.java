@@ -26,7 +26,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     }
     arrays.claimed.clear();
     try (NodeTargetManager again = open()) {
-      assertThat(again.known().list().getFirst().luns()).hasSize(1);
+      assertThat(again.registry().list().getFirst().luns()).hasSize(1);
       assertThat(arrays.claimed).as("before the array is there").containsExactly(ARRAY);
     }
     Path file = directory.resolve("targets").resolve(DISKS + ".target");
@@ -56,24 +56,24 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     Path kept = directory.resolve("targets");
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system())) {
       try (var records = new FileTargetStore(kept)) {
-        node.begin(Optional.empty(), records, () -> true);
-        node.end();
+        node.startFailoverTargets(Optional.empty(), records, () -> true);
+        node.stopFailoverTargets();
       }
       assertThat(arrays.claimed).as("another node has the LUN").containsExactly(ARRAY);
 
       Files.writeString(kept.resolve(DISKS + ".target"), "");
       try (var records = new FileTargetStore(kept)) {
-        assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
+        assertThatThrownBy(() -> node.startFailoverTargets(Optional.empty(), records, () -> true))
             .isInstanceOf(IOException.class);
-        node.end();
+        node.stopFailoverTargets();
       }
       assertThat(arrays.claimed).containsExactly(ARRAY);
-      assertThat(node.known().list()).hasSize(1);
+      assertThat(node.registry().list()).hasSize(1);
     }
   }
 
   /** A store that returns targets sorted by name. */
-  private record InOrder(TargetStore files) implements TargetStore {
+  private record SortedStore(TargetStore files) implements TargetStore {
     @Override
     public List<TargetRecord> read() throws IOException {
       return files.read().stream().sorted(Comparator.comparing(TargetRecord::name)).toList();
@@ -90,18 +90,18 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     }
 
     @Override
-    public ReleasedLunNumbers numbers(String target) throws IOException {
-      return files.numbers(target);
+    public ReleasedLunNumbers releasedNumbers(String target) throws IOException {
+      return files.releasedNumbers(target);
     }
 
     @Override
-    public void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
-      files.putNumbers(target, numbers);
+    public void putReleasedNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
+      files.putReleasedNumbers(target, numbers);
     }
 
     @Override
-    public LunRecordStore lun(UUID array) {
-      return files.lun(array);
+    public LunRecordStore lunRecordStore(UUID array) {
+      return files.lunRecordStore(array);
     }
 
     @Override
@@ -116,7 +116,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
   }
 
   @Test
-  void whatIsLoadedAlreadyIsNotOpenedAgainWhenTheRestIsTriedAgain() throws IOException {
+  void retryingALoadDoesNotReopenLoadedArrays() throws IOException {
     String bad = DISKS + "2";
     try (NodeTargetManager targets = open()) {
       for (String target : List.of(DISKS, bad)) {
@@ -132,8 +132,8 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     Files.writeString(lun, "cut off");
     arrays.opened.clear();
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
-        var records = new InOrder(new FileTargetStore(kept))) {
-      assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
+        var records = new SortedStore(new FileTargetStore(kept))) {
+      assertThatThrownBy(() -> node.startFailoverTargets(Optional.empty(), records, () -> true))
           .isInstanceOf(IOException.class);
       assertThat(arrays.opened).contains(ARRAY);
       Files.writeString(lun, record);
@@ -141,8 +141,8 @@ class NodeTargetManagerTest extends SingleNodeFixture {
       node.load();
 
       assertThat(arrays.opened).containsOnlyOnce(ARRAY);
-      assertThat(node.known().list()).hasSize(2);
-      node.end();
+      assertThat(node.registry().list()).hasSize(2);
+      node.stopFailoverTargets();
     }
   }
 }

@@ -26,10 +26,10 @@ class RateLimitedReporterTest {
         }
       };
 
-  /** A timer without a thread, whose tasks {@link #aMinutePasses} runs. */
+  /** A timer without a thread, whose tasks {@link #advanceOneMinute} runs. */
   private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, _ -> null);
 
-  private final RateLimitedReporter incidents =
+  private final RateLimitedReporter reporter =
       new RateLimitedReporter(
           (who, what) -> reported.add(who + " " + what),
           "logins were refused",
@@ -40,7 +40,7 @@ class RateLimitedReporterTest {
     timer.shutdownNow();
   }
 
-  private void aMinutePasses() {
+  private void advanceOneMinute() {
     now.addAndGet(TimeUnit.SECONDS.toNanos(61));
     List<Runnable> due = List.copyOf(timer.getQueue());
     timer.getQueue().clear();
@@ -49,24 +49,24 @@ class RateLimitedReporterTest {
 
   @Test
   void aRepeatedIncidentIsReportedOnceAMinute() {
-    incidents.report("a", "one");
-    incidents.report("a", "two");
-    aMinutePasses();
-    incidents.report("a", "three");
+    reporter.report("a", "one");
+    reporter.report("a", "two");
+    advanceOneMinute();
+    reporter.report("a", "three");
     assertThat(reported).containsExactly("a one", "a three");
   }
 
   @Test
-  void theRestOfEachFloodIsCountedThoughNothingFollows() {
+  void suppressedIncidentsAreSummarizedEvenWithoutALaterIncident() {
     for (int rest : new int[] {8, 1}) {
       for (int i = 0; i < 32 + rest; i++) {
-        incidents.report("host " + i, "refused");
+        reporter.report("host " + i, "refused");
       }
       assertThat(reported).hasSize(32);
       reported.clear();
 
-      aMinutePasses();
-      aMinutePasses();
+      advanceOneMinute();
+      advanceOneMinute();
 
       assertThat(reported)
           .containsExactly(

@@ -23,31 +23,31 @@ class ReleasedLunNumbersTest {
   }
 
   @Test
-  void aNumberIsItsArraysAlsoWhenThatIsNoLunForAWhile() {
+  void anUnmappedArrayGetsItsFormerNumberBack() {
     ReleasedLunNumbers numbers = ReleasedLunNumbers.NONE.withReleased(0, array(1), List.of(HOST));
     assertThat(numbers.choose(array(2), Set.of(), List.of())).hasValue(1);
     assertThat(numbers.choose(array(1), Set.of(), List.of(HOST))).hasValue(0);
-    assertThat(numbers.users(0, array(2), List.of(HOST, "other"))).containsExactly(HOST);
-    assertThat(numbers.users(0, array(1), List.of(HOST))).isEmpty();
+    assertThat(numbers.staleInitiators(0, array(2), List.of(HOST, "other"))).containsExactly(HOST);
+    assertThat(numbers.staleInitiators(0, array(1), List.of(HOST))).isEmpty();
   }
 
   /** Every night, a new array is mapped and unmapped while one host stays connected. */
   @Test
-  void numbersLastForYearsOfNights() {
+  void numbersAreNotExhaustedByYearsOfNightlyMappings() {
     ReleasedLunNumbers numbers = ReleasedLunNumbers.NONE;
     for (int night = 0; night < 2000; night++) {
       List<String> connected = night < 100 ? List.of(HOST) : List.of();
       int number = numbers.choose(array(night), Set.of(0), connected).orElseThrow();
-      assertThat(number).isBetween(1, TargetRecord.HIGHEST_LUN);
+      assertThat(number).isBetween(1, TargetRecord.MAX_LUN);
       numbers = numbers.withReused(number).withReleased(number, array(night), connected);
     }
-    assertThat(numbers.former()).hasSize(TargetRecord.HIGHEST_LUN);
+    assertThat(numbers.released()).hasSize(TargetRecord.MAX_LUN);
   }
 
   @Test
   void noNumberIsFreeWhileAHostMayStillUseAllOfThem() {
     ReleasedLunNumbers numbers = ReleasedLunNumbers.NONE;
-    for (int number = 0; number <= TargetRecord.HIGHEST_LUN; number++) {
+    for (int number = 0; number <= TargetRecord.MAX_LUN; number++) {
       numbers = numbers.withReleased(number, array(number), List.of(HOST));
     }
     assertThat(numbers.choose(array(1000), Set.of(), List.of(HOST))).isEmpty();
@@ -98,15 +98,15 @@ class ReleasedLunNumbersTest {
             .mapToObj(i -> "iqn.2001-04.com.example:" + "x".repeat(190) + i)
             .toList();
     ReleasedLunNumbers numbers = ReleasedLunNumbers.NONE;
-    for (int number = 0; number <= TargetRecord.HIGHEST_LUN; number++) {
+    for (int number = 0; number <= TargetRecord.MAX_LUN; number++) {
       numbers = numbers.withReleased(number, array(number), hosts.subList(0, number % 2 * 499 + 1));
     }
     assertThat(numbers.encode()).hasSizeLessThan(80 << 10);
-    assertThat(numbers.users(1, array(1000), List.of("somebody"))).isNotEmpty();
+    assertThat(numbers.staleInitiators(1, array(1000), List.of("somebody"))).isNotEmpty();
   }
 
   @Test
-  void theyAreReadAsTheyWereWritten() {
+  void releasedNumbersRoundTrip() {
     ReleasedLunNumbers numbers =
         ReleasedLunNumbers.NONE
             .withReleased(3, array(1), List.of(HOST, "iqn.2001-04.com.example:b"))

@@ -13,7 +13,7 @@ final class ScsiCommandSender {
   static final String READY = "00 00000000 00";
   static final String WRITE = "2a 00 00000000 00 0001 00";
 
-  private static final ScsiCommand.Caller PATIENT =
+  private static final ScsiCommand.Caller WAITING_CALLER =
       new ScsiCommand.Caller() {
         @Override
         public boolean mayBegin() {
@@ -21,17 +21,17 @@ final class ScsiCommandSender {
         }
 
         @Override
-        public long countsFor() {
+        public long remainingValidityNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public long mayWaitFor() {
+        public long maxWaitNanos() {
           return Long.MAX_VALUE;
         }
 
         @Override
-        public void ended(@Nullable ScsiResult result) {
+        public void onEnded(@Nullable ScsiResult result) {
           throw new AssertionError("executed commands end by returning");
         }
       };
@@ -54,8 +54,9 @@ final class ScsiCommandSender {
     ByteBuffer list = ByteBuffer.wrap(HexFormat.of().parseHex(data));
     while (true) {
       ScsiCommand command =
-          session.take((long) lun << 48, HexFormat.of().parseHex(cdb.replace(" ", "")));
-      ScsiResult result = command.execute(command.takes() == 0 ? null : list.rewind(), PATIENT);
+          session.accept((long) lun << 48, HexFormat.of().parseHex(cdb.replace(" ", "")));
+      ScsiResult result =
+          command.execute(command.dataOutLength() == 0 ? null : list.rewind(), WAITING_CALLER);
       ByteBuffer sense = result.sense();
       if (sense == null) {
         return result.status().name();

@@ -32,7 +32,7 @@ class ServedTargetTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             throw new OutOfMemoryError("planted");
           }
         };
@@ -47,10 +47,10 @@ class ServedTargetTest {
     var target = new ServedTarget(record, scsi, null, Env.system());
     var host = new InitiatorPort("iqn.2026-01.test:host", 1);
     Nexus session = target.connect(host, 1, () -> {}).orElseThrow();
-    ScsiCommand _ = session.take(0, new byte[6]);
-    assertThat(target.retire()).isFalse();
+    ScsiCommand _ = session.accept(0, new byte[6]);
+    assertThat(target.tryDisableLogins()).isFalse();
 
-    assertThat(session.leave()).isCompletedExceptionally();
-    assertThat(target.retire()).isTrue();
+    assertThat(session.onNexusLoss()).isCompletedExceptionally();
+    assertThat(target.tryDisableLogins()).isTrue();
   }
 }

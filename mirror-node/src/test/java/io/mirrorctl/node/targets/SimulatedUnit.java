@@ -32,7 +32,7 @@ public final class SimulatedUnit {
   private final ScsiCommandForwarder link;
   private final LunMasterElection masters;
   private final Map<UUID, LogicalUnitFactory.Unit> units;
-  private final IscsiHeadRegistry roster;
+  private final IscsiHeadRegistry registry;
 
   /**
    * Creates the unit.
@@ -54,9 +54,9 @@ public final class SimulatedUnit {
     this.store = new ClusterTargetStore(node);
     this.target = new ScsiTarget(TARGET, incarnation);
     this.link = new ScsiCommandForwarder(_ -> Optional.of(target), env);
-    this.roster = new IscsiHeadRegistry(group, store);
-    this.masters = new LunMasterElection(group, roster::heads, env);
-    var groups = new IscsiHeadPortGroups(array, mode, group, roster::heads, link);
+    this.registry = new IscsiHeadRegistry(group, store);
+    this.masters = new LunMasterElection(group, registry::heads, env);
+    var groups = new IscsiHeadPortGroups(array, mode, group, registry::heads, link);
     var shape = new LogicalUnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
     this.units =
@@ -64,8 +64,8 @@ public final class SimulatedUnit {
             array,
             new LogicalUnitFactory.Unit(logical, state, groups, disk, Optional::empty, () -> {}));
     target.map(0, logical);
-    store.watch(() -> env.ioWhenPossible(this::meet));
-    meet();
+    store.watch(() -> env.ioWhenPossible(this::refreshHeads));
+    refreshHeads();
   }
 
   /** Returns whether only the master writes to the array. */
@@ -78,11 +78,11 @@ public final class SimulatedUnit {
    * master.
    */
   public static int writers(IscsiTargetMultipathMode mode, int heads) {
-    int most =
+    int maxWriters =
         mode == IscsiTargetMultipathMode.PROXY
             ? 2
             : heads; // The interlink connects only two heads.
-    return mode.others().isActive() ? Math.min(most, heads) : 1;
+    return mode.nonMasterState().isActive() ? Math.min(maxWriters, heads) : 1;
   }
 
   public ScsiTarget target() {
@@ -100,7 +100,7 @@ public final class SimulatedUnit {
    * which a third head cannot know.
    */
   public Object view() {
-    IscsiHeadsSnapshot now = roster.heads();
+    IscsiHeadsSnapshot now = registry.heads();
     return List.of(now, link.isReachable() || !now.isLinked(group));
   }
 
@@ -115,13 +115,13 @@ public final class SimulatedUnit {
             Optional.of("n%d:3261".formatted(group)),
             List.of(array.toString()),
             Map.of());
-    roster.publish(entry);
+    registry.publish(entry);
     masters.checkMasters(units);
   }
 
-  private void meet() {
+  private void refreshHeads() {
     try {
-      roster.updateOthers(store.heads());
+      registry.updateOthers(store.heads());
     } catch (IOException e) {
       // The state is published again when the servers are back, unless this node is out of the
       // cluster.

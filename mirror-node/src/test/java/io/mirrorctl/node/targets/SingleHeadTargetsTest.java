@@ -45,13 +45,13 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
           .as("reserves")
           .isEqualTo("GOOD");
       owner.close();
-      node.targets.end();
+      node.targets.stopFailoverTargets();
     }
   }
 
   private MultiHeadTestNode head(int number) throws IOException {
     var node = new MultiHeadTestNode(server, number);
-    node.targets.begin(node.gates, node.store, () -> true);
+    node.targets.startFailoverTargets(node.gates, node.store, () -> true);
     return node;
   }
 
@@ -60,7 +60,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
   }
 
   private static String state(MultiHeadTestNode node) {
-    return node.targets.known().list().getFirst().luns().getLast().state();
+    return node.targets.registry().list().getFirst().luns().getLast().state();
   }
 
   @Tag("slow")
@@ -68,7 +68,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
   void aLunWhoseRecordIsLostIsRefusedUntilAnOperatorAcceptsThat() throws Exception {
     try (var node = head(2)) {
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("RESERVATION_CONFLICT");
-      node.targets.end();
+      node.targets.stopFailoverTargets();
       node.store.removeLun(array);
     }
     try (var node = head(3)) {
@@ -84,7 +84,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
       assertThat(state(node)).isEqualTo("ready");
       assertThatThrownBy(() -> node.targets.operations().renew("vol"))
           .hasMessageContaining("are not lost");
-      node.targets.end();
+      node.targets.stopFailoverTargets();
     }
     try (var node = head(4)) {
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("GOOD");
@@ -97,7 +97,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
     try (var node = head(2)) {
       node.store.removeLun(array);
       await().until(() -> hasRecord(node, array));
-      node.targets.end();
+      node.targets.stopFailoverTargets();
     }
     try (var node = head(3)) {
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("RESERVATION_CONFLICT");
@@ -106,14 +106,14 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
 
   @Tag("slow")
   @Test
-  void aRecordThatWasBroughtBackCountsAlsoIfAnOperatorHasGivenItUp() throws Exception {
+  void aRestoredRecordIsHonoredEvenIfTheOperatorRenewsTheLun() throws Exception {
     try (var node = head(2)) {
-      var kept = node.store.lun(array).load().orElseThrow();
-      node.targets.end();
+      var kept = node.store.lunRecordStore(array).load().orElseThrow();
+      node.targets.stopFailoverTargets();
       node.store.removeLun(array);
-      node.targets.begin(node.gates, node.store, () -> true);
+      node.targets.startFailoverTargets(node.gates, node.store, () -> true);
       assertThat(state(node)).isEqualTo("lost");
-      node.store.lun(array).save(kept);
+      node.store.lunRecordStore(array).save(kept);
       var _ = node.targets.operations().renew("vol");
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("RESERVATION_CONFLICT");
     }
@@ -128,19 +128,19 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
       standby.follow();
       var _ = node.targets.operations().change(LunLabelUpdaterTest.known(false, true));
       String copy = wwid(node);
-      assertThat(copy).isNotEqualTo(NaaIdentifier.text(NaaIdentifier.of(array)));
+      assertThat(copy).isNotEqualTo(NaaIdentifier.format(NaaIdentifier.of(array)));
       standby.follow();
       assertThat(wwid(standby)).isEqualTo(copy);
 
-      node.targets.end();
+      node.targets.stopFailoverTargets();
       node.store.removeLun(array);
-      node.targets.begin(node.gates, node.store, () -> true);
+      node.targets.startFailoverTargets(node.gates, node.store, () -> true);
       var _ = node.targets.operations().renew("vol");
       assertThat(wwid(node)).isEqualTo(copy);
     }
   }
 
   private static String wwid(MultiHeadTestNode node) {
-    return node.targets.known().list().getFirst().luns().getLast().identity();
+    return node.targets.registry().list().getFirst().luns().getLast().identity();
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginListener;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
@@ -27,18 +27,18 @@ abstract class SingleNodeFixture {
 
   final FakeArrays arrays = new FakeArrays();
 
-  final Told told = new Told();
+  final RecordingLoginReport told = new RecordingLoginReport();
 
-  static final class Told implements LoginReport {
+  static final class RecordingLoginReport implements LoginListener {
     final List<String> all = new ArrayList<>();
 
     @Override
-    public void refused(String initiator, String message) {
+    public void onLoginRefused(String initiator, String message) {
       all.add("refused " + initiator + " " + message);
     }
 
     @Override
-    public void lost(String initiator, String message) {
+    public void onSessionLost(String initiator, String message) {
       all.add("lost " + initiator + " " + message);
     }
   }
@@ -52,7 +52,7 @@ abstract class SingleNodeFixture {
       targets.close();
       throw e;
     }
-    targets.servedAt(List.of(new Endpoint.Tcp("10.0.0.7", 3260)));
+    targets.advertiseAt(List.of(new Endpoint.Tcp("10.0.0.7", 3260)));
     return targets;
   }
 
@@ -69,12 +69,12 @@ abstract class SingleNodeFixture {
   }
 
   static Nexus connect(NodeTargetManager targets, String initiator, Runnable end)
-      throws IscsiTargetLookup.Unavailable {
+      throws IscsiTargetLookup.UnavailableException {
     return targets.logins().connect(DISKS, new InitiatorPort(initiator, 1), 1, end);
   }
 
   static int numberOf(NodeTargetManager targets) {
-    return targets.known().localRecord(DISKS).orElseThrow().luns().stream()
+    return targets.registry().localRecord(DISKS).orElseThrow().luns().stream()
         .filter(lun -> lun.array().equals("vol"))
         .mapToInt(TargetRecord.Lun::number)
         .findFirst()

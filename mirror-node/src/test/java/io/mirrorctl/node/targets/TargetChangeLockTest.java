@@ -41,12 +41,12 @@ class TargetChangeLockTest {
       Lockspace heads =
           IscsiHeadGroupMembership.join(member.node(), member.membership(), Map.of()).lockspace();
       turn = new TargetChangeLock(heads, () -> known = changed.get(), Env.system());
-      turn.begin();
+      turn.register();
     }
 
     @Override
     public void close() {
-      turn.end();
+      turn.stopFollowing();
       member.close();
     }
   }
@@ -103,7 +103,7 @@ class TargetChangeLockTest {
     Thread.currentThread().interrupt(); // The wait is abandoned immediately.
     try {
       // The call succeeds, so the caller releases the lock.
-      TargetChangeLock.take(lock, LockMode.EX, LockMode.NL, "waiting");
+      TargetChangeLock.convertAndWait(lock, LockMode.EX, LockMode.NL, "waiting");
     } finally {
       assertThat(Thread.interrupted()).isTrue();
     }
@@ -111,16 +111,16 @@ class TargetChangeLockTest {
   }
 
   @Test
-  void aChangeIsAnsweredOnceAllOfThreeHeadsKnowOfIt(@TempDir Path directory) throws Exception {
+  void aChangeCompletesOnceAllThreeHeadsKnowOfIt(@TempDir Path directory) throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var a = new Follower(server, 1);
         var b = new Follower(server, 2);
         var c = new Follower(server, 3)) {
       for (int i = 0; i < CHANGES; i++) {
         int now =
-            a.turn.change(() -> {
+            a.turn.runExclusively(() -> {
               int next = changed.incrementAndGet();
-              a.turn.awaitAll();
+              a.turn.awaitAllHeads();
               return next;
             });
         assertThat(b.known).isEqualTo(now);

@@ -19,37 +19,37 @@ import org.junit.jupiter.api.Test;
 class TargetConfigApplierTest extends SingleNodeFixture {
 
   @Test
-  void configuredTargetsBecomeWhatTheConfigurationSays() throws IOException {
+  void targetsAreUpdatedToMatchTheConfiguration() throws IOException {
     var only = new WantedTarget(DISKS, List.of(map()), List.of(allow(HOST)));
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
       arrays.inUse = false;
       var wanted = new TargetConfigApplier(List.of(only), targets);
       assertThat(wanted.apply()).containsExactly("vol");
-      assertThat(targets.known().use(ARRAY)).isEmpty();
+      assertThat(targets.registry().localUsage(ARRAY)).isEmpty();
 
       arrays.inUse = true;
-      wanted.arrived("vol");
-      wanted.arrived("vol");
-      TargetStatus made = targets.known().list().getFirst();
+      wanted.mapPendingLuns("vol");
+      wanted.mapPendingLuns("vol");
+      TargetStatus made = targets.registry().list().getFirst();
       assertThat(made.luns()).hasSize(1);
       assertThat(made.initiators()).hasSize(1);
 
       targets.operations().change(allow(TargetChangeRequest.ANY));
       arrays.inUse = false;
       assertThat(wanted.apply()).as("what is there needs no array").isEmpty();
-      assertThat(targets.known().list().getFirst()).isEqualTo(made);
+      assertThat(targets.registry().list().getFirst()).isEqualTo(made);
 
       var none = new WantedTarget(DISKS, List.of(), List.of());
       assertThat(new TargetConfigApplier(List.of(none), targets).apply()).isEmpty();
-      assertThat(targets.known().list().getFirst().luns()).isEmpty();
-      assertThat(targets.known().list().getFirst().initiators()).isEmpty();
-      assertThat(targets.known().list()).as("others stay").hasSize(2);
+      assertThat(targets.registry().list().getFirst().luns()).isEmpty();
+      assertThat(targets.registry().list().getFirst().initiators()).isEmpty();
+      assertThat(targets.registry().list()).as("others stay").hasSize(2);
     }
   }
 
   @Test
-  void aConfiguredLunThatIsRefusedKeepsNoOtherFromBeingServed() throws Exception {
+  void aRejectedLunDoesNotBlockOtherConfiguredLuns() throws Exception {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
@@ -57,9 +57,10 @@ class TargetConfigApplierTest extends SingleNodeFixture {
       Nexus host = connect(targets, HOST, () -> {});
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       var wanted =
-          new WantedTarget(DISKS, List.of(map("other").at(0), map("web")), List.of(allow(HOST)));
+          new WantedTarget(
+              DISKS, List.of(map("other").withLun(0), map("web")), List.of(allow(HOST)));
       assertThat(new TargetConfigApplier(List.of(wanted), targets).apply()).isEmpty();
-      assertThat(targets.known().localRecord(DISKS).orElseThrow().luns())
+      assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns())
           .singleElement()
           .matches(lun -> lun.array().equals("web"));
       host.close();
@@ -67,9 +68,9 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   }
 
   @Test
-  void configuredLunsHaveTheirPlaceInTheListWhicheverComesFirst() throws Exception {
+  void lunNumbersFollowTheConfigurationWhicheverArrayStartsFirst() throws Exception {
     List<TargetChangeRequest.Map> luns =
-        List.of(map("mail"), map("web"), map("db").at(0), map("vol"), map("logs"));
+        List.of(map("mail"), map("web"), map("db").withLun(0), map("vol"), map("logs"));
     var wanted = List.of(new WantedTarget(DISKS, luns, List.of()));
     for (List<String> order :
         List.of(List.of("logs", "mail", "vol", "db", "web"), List.of("vol", "web", "logs"))) {
@@ -81,10 +82,10 @@ class TargetConfigApplierTest extends SingleNodeFixture {
         assertThat(configured.apply()).hasSize(5);
         for (String array : order) {
           arrays.away.remove(array);
-          configured.arrived(array);
+          configured.mapPendingLuns(array);
         }
         Map<String, Integer> places = Map.of("mail", 1, "web", 2, "db", 0, "vol", 3, "logs", 4);
-        assertThat(targets.known().localRecord(DISKS).orElseThrow().luns())
+        assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns())
             .hasSize(order.size())
             .allMatch(lun -> places.get(lun.array()) == lun.number());
       }
@@ -92,7 +93,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   }
 
   @Test
-  void aConfiguredTargetThatIsThereWithAnotherModeIsRefused() throws IOException {
+  void aConfiguredTargetThatExistsWithAnotherModeIsRefused() throws IOException {
     var proxy =
         new WantedTarget(
             DISKS,
@@ -107,7 +108,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
           .hasMessageContaining(
               "was created without a mode, but the configuration defines it with mode")
           .hasMessageContaining("proxy");
-      assertThat(targets.known().list().getFirst().luns()).isEmpty();
+      assertThat(targets.registry().list().getFirst().luns()).isEmpty();
     }
   }
 
@@ -119,12 +120,12 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   @Test
   void aHeadWithoutTheSecretOfAConfiguredInitiatorServesTheOthers() throws IOException {
     Path secret = secret();
-    var proof = new TargetRecord.Proof("host", secret.toString());
+    var proof = new TargetRecord.ChapCredential("host", secret.toString());
     var host = new TargetChangeRequest.Allow(DISKS, HOST, Optional.of(proof), Optional.empty());
     var only = new WantedTarget(DISKS, List.of(map()), List.of(host, allow(HOST + "2")));
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
-      node.begin(Optional.empty(), records, () -> true);
+      node.startFailoverTargets(Optional.empty(), records, () -> true);
       var wanted = new TargetConfigApplier(List.of(only), node);
       assertThat(wanted.apply()).isEmpty();
 
@@ -134,11 +135,11 @@ class TargetConfigApplierTest extends SingleNodeFixture {
           .as("it comes soon")
           .isTrue();
       assertThat(node.logins().isTemporarilyUnavailable(DISKS, HOST + "3")).isFalse();
-      node.servedAt(List.of(new Endpoint.Tcp("10.0.0.7", 3260)));
+      node.advertiseAt(List.of(new Endpoint.Tcp("10.0.0.7", 3260)));
       assertThat(node.logins().offersFor(HOST)).isEmpty();
       assertThat(node.logins().offersFor(HOST + "2")).hasSize(1);
       assertThat(node.logins().isTemporarilyUnavailable(DISKS, HOST + "2")).isFalse();
-      node.end();
+      node.stopFailoverTargets();
     }
   }
 
@@ -153,9 +154,9 @@ class TargetConfigApplierTest extends SingleNodeFixture {
       assertThat(wanted.current().getFirst().luns()).containsExactly(map());
 
       arrays.inUse = true;
-      wanted.arrived("vol");
+      wanted.mapPendingLuns("vol");
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
-      wanted.arrived("vol");
+      wanted.mapPendingLuns("vol");
       assertThat(wanted.applyOnce()).as("after the node has rejoined its cluster").isEmpty();
       assertThat(wanted.current().getFirst().luns()).isEmpty();
     }

@@ -46,7 +46,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(allow(HOST));
-      targets.servedAt(
+      targets.advertiseAt(
           List.of(
               new Endpoint.Tcp("0.0.0.0", 3260),
               new Endpoint.Tcp("::", 3261),
@@ -63,7 +63,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     Path file = directory.resolve("secret");
     Files.writeString(file, "the first secret\n");
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
-    var proof = Optional.of(new TargetRecord.Proof("u", file.toString()));
+    var proof = Optional.of(new TargetRecord.ChapCredential("u", file.toString()));
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets
@@ -93,7 +93,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   void aRefusedLoginIsReportedWithTheCommandThatAllowsIt() throws IOException {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
-      targets.logins().refused(HOST, "10.0.0.9:1234", "no target is offered to it");
+      targets.logins().onLoginRefused(HOST, "10.0.0.9:1234", "no target is offered to it");
       assertThat(told.all)
           .singleElement()
           .asString()
@@ -105,11 +105,11 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   void aRepeatedRefusalIsReportedOnce() throws IOException {
     try (NodeTargetManager targets = open()) {
       for (int i = 0; i < 1000; i++) {
-        targets.logins().refused(HOST, "10.0.0.9:1234", "the secret is wrong");
+        targets.logins().onLoginRefused(HOST, "10.0.0.9:1234", "the secret is wrong");
       }
       assertThat(told.all).hasSize(1);
       for (int i = 0; i < 1000; i++) {
-        targets.logins().refused(HOST + i, "10.0.0.9:1234", "it is not allowed");
+        targets.logins().onLoginRefused(HOST + i, "10.0.0.9:1234", "it is not allowed");
       }
       assertThat(told.all).hasSizeLessThan(50);
     }
@@ -119,28 +119,30 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   void aFloodOfLostSessionsHidesNoRefusalAndIsCountedWhenTheNodeStops() throws IOException {
     try (NodeTargetManager targets = open()) {
       for (int i = 0; i < 100; i++) {
-        targets.logins().lost(DISKS, new InitiatorPort(HOST + i, 1), "the connection was reset");
+        targets
+            .logins()
+            .onSessionLost(DISKS, new InitiatorPort(HOST + i, 1), "the connection was reset");
       }
-      targets.logins().refused(HOST + 0, "10.0.0.9:1234", "the secret is wrong");
+      targets.logins().onLoginRefused(HOST + 0, "10.0.0.9:1234", "the secret is wrong");
       assertThat(told.all).hasSize(33).last().asString().endsWith("the secret is wrong");
     }
     assertThat(told.all).hasSize(34).last().asString().startsWith("lost 68 more sessions");
   }
 
   @Test
-  void withoutALeaseZooKeeperIsTheOnlyReasonAlsoWhenTheTargetsAreGivenUp() throws IOException {
+  void withoutALeaseZooKeeperIsReportedAsTheReasonEvenAfterTheTargetsStop() throws IOException {
     var lease = new AtomicBoolean(true);
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
-      node.begin(Optional.empty(), records, lease::get);
+      node.startFailoverTargets(Optional.empty(), records, lease::get);
       node.operations().change(new TargetChangeRequest.Create(DISKS));
       assertThat(node.logins().outage()).isEmpty();
 
       lease.set(false);
-      node.logins().refused(HOST, "10.0.0.9:1234", "no target is offered to it");
-      node.end();
-      node.logins().refused(HOST + 2, "10.0.0.9:1234", "it is not served now");
-      node.logins().lost(DISKS, new InitiatorPort(HOST, 1), "closed by the server");
+      node.logins().onLoginRefused(HOST, "10.0.0.9:1234", "no target is offered to it");
+      node.stopFailoverTargets();
+      node.logins().onLoginRefused(HOST + 2, "10.0.0.9:1234", "it is not served now");
+      node.logins().onSessionLost(DISKS, new InitiatorPort(HOST, 1), "closed by the server");
 
       String reason = node.logins().outage().orElseThrow();
       assertThat(reason).startsWith("ZooKeeper");

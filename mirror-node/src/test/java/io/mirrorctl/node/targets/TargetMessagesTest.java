@@ -13,18 +13,22 @@ import org.junit.jupiter.api.io.TempDir;
 class TargetMessagesTest {
   @Test
   void aPercentSignInAnArrayNameIsPrintedLiterally() {
-    assertThat(new TargetChangeRequest.Map("iqn.2026-01.com.example:t", "50%s").typed()).isEqualTo("target map iqn.2026-01.com.example:t 50%s");
+    assertThat(new TargetChangeRequest.Map("iqn.2026-01.com.example:t", "50%s").typed())
+        .isEqualTo("target map iqn.2026-01.com.example:t 50%s");
   }
 
   @Test
-  void aDamagedLabelNumberIsNotReportedAsATargetDefinition(@TempDir Path directory) throws IOException {
+  void aDamagedLabelNumberIsNotReportedAsATargetDefinition(@TempDir Path directory)
+      throws IOException {
     var array = new UUID(1, 2);
     Path file = Files.writeString(directory.resolve(array + ".card"), "x");
     try (var store = new FileTargetStore(directory)) {
-      assertThatThrownBy(() -> store.lastCard(array)).hasMessageContainingAll(file.toString(), "LUN label").hasMessageNotContaining("create the target again");
+      assertThatThrownBy(() -> store.lastLabelSequence(array))
+          .hasMessageContainingAll(file.toString(), "LUN label")
+          .hasMessageNotContaining("create the target again");
 
       Files.writeString(file, "7\n");
-      assertThat(store.lastCard(array)).isEqualTo(7);
+      assertThat(store.lastLabelSequence(array)).isEqualTo(7);
     }
   }
 }

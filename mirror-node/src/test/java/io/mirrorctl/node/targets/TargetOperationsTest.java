@@ -24,7 +24,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   }
 
   @Test
-  void othersCanWriteAgainThoughTheEndOfTheArrayCannotBeGivenBack() throws IOException {
+  void unmappingReleasesTheArrayEvenIfItsRedoAreaCannotBeErased() throws IOException {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(atomic());
@@ -49,7 +49,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   }
 
   @Test
-  void anArrayHasAtomicWritesAsLongAsItIsSuchALun() throws IOException {
+  void anArrayHasAtomicWritesWhileItIsMappedAsAnAtomicLun() throws IOException {
     Path file = directory.resolve("targets").resolve(DISKS + ".target");
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
@@ -58,7 +58,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       assertThat(Files.readString(file)).contains("\"atomic\":true");
     }
     try (NodeTargetManager targets = open()) {
-      assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isTrue();
+      assertThat(targets.registry().list().getFirst().luns().getFirst().atomic()).isTrue();
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       assertThat(arrays.atomic).isEmpty();
 
@@ -67,7 +67,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       assertThat(Files.readString(file)).doesNotContain("atomic");
     }
     try (NodeTargetManager targets = open()) {
-      assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isFalse();
+      assertThat(targets.registry().list().getFirst().luns().getFirst().atomic()).isFalse();
     }
   }
 
@@ -88,16 +88,16 @@ class TargetOperationsTest extends SingleNodeFixture {
                 Thread.ofVirtual().start(() -> first.get().close());
               }));
       Nexus _ = connect(targets, HOST + "2", () -> ended.addAndGet(100));
-      assertThat(targets.known().list().getFirst().sessions()).hasSize(2);
+      assertThat(targets.registry().list().getFirst().sessions()).hasSize(2);
 
       targets.operations().change(new TargetChangeRequest.Deny(DISKS, HOST));
       assertThat(ended).hasValue(1);
-      assertThat(targets.known().list().getFirst().sessions())
+      assertThat(targets.registry().list().getFirst().sessions())
           .as("over when the change is answered")
           .singleElement()
           .returns(HOST + "2", TargetStatus.Session::initiator);
       assertThatThrownBy(() -> connect(targets, HOST, () -> {}))
-          .isInstanceOf(IscsiTargetLookup.Unavailable.class);
+          .isInstanceOf(IscsiTargetLookup.UnavailableException.class);
     }
   }
 
@@ -108,7 +108,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
       Nexus nexus = connect(targets, HOST, () -> {});
-      TargetRegistry.Use use = targets.known().use(ARRAY).orElseThrow();
+      TargetRegistry.LunUsage use = targets.registry().localUsage(ARRAY).orElseThrow();
       assertThat(use).hasToString("LUN 0 of " + DISKS);
       assertThat(use.initiators()).containsExactly(HOST);
       assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Delete(DISKS)))
@@ -121,12 +121,12 @@ class TargetOperationsTest extends SingleNodeFixture {
       targets.operations().change(new TargetChangeRequest.Delete(DISKS));
       assertThat(arrays.closed).containsExactly(ARRAY);
       assertThat(arrays.claimed).isEmpty();
-      assertThat(targets.known().use(ARRAY)).isEmpty();
+      assertThat(targets.registry().localUsage(ARRAY)).isEmpty();
     }
   }
 
   @Test
-  void oneDiskThatHangsKeepsOnlyItsOwnArrayFromOthers() throws IOException {
+  void deletingATargetReleasesAllArraysExceptOneWithAHungDisk() throws IOException {
     for (String stuck : List.of("a", "b", "c")) {
       arrays.claimed.clear();
       try (NodeTargetManager targets = open()) {
@@ -138,7 +138,7 @@ class TargetOperationsTest extends SingleNodeFixture {
         assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Delete(DISKS)))
             .hasMessageContaining("a disk still has a request");
         arrays.stuck = Optional.empty();
-        assertThat(targets.known().list()).isEmpty();
+        assertThat(targets.registry().list()).isEmpty();
         assertThat(arrays.claimed).containsExactly(arrays.find(stuck).uuid());
       }
     }
@@ -155,12 +155,12 @@ class TargetOperationsTest extends SingleNodeFixture {
 
       assertThat(targets.operations().change(map("other"))).contains("other is LUN 1");
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 1));
-      assertThatThrownBy(() -> targets.operations().change(map("other").at(0)))
+      assertThatThrownBy(() -> targets.operations().change(map("other").withLun(0)))
           .isInstanceOf(CommandException.class)
           .hasMessageContaining(HOST)
           .hasMessageContaining("omit --lun");
       host.close();
-      assertThat(targets.operations().change(map("other").at(0))).contains("other is LUN 0");
+      assertThat(targets.operations().change(map("other").withLun(0))).contains("other is LUN 0");
     }
     try (NodeTargetManager targets = open()) {
       // LUN 0 is in use, and LUN 1 belonged to the array named other.

@@ -65,7 +65,8 @@ public record InterlinkCompatibilitySettings(
     fields.put("io-margin", ioMargin.toMillis() + " ms");
     fields.put(
         "buffers",
-        "%d of %d bytes".formatted(InterlinkSession.BUFFERS, InterlinkSession.BUFFER_BYTES));
+        "%d of %d bytes"
+            .formatted(InterlinkSession.MAX_BUFFERS, InterlinkSession.MAX_BUFFER_BYTES));
     units.stream()
         .sorted(comparing(Unit::target).thenComparingInt(Unit::lun))
         .forEach(unit -> fields.put("lun %d of %s".formatted(unit.lun, unit.target), text(unit)));

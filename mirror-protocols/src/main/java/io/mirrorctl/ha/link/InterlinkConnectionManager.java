@@ -49,7 +49,7 @@ public final class InterlinkConnectionManager implements Closeable {
       System.getLogger(InterlinkConnectionManager.class.getName());
 
   private static final Duration HANDSHAKE_TIMEOUT = Duration.ofSeconds(5);
-  private static final int CONNECT_MILLIS = 2_000;
+  private static final int CONNECT_TIMEOUT_MILLIS = 2_000;
 
   /**
    * The maximum number of incoming connections, including connections from unidentified peers. Each
@@ -67,7 +67,7 @@ public final class InterlinkConnectionManager implements Closeable {
   private final LinkView view;
   private final InterlinkMessageListener listener;
   private final ListeningSocket acceptor;
-  private final ConnectionWatchdog watch;
+  private final ConnectionWatchdog watchdog;
   private final ResourceUsageLimiter incomingConnections =
       new ResourceUsageLimiter(MAX_INCOMING_CONNECTIONS);
 
@@ -95,13 +95,13 @@ public final class InterlinkConnectionManager implements Closeable {
       InterlinkTls tls,
       LinkView view,
       InterlinkMessageListener listener,
-      ListeningSocket door) {
+      ListeningSocket acceptor) {
     this.env = env;
     this.tls = tls;
     this.view = view;
     this.listener = listener;
-    this.acceptor = door;
-    this.watch = new ConnectionWatchdog(env);
+    this.acceptor = acceptor;
+    this.watchdog = new ConnectionWatchdog(env);
     this.status = new InterlinkStatus(false, env.wallClock().instant(), Optional.empty(), 0);
   }
 
@@ -116,11 +116,12 @@ public final class InterlinkConnectionManager implements Closeable {
       throws IOException {
     var tls = new InterlinkTls(config);
     tls.check(view.self().name());
-    ListeningSocket door = ListeningSocket.openAll(List.of(config.address()), List.of()).getFirst();
-    var link = new InterlinkConnectionManager(env, tls, view, listener, door);
+    ListeningSocket acceptor =
+        ListeningSocket.openAll(List.of(config.address()), List.of()).getFirst();
+    var link = new InterlinkConnectionManager(env, tls, view, listener, acceptor);
     try {
-      link.startThread(link.watch);
-      link.startThread(() -> door.acceptAll("interlink", env, link::admit));
+      link.startThread(link.watchdog);
+      link.startThread(() -> acceptor.acceptAll("interlink", env, link::admit));
       link.startThread(link::connectLoop);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       link.close();
@@ -141,7 +142,7 @@ public final class InterlinkConnectionManager implements Closeable {
   // ---- Threads
 
   private void startThread(Runnable task) {
-    count(1);
+    adjustThreadCount(1);
     boolean begun = false;
     try {
       env.io()
@@ -149,18 +150,18 @@ public final class InterlinkConnectionManager implements Closeable {
             try {
               task.run();
             } finally {
-              count(-1);
+              adjustThreadCount(-1);
             }
           });
       begun = true;
     } finally {
       if (!begun) {
-        count(-1);
+        adjustThreadCount(-1);
       }
     }
   }
 
-  private void count(int change) {
+  private void adjustThreadCount(int change) {
     lock.lock();
     try {
       threads.addAndGet(change);
@@ -176,12 +177,12 @@ public final class InterlinkConnectionManager implements Closeable {
    *
    * @param reached the condition, which is evaluated with the lock held
    */
-  private boolean await(BooleanSupplier reached, Duration longest) throws InterruptedException {
-    long until = env.ticker().read() + longest.toNanos();
+  private boolean await(BooleanSupplier reached, Duration timeout) throws InterruptedException {
+    long deadline = env.ticker().read() + timeout.toNanos();
     lock.lock();
     try {
       while (!reached.getAsBoolean()) {
-        long left = until - env.ticker().read();
+        long left = deadline - env.ticker().read();
         if (left <= 0) {
           return false;
         }
@@ -200,8 +201,8 @@ public final class InterlinkConnectionManager implements Closeable {
     try {
       while (!closed) {
         Optional<InterlinkPeer> other = view.other();
-        boolean isOurs = other.isPresent() && view.self().node() < other.get().node();
-        if (!isOurs || connect(other.get())) {
+        boolean shouldConnect = other.isPresent() && view.self().node() < other.get().node();
+        if (!shouldConnect || connect(other.get())) {
           pause = BACKOFF.first();
         }
         boolean _ = await(() -> closed, pause);
@@ -226,7 +227,7 @@ public final class InterlinkConnectionManager implements Closeable {
           if (address.isUnresolved()) {
             throw new IOException("the host " + to.host() + " is not known");
           }
-          socket.socket().connect(address, CONNECT_MILLIS);
+          socket.socket().connect(address, CONNECT_TIMEOUT_MILLIS);
           socket.setOption(StandardSocketOptions.TCP_NODELAY, true);
         }
       } finally {
@@ -243,7 +244,7 @@ public final class InterlinkConnectionManager implements Closeable {
     Optional<InterlinkPeer> other = view.other();
     if (other.isEmpty()
         || view.self().node() < other.get().node()
-        || !incomingConnections.tryTake()) {
+        || !incomingConnections.tryAcquire()) {
       LOG.log(
           Level.DEBUG,
           "interlink {0}: connection closed because no connection from another head is"
@@ -258,7 +259,7 @@ public final class InterlinkConnectionManager implements Closeable {
       begun = true;
     } finally {
       if (!begun) {
-        incomingConnections.give();
+        incomingConnections.release();
         socket.close();
       }
     }
@@ -270,63 +271,63 @@ public final class InterlinkConnectionManager implements Closeable {
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "interlink: {0}", e.toString());
     } finally {
-      incomingConnections.give();
+      incomingConnections.release();
     }
   }
 
   /** Runs a connection until it ends. Returns whether the handshake succeeded. */
-  private boolean serve(SocketChannel socket, boolean dialled, InterlinkPeer other)
+  private boolean serve(SocketChannel socket, boolean outgoing, InterlinkPeer other)
       throws IOException {
-    var line = new PeerSocket(socket, env.ticker());
-    sockets.add(line);
-    try (line) {
+    var peerSocket = new PeerSocket(socket, env.ticker());
+    sockets.add(peerSocket);
+    try (peerSocket) {
       if (closed) {
         return false;
       }
-      run(agree(line, dialled, other));
+      run(handshake(peerSocket, outgoing, other));
       return true;
     } catch (IOException e) {
       recordFailure(
           other, e.getMessage() == null ? "the other head closed the connection" : e.getMessage());
       return false;
     } finally {
-      sockets.remove(line);
+      sockets.remove(peerSocket);
     }
   }
 
-  private InterlinkSession agree(PeerSocket line, boolean dialled, InterlinkPeer other)
+  private InterlinkSession handshake(PeerSocket peerSocket, boolean outgoing, InterlinkPeer other)
       throws IOException {
-    long until = env.ticker().read() + HANDSHAKE_TIMEOUT.toNanos();
+    long deadline = env.ticker().read() + HANDSHAKE_TIMEOUT.toNanos();
     ConnectionWatchdog.Watched limit =
         now -> {
-          if (now - until > 0) {
-            line.abort();
+          if (now - deadline > 0) {
+            peerSocket.abort();
           }
         };
-    watch.add(limit);
+    watchdog.add(limit);
     try {
-      TlsStream transport = tls.handshake(line, dialled, other.name());
+      TlsStream transport = tls.handshake(peerSocket, outgoing, other.name());
       transport.enlargeBuffers(InterlinkSendQueue.WRITE_BYTES);
       ByteBuffer memory = ByteBuffer.allocate(InterlinkSendQueue.WRITE_BYTES);
       var input = new ConnectionInputBuffer(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
-      InterlinkCompatibilitySettings terms = view.terms();
+      InterlinkCompatibilitySettings settings = view.settings();
       DualClockTimestamp before = DualClockTimestamp.now(env.ticker(), env.wallClock());
-      boolean takesLoaded =
+      boolean acceptsInline =
           new InterlinkHandshake(transport, input)
-              .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
+              .perform(outgoing, Hello.of(view.self(), settings), Hello.of(other, settings));
       // The reader consumes all available data, so a second read would find nothing.
-      line.setWaitBeforeRead(true);
-      return new InterlinkSession(env, transport, input, other, listener, before, takesLoaded);
+      peerSocket.setWaitBeforeRead(true);
+      return new InterlinkSession(env, transport, input, other, listener, before, acceptsInline);
     } catch (SSLException e) {
       // In TLS, the connecting side can finish the handshake before the other side has accepted its
       // certificate.
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
-      throw env.ticker().read() - until > 0
+      throw env.ticker().read() - deadline > 0
           ? new IOException("no answer for %d s".formatted(HANDSHAKE_TIMEOUT.toSeconds()), e)
           : e;
     } finally {
-      watch.remove(limit);
+      watchdog.remove(limit);
     }
   }
 
@@ -334,23 +335,23 @@ public final class InterlinkConnectionManager implements Closeable {
 
   /** Runs a session once the previous session has ended. */
   private void run(InterlinkSession session) {
-    if (!takeOver(session)) {
+    if (!makeCurrent(session)) {
       session.end("replaced by a newer connection");
       return;
     }
-    ConnectionWatchdog.Watched right = _ -> endIfPeerChanged(session);
-    watch.add(session);
-    watch.add(right);
+    ConnectionWatchdog.Watched peerCheck = _ -> endIfPeerChanged(session);
+    watchdog.add(session);
+    watchdog.add(peerCheck);
     try {
       updateStatus(true, Optional.empty());
       LOG.log(Level.INFO, "{0}: up", session);
       session.run();
     } finally {
-      watch.remove(right);
-      watch.remove(session);
+      watchdog.remove(peerCheck);
+      watchdog.remove(session);
       updateStatus(false, Optional.of(session.reason()));
       LOG.log(Level.INFO, "{0}: down, {1}", session, session.reason());
-      leave(session);
+      clearCurrent(session);
     }
   }
 
@@ -368,7 +369,7 @@ public final class InterlinkConnectionManager implements Closeable {
    *
    * @return false if a newer session has arrived or the link has been closed in the meantime
    */
-  private boolean takeOver(InterlinkSession session) {
+  private boolean makeCurrent(InterlinkSession session) {
     lock.lock();
     try {
       newest = session;
@@ -389,7 +390,7 @@ public final class InterlinkConnectionManager implements Closeable {
     }
   }
 
-  private void leave(InterlinkSession session) {
+  private void clearCurrent(InterlinkSession session) {
     lock.lock();
     try {
       current = null;
@@ -402,25 +403,25 @@ public final class InterlinkConnectionManager implements Closeable {
     }
   }
 
-  private synchronized void updateStatus(boolean up, Optional<String> trouble) {
+  private synchronized void updateStatus(boolean up, Optional<String> lastError) {
     status =
         new InterlinkStatus(
             up,
             up == status.up() ? status.since() : env.wallClock().instant(),
-            trouble,
+            lastError,
             status.connections() + (up ? 1 : 0));
   }
 
   /** Records why the interlink is not connected. A reason that repeats is logged only once. */
-  private void recordFailure(InterlinkPeer other, String why) {
+  private void recordFailure(InterlinkPeer other, String reason) {
     if (closed || status.up()) {
-      LOG.log(Level.DEBUG, "an interlink connection to {0} failed: {1}", other.name(), why);
+      LOG.log(Level.DEBUG, "an interlink connection to {0} failed: {1}", other.name(), reason);
       return;
     }
-    if (!status.trouble().equals(Optional.of(why))) {
-      LOG.log(Level.WARNING, "the interlink to {0} is down: {1}", other.name(), why);
+    if (!status.lastError().equals(Optional.of(reason))) {
+      LOG.log(Level.WARNING, "the interlink to {0} is down: {1}", other.name(), reason);
     }
-    updateStatus(false, Optional.of(why));
+    updateStatus(false, Optional.of(reason));
   }
 
   /**
@@ -441,7 +442,7 @@ public final class InterlinkConnectionManager implements Closeable {
     }
     acceptor.close();
     if (last != null) {
-      last.sayGoodbye();
+      last.closeGracefully();
     }
     try {
       // Wait for all threads except the connection watch.
@@ -449,14 +450,14 @@ public final class InterlinkConnectionManager implements Closeable {
       for (Closeable socket : sockets) {
         socket.close();
       }
-      watch.stop();
+      watchdog.stop();
       if (!await(() -> threads.get() == 0, STOP_TIMEOUT)) {
         LOG.log(Level.ERROR, "the interlink threads did not stop in time");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      watch.stop();
+      watchdog.stop();
     }
   }
 
@@ -473,17 +474,17 @@ public final class InterlinkConnectionManager implements Closeable {
     Optional<InterlinkPeer> other();
 
     /** Returns the settings that must be the same on both heads. */
-    InterlinkCompatibilitySettings terms();
+    InterlinkCompatibilitySettings settings();
   }
 
   /**
    * The state of a head's connection to the other head, for display to operators.
    *
    * @param since when the link went up or down
-   * @param trouble why the last connection attempt failed; empty if the link is up or no attempt
+   * @param lastError why the last connection attempt failed; empty if the link is up or no attempt
    *     has been made
    * @param connections the number of connections so far
    */
   public record InterlinkStatus(
-      boolean up, Instant since, Optional<String> trouble, long connections) {}
+      boolean up, Instant since, Optional<String> lastError, long connections) {}
 }

@@ -21,17 +21,17 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
   static final int MESSAGE_BYTES = 256;
 
   /** The maximum number of bytes of text or data in one frame. */
-  static final int PIECE_BYTES = 64 << 10;
+  static final int MAX_PIECE_BYTES = 64 << 10;
 
-  static final int MAX_BYTES = HEADER_BYTES + MESSAGE_BYTES + PIECE_BYTES;
+  static final int MAX_BYTES = HEADER_BYTES + MESSAGE_BYTES + MAX_PIECE_BYTES;
 
   private static final int LAST = 1;
 
   /** The layout of a payload. */
-  private enum Form {
+  private enum PayloadLayout {
     MESSAGE,
     /** A message followed by at least one byte of data. */
-    LOADED,
+    MESSAGE_WITH_DATA,
     TEXT,
     /**
      * A payload that consists of a {@link Region} followed by at least one byte of that region's
@@ -42,37 +42,38 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     boolean allows(int length) {
       return switch (this) {
         case MESSAGE -> length == MESSAGE_BYTES;
-        case LOADED -> length > MESSAGE_BYTES && length <= MESSAGE_BYTES + PIECE_BYTES;
-        case TEXT -> length >= 0 && length <= PIECE_BYTES;
-        case PIECE -> length > Region.BYTES && length <= Region.BYTES + PIECE_BYTES;
+        case MESSAGE_WITH_DATA ->
+            length > MESSAGE_BYTES && length <= MESSAGE_BYTES + MAX_PIECE_BYTES;
+        case TEXT -> length >= 0 && length <= MAX_PIECE_BYTES;
+        case PIECE -> length > Region.BYTES && length <= Region.BYTES + MAX_PIECE_BYTES;
       };
     }
   }
 
   /** The frame types. Each type belongs to a channel and has a number within that channel. */
   enum Kind {
-    HELLO(0, 1, Form.TEXT),
-    READY(0, 2, Form.MESSAGE),
-    REFUSED(0, 3, Form.TEXT),
-    PING(0, 4, Form.MESSAGE),
-    PONG(0, 5, Form.MESSAGE),
-    GOODBYE(0, 6, Form.MESSAGE),
-    COMMAND(1, 1, Form.MESSAGE),
+    HELLO(0, 1, PayloadLayout.TEXT),
+    READY(0, 2, PayloadLayout.MESSAGE),
+    REFUSED(0, 3, PayloadLayout.TEXT),
+    PING(0, 4, PayloadLayout.MESSAGE),
+    PONG(0, 5, PayloadLayout.MESSAGE),
+    GOODBYE(0, 6, PayloadLayout.MESSAGE),
+    COMMAND(1, 1, PayloadLayout.MESSAGE),
     /**
      * A command or a result with all its data inline. This frame type is sent only if the other
      * head supports it.
      */
-    LOADED_COMMAND(1, 2, Form.LOADED),
+    LOADED_COMMAND(1, 2, PayloadLayout.MESSAGE_WITH_DATA),
     /** Data that the sending head transfers without a preceding request. */
-    PUSH(2, 1, Form.PIECE),
+    PUSH(2, 1, PayloadLayout.PIECE),
     /** A request to transfer data from one buffer location to another. */
-    PULL(2, 2, Form.MESSAGE),
+    PULL(2, 2, PayloadLayout.MESSAGE),
     /** Data that was requested by a pull. */
-    PULLED(2, 3, Form.PIECE),
+    PULLED(2, 3, PayloadLayout.PIECE),
     /** A notice that a data push has completed, or that a data pull has failed. */
-    DONE(2, 4, Form.MESSAGE),
+    DONE(2, 4, PayloadLayout.MESSAGE),
     /** An unused frame type: no release sends it, and receivers ignore it. */
-    NOTICE(3, 1, Form.MESSAGE);
+    NOTICE(3, 1, PayloadLayout.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
@@ -83,15 +84,15 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
      */
     private final int code;
 
-    private final Form form;
+    private final PayloadLayout layout;
 
-    Kind(int channel, int number, Form form) {
+    Kind(int channel, int number, PayloadLayout layout) {
       this.code = channel | number << 8;
-      this.form = form;
+      this.layout = layout;
     }
 
     private boolean hasMessage() {
-      return form == Form.MESSAGE || form == Form.LOADED;
+      return layout == PayloadLayout.MESSAGE || layout == PayloadLayout.MESSAGE_WITH_DATA;
     }
   }
 
@@ -120,7 +121,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
           "received a frame of kind %d on channel %d, which does not exist"
               .formatted(code >> 8, code & 0xff));
     }
-    if (!kind.form.allows(length)) {
+    if (!kind.layout.allows(length)) {
       throw new ProtocolViolation(
           "received a %s frame with an invalid length of %s bytes"
               .formatted(kind, Integer.toUnsignedString(length)));

@@ -17,15 +17,16 @@ import org.jspecify.annotations.Nullable;
  * commands in groups, so that no other thread has to be woken. The reader does not wait for the
  * commands to complete, because measurements showed that waiting causes more system calls.
  *
- * <p>The reader thread can block on a disk while it is submitting commands. In that case, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
+ * <p>The reader thread can block on a disk while it is submitting commands. In that case, {@link
+ * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
  * #replaceIfBlocked}.
  */
 final class InterlinkFrameReader {
   /**
-   * The source of frames. All methods except {@link #failed} are called only by the current reader
-   * thread.
+   * The source of frames. All methods except {@link #onFailure} are called only by the current
+   * reader thread.
    */
   interface Source {
     /**
@@ -38,10 +39,10 @@ final class InterlinkFrameReader {
     boolean hasEnded();
 
     /** Reports a read failure. After a failure, the source of the frames must shut down. */
-    void failed(Throwable cause);
+    void onFailure(Throwable cause);
 
     /** Reports that reading has stopped. Called once. */
-    void over();
+    void onStopped();
   }
 
   private final Env env;
@@ -49,10 +50,10 @@ final class InterlinkFrameReader {
   private final Source source;
 
   /** The thread that is executing {@link Source#read}. */
-  private volatile @Nullable Thread reading;
+  private volatile @Nullable Thread readerThread;
 
   /** The commands to start after the current read. Used by the reader thread. */
-  private List<Consumer<Batch>> starts = new ArrayList<>();
+  private List<Consumer<Batch>> pendingStarts = new ArrayList<>();
 
   /**
    * The commands that the reader thread is currently submitting. This reference is cleared when
@@ -68,7 +69,7 @@ final class InterlinkFrameReader {
   private @Nullable List<Consumer<Batch>> lastSeen;
 
   /** The number of former reader threads that are still blocked by a disk. */
-  private final AtomicInteger held = new AtomicInteger();
+  private final AtomicInteger blockedReaders = new AtomicInteger();
 
   InterlinkFrameReader(Env env, Source source) {
     this.env = env;
@@ -78,8 +79,8 @@ final class InterlinkFrameReader {
 
   /** Starts an operation; see {@link InterlinkSession#begin}. */
   void begin(Consumer<Batch> start) {
-    if (Thread.currentThread().equals(reading)) {
-      starts.add(start);
+    if (Thread.currentThread().equals(readerThread)) {
+      pendingStarts.add(start);
     } else {
       submit(List.of(start));
     }
@@ -90,23 +91,23 @@ final class InterlinkFrameReader {
     try {
       while (!source.hasEnded()) {
         read();
-        if (!starts.isEmpty() && !submitArrived()) {
-          held.decrementAndGet();
+        if (!pendingStarts.isEmpty() && !submitArrived()) {
+          blockedReaders.decrementAndGet();
           return;
         }
       }
     } catch (RuntimeException | Error e) {
-      source.failed(e);
+      source.onFailure(e);
     }
-    source.over();
+    source.onStopped();
   }
 
   private void read() {
-    reading = Thread.currentThread();
+    readerThread = Thread.currentThread();
     try {
-      IoCompletionGroup.of(source::read);
+      IoCompletionGroup.deliver(source::read);
     } finally {
-      reading = null;
+      readerThread = null;
     }
   }
 
@@ -114,11 +115,11 @@ final class InterlinkFrameReader {
    * Submits the commands that have arrived, and returns whether this thread is still the reader.
    */
   private boolean submitArrived() {
-    List<Consumer<Batch>> arrived = starts;
-    starts = new ArrayList<>();
+    List<Consumer<Batch>> arrived = pendingStarts;
+    pendingStarts = new ArrayList<>();
     // The disk that blocks a former reader could also block this thread, so submit on another
     // thread.
-    if (held.get() > 0) {
+    if (blockedReaders.get() > 0) {
       env.ioWhenPossible(() -> submit(arrived));
       return true;
     }
@@ -132,11 +133,11 @@ final class InterlinkFrameReader {
    * signal that reading has stopped. Only the current reader thread may signal the end of reading,
    * and another thread may have taken over as the reader during the submission.
    */
-  private void submit(List<Consumer<Batch>> together) {
+  private void submit(List<Consumer<Batch>> commands) {
     try {
-      Batch batch = AioEngine.ofThreadThatMayWait();
+      Batch batch = AioEngine.blockingThreadBatch();
       try {
-        for (Consumer<Batch> start : together) {
+        for (Consumer<Batch> start : commands) {
           if (!batch.hasRoom()) {
             batch.submit();
           }
@@ -146,7 +147,7 @@ final class InterlinkFrameReader {
         batch.submit();
       }
     } catch (RuntimeException | Error e) {
-      source.failed(e);
+      source.onFailure(e);
     }
   }
 
@@ -156,20 +157,20 @@ final class InterlinkFrameReader {
    */
   @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
   void replaceIfBlocked() {
-    List<Consumer<Batch>> now = submitting.get();
-    if (now != null && now == lastSeen) {
+    List<Consumer<Batch>> current = submitting.get();
+    if (current != null && current == lastSeen) {
       try {
-        env.io().execute(() -> relieve(now));
+        env.io().execute(() -> takeOverReading(current));
       } catch (RejectedExecutionException | OutOfMemoryError e) {
         // The next check tries again.
       }
     }
-    lastSeen = now;
+    lastSeen = current;
   }
 
-  private void relieve(List<Consumer<Batch>> blocked) {
+  private void takeOverReading(List<Consumer<Batch>> blocked) {
     if (submitting.compareAndSet(blocked, null)) {
-      held.incrementAndGet();
+      blockedReaders.incrementAndGet();
       run();
     }
   }

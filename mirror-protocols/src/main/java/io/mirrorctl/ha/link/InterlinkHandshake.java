@@ -36,7 +36,7 @@ final class InterlinkHandshake {
   /**
    * The READY payload that announces support for inline data. Heads of the first release send 0.
    */
-  private static final int TAKES_LOADED = 1;
+  private static final int ACCEPTS_INLINE = 1;
 
   private final BlockingByteStream transport;
   private final ConnectionInputBuffer input;
@@ -49,21 +49,21 @@ final class InterlinkHandshake {
   /**
    * Performs the handshake.
    *
-   * @param dialled whether this head initiated the connection
+   * @param outgoing whether this head initiated the connection
    * @param expected the hello that the other head must send
    * @return whether the other head accepts {@link Kind#LOADED_COMMAND}
    * @throws IOException if the heads differ or the other head violates the protocol; the message
    *     gives the details
    */
-  boolean agree(boolean dialled, Hello own, Hello expected) throws IOException {
-    if (dialled) {
+  boolean perform(boolean outgoing, Hello own, Hello expected) throws IOException {
+    if (outgoing) {
       sendText(Kind.HELLO, own.encode());
     }
-    Hello came = Hello.decode(readText(Kind.HELLO));
-    if (!dialled) {
+    Hello received = Hello.decode(readText(Kind.HELLO));
+    if (!outgoing) {
       sendText(Kind.HELLO, own.encode());
     }
-    Optional<Difference> difference = expected.firstDifference(came);
+    Optional<Difference> difference = expected.firstDifference(received);
     if (difference.isPresent()) {
       sendText(Kind.REFUSED, difference.get().toString().getBytes(UTF_8));
       drainReply();
@@ -71,7 +71,7 @@ final class InterlinkHandshake {
     }
     ByteBuffer ready = buffer(InterlinkFrameHeader.MESSAGE_BYTES);
     InterlinkFrameHeader.message(Kind.READY, 0).write(ready);
-    transport.write(ready.putInt(TAKES_LOADED).rewind());
+    transport.write(ready.putInt(ACCEPTS_INLINE).rewind());
     return readReady();
   }
 
@@ -92,15 +92,16 @@ final class InterlinkHandshake {
     return switch (frame.kind()) {
       case READY -> {
         input.require(frame.length());
-        boolean takesLoaded = input.bytes().getInt(input.bytes().position()) == TAKES_LOADED;
+        boolean acceptsInline = input.bytes().getInt(input.bytes().position()) == ACCEPTS_INLINE;
         input.skip(frame.length());
-        yield takesLoaded;
+        yield acceptsInline;
       }
       case REFUSED -> {
-        String why = Hello.text(readText(frame));
+        String reason = Hello.text(readText(frame));
         throw new IOException(
             "the other head reports that the heads differ in "
-                + why.substring(0, Math.min(why.length(), MAX_SHOWN_CHARS))
+                + reason
+                    .substring(0, Math.min(reason.length(), MAX_SHOWN_CHARS))
                     .replaceAll("\\p{Cntrl}", "?"));
       }
       default -> throw new ProtocolViolation(frame.kind() + " was received instead of READY");
@@ -112,7 +113,7 @@ final class InterlinkHandshake {
   private void sendText(Kind kind, byte[] text) throws IOException {
     int at = 0;
     do {
-      int length = Math.min(InterlinkFrameHeader.PIECE_BYTES, text.length - at);
+      int length = Math.min(InterlinkFrameHeader.MAX_PIECE_BYTES, text.length - at);
       ByteBuffer out = buffer(length);
       new InterlinkFrameHeader(kind, at + length == text.length, length, 0).write(out);
       transport.write(out.put(text, at, length).flip());
@@ -145,7 +146,8 @@ final class InterlinkHandshake {
         return text.toByteArray();
       }
       if (text.size() > MAX_TEXT_BYTES || part.length == 0) {
-        throw new ProtocolViolation("received a %s text that is too long or unterminated".formatted(frame.kind()));
+        throw new ProtocolViolation(
+            "received a %s text that is too long or unterminated".formatted(frame.kind()));
       }
       frame = next();
       if (frame.kind() != first.kind()) {
@@ -174,7 +176,8 @@ final class InterlinkHandshake {
     /**
      * The version of the interlink protocol, which is independent of the release. Heads with
      * different protocol versions do not connect. To add a feature without changing the version,
-     * announce it in a field that earlier releases fill with zeroes. The READY message announces support for inline data in this way.
+     * announce it in a field that earlier releases fill with zeroes. The READY message announces
+     * support for inline data in this way.
      */
     private static final String VERSION = "2";
 
@@ -183,13 +186,13 @@ final class InterlinkHandshake {
     /**
      * The first setting in which the heads differ.
      *
-     * @param here the value on this head
-     * @param there the value on the other head
+     * @param local the value on this head
+     * @param remote the value on the other head
      */
-    record Difference(String field, String here, String there) {
+    record Difference(String field, String local, String remote) {
       @Override
       public String toString() {
-        return "%s: here %s, there %s".formatted(field, here, there);
+        return "%s: here %s, there %s".formatted(field, local, remote);
       }
     }
 
@@ -206,14 +209,14 @@ final class InterlinkHandshake {
      * Returns the hello message that the given head sends. The other head uses this method to
      * compute the hello that it expects.
      */
-    static Hello of(InterlinkPeer head, InterlinkCompatibilitySettings terms) {
+    static Hello of(InterlinkPeer head, InterlinkCompatibilitySettings settings) {
       return new Hello(
           ImmutableMap.<String, String>builder()
               .put(VERSION_FIELD, VERSION)
               .put("node", Integer.toString(head.node()))
               .put("name", head.name())
               .put("incarnation", Long.toString(head.incarnation()))
-              .putAll(terms.fields())
+              .putAll(settings.fields())
               .buildOrThrow());
     }
 
@@ -227,14 +230,14 @@ final class InterlinkHandshake {
      * @return the first difference; the expected message's fields are checked before the received
      *     message's fields
      */
-    Optional<Difference> firstDifference(Hello came) {
-      return Sets.union(fields.keySet(), came.fields.keySet()).stream()
-          .filter(name -> !Objects.equals(fields.get(name), came.fields.get(name)))
+    Optional<Difference> firstDifference(Hello received) {
+      return Sets.union(fields.keySet(), received.fields.keySet()).stream()
+          .filter(name -> !Objects.equals(fields.get(name), received.fields.get(name)))
           .findFirst()
-          .map(name -> new Difference(name, shown(name), came.shown(name)));
+          .map(name -> new Difference(name, displayValue(name), received.displayValue(name)));
     }
 
-    private String shown(String name) {
+    private String displayValue(String name) {
       String value = fields.getOrDefault(name, "none");
       return value.length() > MAX_VALUE_CHARS ? value.substring(0, MAX_VALUE_CHARS) + "..." : value;
     }

@@ -11,7 +11,7 @@ import java.nio.ByteBuffer;
 public interface InterlinkMessageListener {
 
   /** Reports that the heads are connected and that their settings match. */
-  void up(InterlinkSession link);
+  void onConnected(InterlinkSession link);
 
   /**
    * Delivers a message.
@@ -21,14 +21,14 @@ public interface InterlinkMessageListener {
    *     this call
    * @throws ProtocolViolation if the message is invalid, which closes the link
    */
-  void received(InterlinkSession link, long id, ByteBuffer message) throws ProtocolViolation;
+  void onMessage(InterlinkSession link, long id, ByteBuffer message) throws ProtocolViolation;
 
   /**
    * Reports that the heads are no longer connected. All pending transfers have ended, and no
    * further calls follow for this link. A lost link does not indicate whether the other head is
    * alive.
    *
-   * @param why a human-readable reason
+   * @param reason a human-readable reason
    */
-  void down(InterlinkSession link, String why);
+  void onDisconnected(InterlinkSession link, String reason);
 }

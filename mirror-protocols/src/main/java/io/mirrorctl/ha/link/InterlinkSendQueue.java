@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe to call from any thread; no method blocks.
  */
 final class InterlinkSendQueue
-    implements OutgoingMessageQueue.SendListener<InterlinkSendQueue.Parcel> {
+    implements OutgoingMessageQueue.SendListener<InterlinkSendQueue.Item> {
   /** The maximum number of queued messages that this head has initiated. */
   private static final int MAX_MESSAGES = 1024;
 
@@ -40,12 +40,12 @@ final class InterlinkSendQueue
    * The maximum number of queued transfers. The limit allows one transfer for each shared buffer of
    * the two heads.
    */
-  private static final int MAX_TRANSFERS = 2 * InterlinkSession.BUFFERS;
+  private static final int MAX_TRANSFERS = 2 * InterlinkSession.MAX_BUFFERS;
 
   /** The maximum number of data pieces that can be queued ahead of a message. */
   private static final int MAX_PIECES = 2;
 
-  private static final int ONE_MESSAGE =
+  private static final int MESSAGE_FRAME_BYTES =
       InterlinkFrameHeader.HEADER_BYTES + InterlinkFrameHeader.MESSAGE_BYTES;
 
   /**
@@ -59,13 +59,13 @@ final class InterlinkSendQueue
    * immediately, a thread has to block on that write.
    */
   static final int WRITE_BYTES =
-      WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + ONE_MESSAGE;
+      WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + MESSAGE_FRAME_BYTES;
 
   /**
    * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content
    * means success.
    */
-  static final Consumer<ByteBuffer> NOTHING = _ -> {};
+  static final Consumer<ByteBuffer> NO_CONTENT = _ -> {};
 
   /**
    * The content of a {@link Kind#DONE} message that reports a failed transfer. A transfer fails if
@@ -74,9 +74,9 @@ final class InterlinkSendQueue
   static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
 
   private final PeerAccessibleBufferRegistry buffers;
-  private final Consumer<String> end;
-  private final OutgoingMessageQueue<Parcel> outbox;
-  private final Runnable writing;
+  private final Consumer<String> closeLink;
+  private final OutgoingMessageQueue<Item> outbox;
+  private final Runnable sendTask;
 
   /** The number of messages that have not been sent yet. */
   private final AtomicInteger messages = new AtomicInteger();
@@ -95,30 +95,30 @@ final class InterlinkSendQueue
   /**
    * Creates an empty queue.
    *
-   * @param patient the executor for writes that have to wait for the other head
-   * @param end called with the reason when nothing more can be sent
+   * @param blockingExecutor the executor for writes that have to wait for the other head
+   * @param closeLink called with the reason when nothing more can be sent
    */
   InterlinkSendQueue(
       BlockingByteStream transport,
       PeerAccessibleBufferRegistry buffers,
-      Executor patient,
-      Consumer<String> end) {
+      Executor blockingExecutor,
+      Consumer<String> closeLink) {
     this.buffers = buffers;
-    this.end = end;
-    this.outbox = new OutgoingMessageQueue<>(transport, new WriteBuffer(), patient, this);
-    this.writing = outbox::sendWithoutWaiting;
+    this.closeLink = closeLink;
+    this.outbox = new OutgoingMessageQueue<>(transport, new WriteBuffer(), blockingExecutor, this);
+    this.sendTask = outbox::sendWithoutWaiting;
   }
 
   /** An item in the send queue. */
-  interface Parcel {
+  interface Item {
     void writeTo(ByteBuffer out);
 
     /** Reports that the item has been sent or will never be sent. */
-    void gone();
+    void release();
   }
 
-  private record Message(ByteBuffer bytes, @Nullable ByteBuffer data, Runnable whenGone)
-      implements Parcel {
+  private record Message(ByteBuffer bytes, @Nullable ByteBuffer data, Runnable onRelease)
+      implements Item {
     @Override
     public void writeTo(ByteBuffer out) {
       out.put(bytes);
@@ -128,8 +128,8 @@ final class InterlinkSendQueue
     }
 
     @Override
-    public void gone() {
-      whenGone.run();
+    public void release() {
+      onRelease.run();
     }
   }
 
@@ -148,11 +148,11 @@ final class InterlinkSendQueue
    * Queues a message that is followed by inline data, unless too many messages are already queued.
    *
    * @param data must remain unchanged until completion is reported or the link is down
-   * @param whenGone the completion callback, which is called only if the message was queued and
+   * @param onRelease the completion callback, which is called only if the message was queued and
    *     must not block
    */
   InterlinkRequestResult send(
-      Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
+      Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable onRelease) {
     ByteBuffer message = encode(kind, id, data.remaining(), content);
     return send(
         new Message(
@@ -160,7 +160,7 @@ final class InterlinkSendQueue
             data.duplicate(),
             () -> {
               messages.decrementAndGet();
-              whenGone.run();
+              onRelease.run();
             }));
   }
 
@@ -180,7 +180,7 @@ final class InterlinkSendQueue
    *
    * @throws ProtocolViolation if the other head keeps sending requests without reading the replies
    */
-  void answer(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
+  void sendReply(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
     if (messages.get() >= MAX_MESSAGES_WITH_REPLIES) {
       throw new ProtocolViolation(
           "the other head is not reading replies; %d are queued".formatted(messages.get()));
@@ -193,7 +193,7 @@ final class InterlinkSendQueue
   private void add(Message message) {
     messages.incrementAndGet();
     outbox.add(message);
-    IoCompletionGroup.afterwards(writing);
+    IoCompletionGroup.defer(sendTask);
   }
 
   static ByteBuffer encode(Kind kind, long id, Consumer<ByteBuffer> content) {
@@ -202,7 +202,7 @@ final class InterlinkSendQueue
 
   private static ByteBuffer encode(
       Kind kind, long id, int dataBytes, Consumer<ByteBuffer> content) {
-    ByteBuffer message = ByteBuffer.allocate(ONE_MESSAGE).order(ByteOrder.LITTLE_ENDIAN);
+    ByteBuffer message = ByteBuffer.allocate(MESSAGE_FRAME_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     new InterlinkFrameHeader(kind, false, InterlinkFrameHeader.MESSAGE_BYTES + dataBytes, id)
         .write(message);
     content.accept(message);
@@ -215,14 +215,14 @@ final class InterlinkSendQueue
    * Queues a data transfer, unless too many are in flight.
    *
    * @param kind {@link Kind#PUSH} or {@link Kind#PULLED}
-   * @param behind an encoded message that immediately follows the data, or null for none
+   * @param trailingMessage an encoded message that immediately follows the data, or null for none
    */
-  boolean send(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
+  boolean send(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer trailingMessage) {
     synchronized (transfers) {
       if (transfers.size() >= MAX_TRANSFERS) {
         return false;
       }
-      transfers.add(new Transfer(kind, id, from, to, behind));
+      transfers.add(new Transfer(kind, id, from, to, trailingMessage));
     }
     sendPieces();
     return true;
@@ -235,50 +235,50 @@ final class InterlinkSendQueue
         outbox.add(transfers.remove());
       }
     }
-    IoCompletionGroup.afterwards(writing);
+    IoCompletionGroup.defer(sendTask);
   }
 
   /**
    * A data transfer in progress from one of this head's shared buffers to one of the other head's
    * shared buffers.
    */
-  private final class Transfer implements Parcel {
+  private final class Transfer implements Item {
     private final Kind kind;
     private final long id;
     private final Region from;
     private final Region to;
-    private final @Nullable ByteBuffer behind;
+    private final @Nullable ByteBuffer trailingMessage;
     private int sent;
 
-    Transfer(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
+    Transfer(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer trailingMessage) {
       this.kind = kind;
       this.id = id;
       this.from = from;
       this.to = to;
-      this.behind = behind;
+      this.trailingMessage = trailingMessage;
     }
 
     /** Writes the next piece. */
     @Override
     public void writeTo(ByteBuffer out) {
-      int length = Math.min(InterlinkFrameHeader.PIECE_BYTES, from.length() - sent);
+      int length = Math.min(InterlinkFrameHeader.MAX_PIECE_BYTES, from.length() - sent);
       boolean last = sent + length == from.length();
       int begin = out.position();
       new InterlinkFrameHeader(kind, last, Region.BYTES + length, id).write(out);
       to.part(sent, length).write(out);
-      if (!isCopied(from.part(sent, length), out)) {
+      if (!tryCopy(from.part(sent, length), out)) {
         out.position(begin);
         out.put(encode(Kind.DONE, id, FAILED));
         sent = from.length();
         return;
       }
       sent += length;
-      if (last && behind != null) {
-        out.put(behind);
+      if (last && trailingMessage != null) {
+        out.put(trailingMessage);
       }
     }
 
-    private boolean isCopied(Region from, ByteBuffer out) {
+    private boolean tryCopy(Region from, ByteBuffer out) {
       try {
         return buffers.read(from, out);
       } catch (ProtocolViolation e) {
@@ -288,7 +288,7 @@ final class InterlinkSendQueue
     }
 
     @Override
-    public void gone() {
+    public void release() {
       synchronized (transfers) {
         pieces--;
         if (sent < from.length()) {
@@ -302,41 +302,43 @@ final class InterlinkSendQueue
   // ---- Shutdown
 
   /** Sends a goodbye message after all queued messages, and then closes the link. */
-  void sayGoodbye() {
+  void sendGoodbye() {
     if (!closed) {
       add(
           new Message(
-              encode(Kind.GOODBYE, 0, NOTHING), null, () -> end.accept("closed by this head")));
+              encode(Kind.GOODBYE, 0, NO_CONTENT),
+              null,
+              () -> closeLink.accept("closed by this head")));
       closed = true;
     }
   }
 
   /** Stops sending. */
-  void drop() {
+  void stopSending() {
     closed = true;
   }
 
   // ---- Outbox callbacks
 
   @Override
-  public void gone(Parcel parcel) {
-    parcel.gone();
+  public void onSendFinished(Item item) {
+    item.release();
   }
 
   @Override
-  public void writing(long bytes) {} // The pings detect when the other head is not reading.
+  public void onWriteProgress(long bytes) {} // The pings detect when the other head is not reading.
 
   @Override
-  public void broken(IOException cause) {
-    end.accept(String.valueOf(cause.getMessage()));
+  public void onSendFailed(IOException cause) {
+    closeLink.accept(String.valueOf(cause.getMessage()));
   }
 
   /** The data that is sent in one write. */
-  private static final class WriteBuffer implements OutgoingMessageQueue.BatchEncoder<Parcel> {
+  private static final class WriteBuffer implements OutgoingMessageQueue.BatchEncoder<Item> {
     private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
 
     private final ByteBuffer[] outs = {out};
-    private boolean packed;
+    private boolean flipped;
 
     @Override
     public boolean hasRoom() {
@@ -344,20 +346,20 @@ final class InterlinkSendQueue
     }
 
     @Override
-    public void add(Parcel parcel) {
-      Invariant.check(!packed, "an item was added to a write that is already in progress");
-      parcel.writeTo(out);
+    public void add(Item item) {
+      Invariant.check(!flipped, "an item was added to a write that is already in progress");
+      item.writeTo(out);
     }
 
     @Override
     public long bytes() {
-      return packed ? out.limit() : out.position();
+      return flipped ? out.limit() : out.position();
     }
 
     @Override
     public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
-      if (!packed) {
-        packed = true;
+      if (!flipped) {
+        flipped = true;
         out.flip();
       }
       if (!mayWait) {
@@ -369,7 +371,7 @@ final class InterlinkSendQueue
 
     @Override
     public void clear() {
-      packed = false;
+      flipped = false;
       out.clear();
     }
 

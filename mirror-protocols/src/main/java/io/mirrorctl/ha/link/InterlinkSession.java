@@ -39,10 +39,10 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(InterlinkSession.class.getName());
 
   /** The number of buffers that each head can lend to the other at a time. */
-  static final int BUFFERS = 256;
+  static final int MAX_BUFFERS = 256;
 
   /** The maximum size of a buffer that one head makes accessible to the other head. */
-  static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
+  static final int MAX_BUFFER_BYTES = AlignedBuffers.MAX_BUFFER_BYTES;
 
   /**
    * A callback that receives the outcome of a transfer. The callback is called once, for a transfer
@@ -53,9 +53,9 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     /**
      * Reports the outcome. The buffer belongs to the caller again.
      *
-     * @param how SUCCESS, ERROR or DISCONNECTED
+     * @param result SUCCESS, ERROR or DISCONNECTED
      */
-    void ended(InterlinkRequestResult how);
+    void onComplete(InterlinkRequestResult result);
   }
 
   private final Env env;
@@ -65,7 +65,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private final InterlinkMessageListener listener;
   private final PingTracker pings;
   private final PeerAccessibleBufferRegistry buffers =
-      new PeerAccessibleBufferRegistry(BUFFERS, BUFFER_BYTES);
+      new PeerAccessibleBufferRegistry(MAX_BUFFERS, MAX_BUFFER_BYTES);
   private final InterlinkSendQueue queue;
   private final InterlinkFrameReader reader;
   private final boolean acceptsInline;
@@ -80,7 +80,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * The transfers that this head has started. The map's monitor also guards {@code lastId} and
-   * {@code over}.
+   * {@code transfersClosed}.
    */
   @GuardedBy("itself")
   private final Map<Long, PendingTransfer> pending = new LinkedHashMap<>();
@@ -89,14 +89,14 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private long lastId;
 
   @GuardedBy("pending")
-  private boolean over;
+  private boolean transfersClosed;
 
   /**
    * Creates a session on an established transport.
    *
    * @param input the input of the transport, positioned after the handshake
-   * @param agreed a timestamp taken before this head reported that it was ready
-   * @param takesLoaded whether the other head accepts messages with inline data
+   * @param handshakeTime a timestamp taken before this head reported that it was ready
+   * @param acceptsInline whether the other head accepts messages with inline data
    */
   InterlinkSession(
       Env env,
@@ -104,17 +104,17 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
       ConnectionInputBuffer input,
       InterlinkPeer peer,
       InterlinkMessageListener listener,
-      DualClockTimestamp agreed,
-      boolean takesLoaded) {
+      DualClockTimestamp handshakeTime,
+      boolean acceptsInline) {
     this.env = env;
     this.transport = transport;
     this.input = input;
     this.peer = peer;
     this.listener = listener;
-    this.pings = new PingTracker(agreed);
-    this.acceptsInline = takesLoaded;
+    this.pings = new PingTracker(handshakeTime);
+    this.acceptsInline = acceptsInline;
     this.queue = new InterlinkSendQueue(transport, buffers, env::ioWhenPossible, this::end);
-    this.reader = new InterlinkFrameReader(env, new Frames());
+    this.reader = new InterlinkFrameReader(env, new FrameSource());
   }
 
   /** A transfer that this head has started. */
@@ -155,7 +155,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * sent inline must be transferred through {@link #lend}.
    */
   public boolean acceptsInline(int bytes) {
-    return acceptsInline && bytes <= InterlinkFrameHeader.PIECE_BYTES;
+    return acceptsInline && bytes <= InterlinkFrameHeader.MAX_PIECE_BYTES;
   }
 
   /**
@@ -164,12 +164,12 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    *
    * @param data the buffer whose remaining bytes are sent; it belongs to the link until completion
    *     is reported or the link is down
-   * @param whenGone called once if this method returns SUCCESS; must not block
+   * @param onRelease called once if this method returns SUCCESS; must not block
    * @return the same results as {@link #send}
    */
   public InterlinkRequestResult sendInline(
-      long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
-    return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
+      long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable onRelease) {
+    return queue.send(Kind.LOADED_COMMAND, id, content, data, onRelease);
   }
 
   /**
@@ -214,14 +214,14 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   private InterlinkRequestResult push(
-      ByteBuffer data, Region to, @Nullable ByteBuffer behind, Completion completion) {
+      ByteBuffer data, Region to, @Nullable ByteBuffer trailingMessage, Completion completion) {
     return begin(
         data,
         Access.READ,
         to,
         completion,
-        (id, here) ->
-            queue.send(Kind.PUSH, id, here, to, behind)
+        (id, local) ->
+            queue.send(Kind.PUSH, id, local, to, trailingMessage)
                 ? InterlinkRequestResult.SUCCESS
                 : InterlinkRequestResult.BUSY);
   }
@@ -238,25 +238,29 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
         Access.WRITE,
         from,
         completion,
-        (id, here) ->
+        (id, local) ->
             queue.send(
                 Kind.PULL,
                 id,
                 message -> {
                   from.write(message);
-                  here.write(message);
+                  local.write(message);
                 }));
   }
 
-  private interface Start {
-    InterlinkRequestResult of(long id, Region here);
+  private interface TransferStarter {
+    InterlinkRequestResult start(long id, Region local);
   }
 
   private InterlinkRequestResult begin(
-      ByteBuffer data, Access access, Region there, Completion completion, Start start) {
+      ByteBuffer data,
+      Access access,
+      Region remote,
+      Completion completion,
+      TransferStarter starter) {
     if (!data.hasRemaining()
-        || data.remaining() > BUFFER_BYTES
-        || data.remaining() != there.length()) {
+        || data.remaining() > MAX_BUFFER_BYTES
+        || data.remaining() != remote.length()) {
       return InterlinkRequestResult.INVALID;
     }
     PeerAccessibleBufferHandle memory = buffers.lend(data, access);
@@ -265,17 +269,17 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     }
     long id;
     synchronized (pending) {
-      if (over) {
-        memory.end();
+      if (transfersClosed) {
+        memory.revoke();
         return InterlinkRequestResult.DISCONNECTED;
       }
       id = ++lastId;
-      int missing = access == Access.WRITE ? there.length() : 0;
+      int missing = access == Access.WRITE ? remote.length() : 0;
       pending.put(id, new PendingTransfer(memory, missing, completion));
     }
-    boolean isBusy = start.of(id, memory.place()) == InterlinkRequestResult.BUSY;
+    boolean isBusy = starter.start(id, memory.region()) == InterlinkRequestResult.BUSY;
     if (isBusy && remove(id) != null) {
-      memory.end();
+      memory.revoke();
       return InterlinkRequestResult.BUSY;
     }
     // WAIT is correct even if the link goes down now, because the completion then reports the
@@ -283,7 +287,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     return InterlinkRequestResult.WAIT;
   }
 
-  private @Nullable PendingTransfer begun(long id) {
+  private @Nullable PendingTransfer pendingTransfer(long id) {
     synchronized (pending) {
       return pending.get(id);
     }
@@ -299,8 +303,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * Returns the number of the last ping received from the other head. This head can quote the ping
-   * number in a message, so that the other head can compute an upper bound on the message's age; see {@link
-   * #nanosSince}.
+   * number in a message, so that the other head can compute an upper bound on the message's age;
+   * see {@link #nanosSince}.
    */
   public long lastReceivedPing() {
     return lastReceivedPing;
@@ -329,11 +333,11 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   public void check(long ticks) { // The ticks are not used, because the wall clock matters too.
     reader.replaceIfBlocked();
     DualClockTimestamp now = now();
-    if (pings.isSilent(now)) {
+    if (pings.isTimedOut(now)) {
       end("no answer for 2 s");
     } else if (pings.isDue(now)) {
       try {
-        queue.answer(Kind.PING, pings.next(now), InterlinkSendQueue.NOTHING);
+        queue.sendReply(Kind.PING, pings.recordPing(now), InterlinkSendQueue.NO_CONTENT);
       } catch (ProtocolViolation e) {
         end(e.getMessage());
       }
@@ -346,17 +350,17 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * Ends the session, unless it has already ended for another reason. The listener is notified
    * shortly afterwards.
    */
-  public void end(String why) {
-    boolean _ = reason.compareAndSet(null, why);
+  public void end(String endReason) {
+    boolean _ = reason.compareAndSet(null, endReason);
     ended = true;
-    queue.drop();
+    queue.stopSending();
     transport.abort();
   }
 
   /** Ends the session once all messages have been sent. */
-  void sayGoodbye() {
+  void closeGracefully() {
     boolean _ = reason.compareAndSet(null, "closed by this head");
-    queue.sayGoodbye();
+    queue.sendGoodbye();
   }
 
   /** Returns the human-readable reason why the session has ended. */
@@ -370,7 +374,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    */
   void run() {
     try {
-      listener.up(this);
+      listener.onConnected(this);
       env.io().execute(reader::run);
       Uninterruptibles.awaitUninterruptibly(down);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
@@ -392,31 +396,31 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * batches the operation with the others that have just arrived. When called on any other thread,
    * this method starts the operation immediately.
    *
-   * @param start adds the operation to a batch, which is submitted afterwards; must not throw
+   * @param starter adds the operation to a batch, which is submitted afterwards; must not throw
    */
-  public void begin(Consumer<Batch> start) {
-    reader.begin(start);
+  public void begin(Consumer<Batch> starter) {
+    reader.begin(starter);
   }
 
   private void notifyDown() {
     List<PendingTransfer> rest;
     synchronized (pending) {
-      over = true;
+      transfersClosed = true;
       rest = ImmutableList.copyOf(pending.values());
       pending.clear();
     }
-    rest.forEach(one -> complete(one, InterlinkRequestResult.DISCONNECTED));
+    rest.forEach(transfer -> complete(transfer, InterlinkRequestResult.DISCONNECTED));
     try {
-      listener.down(this, reason());
+      listener.onDisconnected(this, reason());
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, "interlink " + peer, e);
     }
   }
 
-  private void complete(PendingTransfer one, InterlinkRequestResult how) {
-    one.memory.end();
+  private void complete(PendingTransfer transfer, InterlinkRequestResult result) {
+    transfer.memory.revoke();
     try {
-      one.completion.ended(how);
+      transfer.completion.onComplete(result);
     } catch (RuntimeException | Error e) { // The other transfers still need their completions.
       LOG.log(Level.ERROR, "interlink " + peer, e);
     }
@@ -424,23 +428,23 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   // ---- Receiving
 
-  private final class Frames implements InterlinkFrameReader.Source {
+  private final class FrameSource implements InterlinkFrameReader.Source {
     @Override
     public void read() {
       try {
         do {
-          readOne();
-        } while (!ended && isNextHere());
+          readFrame();
+        } while (!ended && hasBufferedFrame());
       } catch (IOException e) {
         end(MoreObjects.firstNonNull(e.getMessage(), "the other head closed the connection"));
       }
     }
 
-    private boolean isNextHere() {
-      ByteBuffer here = input.bytes();
-      int rest = here.remaining() - InterlinkFrameHeader.HEADER_BYTES;
+    private boolean hasBufferedFrame() {
+      ByteBuffer buffered = input.bytes();
+      int rest = buffered.remaining() - InterlinkFrameHeader.HEADER_BYTES;
       // An invalid length also yields true, so that it gets reported.
-      return rest >= 0 && rest >= here.getInt(here.position());
+      return rest >= 0 && rest >= buffered.getInt(buffered.position());
     }
 
     @Override
@@ -449,19 +453,19 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     }
 
     @Override
-    public void failed(Throwable cause) {
+    public void onFailure(Throwable cause) {
       fail(cause);
     }
 
     @Override
-    public void over() {
+    public void onStopped() {
       end("closed");
       notifyDown();
       down.countDown();
     }
   }
 
-  private void readOne() throws IOException {
+  private void readFrame() throws IOException {
     if (!input.await(InterlinkFrameHeader.HEADER_BYTES)) {
       throw new IOException("the other head closed the connection");
     }
@@ -470,36 +474,38 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     ByteBuffer all = input.bytes();
     ByteBuffer payload = all.slice(all.position(), frame.length()).order(ByteOrder.LITTLE_ENDIAN);
     all.position(all.position() + frame.length());
-    take(frame, payload);
+    dispatch(frame, payload);
   }
 
-  private void take(InterlinkFrameHeader frame, ByteBuffer payload) throws ProtocolViolation {
+  private void dispatch(InterlinkFrameHeader frame, ByteBuffer payload) throws ProtocolViolation {
     switch (frame.kind()) {
       case PING -> {
         lastReceivedPing = frame.id();
-        queue.answer(Kind.PONG, frame.id(), InterlinkSendQueue.NOTHING);
+        queue.sendReply(Kind.PONG, frame.id(), InterlinkSendQueue.NO_CONTENT);
       }
-      case PONG -> pings.answered(frame.id());
+      case PONG -> pings.onPong(frame.id());
       case GOODBYE -> end("the other head closed the connection");
-      case COMMAND, LOADED_COMMAND -> listener.received(this, frame.id(), payload);
+      case COMMAND, LOADED_COMMAND -> listener.onMessage(this, frame.id(), payload);
       case NOTICE -> {}
       case PUSH -> {
-        boolean lent = put(payload);
+        boolean lent = storePiece(payload);
         if (frame.last()) {
-          queue.answer(
-              Kind.DONE, frame.id(), lent ? InterlinkSendQueue.NOTHING : InterlinkSendQueue.FAILED);
+          queue.sendReply(
+              Kind.DONE,
+              frame.id(),
+              lent ? InterlinkSendQueue.NO_CONTENT : InterlinkSendQueue.FAILED);
         }
       }
-      case PULL -> pulled(frame.id(), Region.read(payload), Region.read(payload));
-      case PULLED -> takePulled(frame, payload);
+      case PULL -> onPullRequest(frame.id(), Region.read(payload), Region.read(payload));
+      case PULLED -> onPulledData(frame, payload);
       case DONE -> {
         boolean good = payload.getInt() == 0;
-        PendingTransfer one = begun(frame.id());
-        if (one == null || (good && one.missing > 0)) {
+        PendingTransfer transfer = pendingTransfer(frame.id());
+        if (transfer == null || (good && transfer.missing > 0)) {
           throw new ProtocolViolation("received the completion of a transfer that has not ended");
         }
         boolean _ = remove(frame.id()) != null;
-        complete(one, good ? InterlinkRequestResult.SUCCESS : InterlinkRequestResult.ERROR);
+        complete(transfer, good ? InterlinkRequestResult.SUCCESS : InterlinkRequestResult.ERROR);
       }
       case HELLO, READY, REFUSED ->
           throw new ProtocolViolation(
@@ -511,7 +517,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * Copies a piece to its destination. Returns false if access to the destination buffer has been
    * withdrawn.
    */
-  private boolean put(ByteBuffer piece) throws ProtocolViolation {
+  private boolean storePiece(ByteBuffer piece) throws ProtocolViolation {
     Region to = Region.read(piece);
     if (to.length() != piece.remaining()) {
       throw new ProtocolViolation(
@@ -522,32 +528,33 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /** Handles the other head's request for data. */
-  private void pulled(long id, Region from, Region to) throws ProtocolViolation {
+  private void onPullRequest(long id, Region from, Region to) throws ProtocolViolation {
     if (from.length() != to.length()) {
       throw new ProtocolViolation(
           "the lengths of the source %s and the destination %s differ".formatted(from, to));
     }
     if (!buffers.isReadable(from)) {
-      queue.answer(Kind.DONE, id, InterlinkSendQueue.FAILED);
+      queue.sendReply(Kind.DONE, id, InterlinkSendQueue.FAILED);
     } else if (!queue.send(Kind.PULLED, id, from, to, null)) {
       throw new ProtocolViolation(
           "the other head requested more transfers than it has buffers for");
     }
   }
 
-  private void takePulled(InterlinkFrameHeader frame, ByteBuffer payload) throws ProtocolViolation {
+  private void onPulledData(InterlinkFrameHeader frame, ByteBuffer payload)
+      throws ProtocolViolation {
     int length = payload.remaining() - Region.BYTES;
-    PendingTransfer one = begun(frame.id());
-    if (one == null || !put(payload)) {
+    PendingTransfer transfer = pendingTransfer(frame.id());
+    if (transfer == null || !storePiece(payload)) {
       throw new ProtocolViolation("received data that was not requested");
     }
-    one.missing -= length;
+    transfer.missing -= length;
     if (frame.last()) {
-      if (one.missing != 0) {
-        throw new ProtocolViolation("a transfer ended %d bytes short".formatted(one.missing));
+      if (transfer.missing != 0) {
+        throw new ProtocolViolation("a transfer ended %d bytes short".formatted(transfer.missing));
       }
       boolean _ = remove(frame.id()) != null;
-      complete(one, InterlinkRequestResult.SUCCESS);
+      complete(transfer, InterlinkRequestResult.SUCCESS);
     }
   }
 

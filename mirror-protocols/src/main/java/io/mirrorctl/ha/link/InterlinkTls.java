@@ -38,7 +38,7 @@ record InterlinkTls(LinkConfig files) {
    */
   void check(String node) throws IOException {
     SSLContext _ = context();
-    Set<String> names = names(TlsContexts.certificate(files.certificate()));
+    Set<String> names = dnsNames(TlsContexts.certificate(files.certificate()));
     if (!names.contains(node)) {
       throw new IOException(
           "certificate %s was issued for %s, not for the node %s; create one with subjectAltName=DNS:%s"
@@ -53,32 +53,32 @@ record InterlinkTls(LinkConfig files) {
   /**
    * Performs the TLS handshake.
    *
-   * @param dialled whether this head initiated the connection
+   * @param outgoing whether this head initiated the connection
    * @param node the name of the node that is expected at the other end
    * @throws IOException if the peer or its certificate is not acceptable; the message gives the
    *     reason
    */
-  TlsStream handshake(PeerSocket line, boolean dialled, String node) throws IOException {
+  TlsStream handshake(PeerSocket socket, boolean outgoing, String node) throws IOException {
     SSLContext context = context();
     SSLEngine engine = context.createSSLEngine();
-    engine.setUseClientMode(dialled);
+    engine.setUseClientMode(outgoing);
     engine.setEnabledProtocols(new String[] {"TLSv1.3"});
-    if (!dialled) {
+    if (!outgoing) {
       engine.setNeedClientAuth(true);
     }
     TlsStream transport;
     Certificate certificate;
     try {
       transport =
-          dialled ? TlsStream.connect(line, engine) : TlsStream.accept(line, context, engine);
+          outgoing ? TlsStream.connect(socket, engine) : TlsStream.accept(socket, context, engine);
       certificate = engine.getSession().getPeerCertificates()[0];
     } catch (SSLException e) {
       if (!isPeerAlert(e)) {
-        drainUntilClosed(line);
+        drainUntilClosed(socket);
       }
       throw new IOException(explain(e), e);
     }
-    Set<String> names = names((X509Certificate) certificate);
+    Set<String> names = dnsNames((X509Certificate) certificate);
     if (!names.contains(node)) {
       throw new IOException(
           "the peer's certificate was issued for %s, but the other head is %s"
@@ -96,16 +96,16 @@ record InterlinkTls(LinkConfig files) {
    * Reads until the other head closes the connection. If this head closed the connection first, the
    * other head might miss the TLS alert that explains the failure.
    */
-  private static void drainUntilClosed(PeerSocket line) {
+  private static void drainUntilClosed(PeerSocket socket) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);
     try {
-      while (line.read(rest.clear()) >= 0) {}
+      while (socket.read(rest.clear()) >= 0) {}
     } catch (IOException e) {
       // The connection was closed, or the time limit has passed.
     }
   }
 
-  private static Set<String> names(X509Certificate certificate) throws IOException {
+  private static Set<String> dnsNames(X509Certificate certificate) throws IOException {
     try {
       Collection<List<?>> all = certificate.getSubjectAlternativeNames();
       return all == null

@@ -17,30 +17,30 @@ public interface PeerAccessibleBufferHandle {
   }
 
   /** Returns the location of the buffer, to be sent to the other head. */
-  Region place();
+  Region region();
 
   /**
    * Ends the loan. When this method returns, the other head can no longer access the buffer. This
    * method is idempotent.
    */
-  void end();
+  void revoke();
 
   /**
    * A range of bytes in a buffer that one head has made accessible to the other head. A region is
    * encoded in 16 bytes.
    *
    * @param buffer the number of the buffer
-   * @param use a counter that increases each time this buffer number is lent; the counter prevents
-   *     a late request from accessing a later buffer with the same number
+   * @param generation a counter that increases each time this buffer number is lent; the counter
+   *     prevents a late request from accessing a later buffer with the same number
    */
-  record Region(int buffer, int use, int offset, int length) {
+  record Region(int buffer, int generation, int offset, int length) {
     public static final int BYTES = 16;
 
     /** Returns a subrange of this range. */
     public Region part(int from, int bytes) {
       checkArgument(
           from >= 0 && bytes >= 0 && bytes <= length - from, "%s+%s of %s", from, bytes, this);
-      return new Region(buffer, use, offset + from, bytes);
+      return new Region(buffer, generation, offset + from, bytes);
     }
 
     /** Reads a range from the buffer's current position, without validating it. */
@@ -50,7 +50,7 @@ public interface PeerAccessibleBufferHandle {
 
     /** Encodes this region's four fields into the given buffer at its current position. */
     public void write(ByteBuffer into) {
-      into.putInt(buffer).putInt(use).putInt(offset).putInt(length);
+      into.putInt(buffer).putInt(generation).putInt(offset).putInt(length);
     }
   }
 }

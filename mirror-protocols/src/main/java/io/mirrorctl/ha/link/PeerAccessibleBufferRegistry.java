@@ -22,7 +22,7 @@ import org.jspecify.annotations.Nullable;
  * data of one frame.
  */
 final class PeerAccessibleBufferRegistry {
-  private final int bytes;
+  private final int maxBufferBytes;
   private final Slot[] slots;
   private final Queue<Slot> free = new ConcurrentLinkedQueue<>();
 
@@ -30,10 +30,10 @@ final class PeerAccessibleBufferRegistry {
    * Creates an empty registry.
    *
    * @param count the maximum number of buffers that can be lent at a time
-   * @param bytes the maximum size of each buffer
+   * @param maxBufferBytes the maximum size of each buffer
    */
-  PeerAccessibleBufferRegistry(int count, int bytes) {
-    this.bytes = bytes;
+  PeerAccessibleBufferRegistry(int count, int maxBufferBytes) {
+    this.maxBufferBytes = maxBufferBytes;
     this.slots = IntStream.range(0, count).mapToObj(Slot::new).toArray(Slot[]::new);
     free.addAll(List.of(slots));
   }
@@ -45,7 +45,7 @@ final class PeerAccessibleBufferRegistry {
    */
   @Nullable PeerAccessibleBufferHandle lend(ByteBuffer memory, Access access) {
     checkArgument(
-        memory.remaining() <= bytes,
+        memory.remaining() <= maxBufferBytes,
         "a buffer of %s bytes is too large to lend",
         memory.remaining());
     Slot slot = free.poll();
@@ -75,22 +75,22 @@ final class PeerAccessibleBufferRegistry {
    * The result and the exceptions are the same as for {@link #write}.
    */
   boolean isReadable(Region from) throws ProtocolViolation {
-    return slot(from).holds(from, Access.READ);
+    return slot(from).checkAccess(from, Access.READ);
   }
 
-  private Slot slot(Region place) throws ProtocolViolation {
-    if (place.buffer() < 0 || place.buffer() >= slots.length) {
+  private Slot slot(Region region) throws ProtocolViolation {
+    if (region.buffer() < 0 || region.buffer() >= slots.length) {
       throw new ProtocolViolation(
-          "the other head referred to buffer %d, which does not exist".formatted(place.buffer()));
+          "the other head referred to buffer %d, which does not exist".formatted(region.buffer()));
     }
-    return slots[place.buffer()];
+    return slots[region.buffer()];
   }
 
   private final class Slot {
     private final int number;
 
     @GuardedBy("this")
-    private int use;
+    private int generation;
 
     @GuardedBy("this")
     private @Nullable ByteBuffer memory;
@@ -105,61 +105,61 @@ final class PeerAccessibleBufferRegistry {
     synchronized PeerAccessibleBufferHandle lend(ByteBuffer newMemory, Access newAccess) {
       memory = newMemory;
       access = newAccess;
-      use++;
-      var place = new Region(number, use, 0, newMemory.limit());
+      generation++;
+      var region = new Region(number, generation, 0, newMemory.limit());
       return new PeerAccessibleBufferHandle() {
         @Override
-        public Region place() {
-          return place;
+        public Region region() {
+          return region;
         }
 
         @Override
-        public void end() {
-          Slot.this.takeBack(place.use());
+        public void revoke() {
+          Slot.this.reclaim(region.generation());
         }
       };
     }
 
-    private synchronized void takeBack(int which) {
-      if (memory != null && use == which) {
+    private synchronized void reclaim(int lentGeneration) {
+      if (memory != null && generation == lentGeneration) {
         memory = null;
         free.add(this);
       }
     }
 
-    synchronized boolean holds(Region place, Access wanted) throws ProtocolViolation {
-      if (place.use() - use > 0) {
+    synchronized boolean checkAccess(Region region, Access wanted) throws ProtocolViolation {
+      if (region.generation() - generation > 0) {
         throw new ProtocolViolation(
-            "the other head referred to %s, which has not been lent yet".formatted(place));
+            "the other head referred to %s, which has not been lent yet".formatted(region));
       }
-      if (memory == null || place.use() != use) {
+      if (memory == null || region.generation() != generation) {
         return false;
       }
       if (access != wanted) {
         throw new ProtocolViolation(
             "the other head tried to access %s, which was lent only for %s access"
-                .formatted(place, access));
+                .formatted(region, access));
       }
-      if (place.offset() < 0
-          || place.length() <= 0
-          || place.length() > memory.limit() - place.offset()) {
+      if (region.offset() < 0
+          || region.length() <= 0
+          || region.length() > memory.limit() - region.offset()) {
         throw new ProtocolViolation(
             "the other head referred to %s, which is outside the buffer of %d bytes"
-                .formatted(place, memory.limit()));
+                .formatted(region, memory.limit()));
       }
       return true;
     }
 
-    synchronized boolean copy(Region place, Access wanted, ByteBuffer data)
+    synchronized boolean copy(Region region, Access wanted, ByteBuffer data)
         throws ProtocolViolation {
-      if (!holds(place, wanted)) {
+      if (!checkAccess(region, wanted)) {
         return false;
       }
-      ByteBuffer here = memory.slice(place.offset(), place.length());
+      ByteBuffer slice = memory.slice(region.offset(), region.length());
       if (wanted == Access.WRITE) {
-        here.put(data);
+        slice.put(data);
       } else {
-        data.put(here);
+        data.put(slice);
       }
       return true;
     }

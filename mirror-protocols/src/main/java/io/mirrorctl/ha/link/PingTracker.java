@@ -15,26 +15,23 @@ import java.util.concurrent.TimeUnit;
 final class PingTracker {
   private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-  /**
-   * The link timeout, measured from the send time of the last ping that was
-   * answered.
-   */
+  /** The link timeout, measured from the send time of the last ping that was answered. */
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
    * The number of recent pings whose send times are kept. No more pings than this can be
    * unanswered, because the link times out first.
    */
-  private static final int KEPT = 16;
+  private static final int HISTORY_SIZE = 16;
 
   @GuardedBy("this")
-  private final DualClockTimestamp[] sent = new DualClockTimestamp[KEPT];
+  private final DualClockTimestamp[] sent = new DualClockTimestamp[HISTORY_SIZE];
 
   @GuardedBy("this")
-  private long last;
+  private long lastSent;
 
   @GuardedBy("this")
-  private long answered;
+  private long lastAnswered;
 
   /**
    * Creates the tracker.
@@ -48,7 +45,7 @@ final class PingTracker {
 
   /** Returns whether the next ping is due. */
   synchronized boolean isDue(DualClockTimestamp now) {
-    return now.nanos() - sentAt(last).nanos() >= INTERVAL_NANOS;
+    return now.nanos() - sentAt(lastSent).nanos() >= INTERVAL_NANOS;
   }
 
   /**
@@ -56,23 +53,24 @@ final class PingTracker {
    *
    * @return the number of the ping
    */
-  synchronized long next(DualClockTimestamp now) {
-    last++;
-    sent[(int) (last % KEPT)] = now;
-    return last;
+  synchronized long recordPing(DualClockTimestamp now) {
+    lastSent++;
+    sent[(int) (lastSent % HISTORY_SIZE)] = now;
+    return lastSent;
   }
 
   /** Records the response to a ping. */
-  synchronized void answered(long number) throws ProtocolViolation {
-    if (number <= answered || number > last) {
+  synchronized void onPong(long number) throws ProtocolViolation {
+    if (number <= lastAnswered || number > lastSent) {
       throw new ProtocolViolation("received an unexpected answer to ping %d".formatted(number));
     }
-    answered = number;
+    lastAnswered = number;
   }
 
   /** Returns whether the other head has been silent for too long. */
-  synchronized boolean isSilent(DualClockTimestamp now) {
-    return last - answered >= KEPT || now.nanos() - sentAt(answered).nanos() > TIMEOUT_NANOS;
+  synchronized boolean isTimedOut(DualClockTimestamp now) {
+    return lastSent - lastAnswered >= HISTORY_SIZE
+        || now.nanos() - sentAt(lastAnswered).nanos() > TIMEOUT_NANOS;
   }
 
   /**
@@ -82,13 +80,13 @@ final class PingTracker {
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
   synchronized long nanosSince(long number, DualClockTimestamp now) {
-    return number < 0 || number > last || last - number >= KEPT
+    return number < 0 || number > lastSent || lastSent - number >= HISTORY_SIZE
         ? Long.MAX_VALUE
         : sentAt(number).nanosUntil(now);
   }
 
   @GuardedBy("this")
   private DualClockTimestamp sentAt(long number) {
-    return sent[(int) (number % KEPT)];
+    return sent[(int) (number % HISTORY_SIZE)];
   }
 }

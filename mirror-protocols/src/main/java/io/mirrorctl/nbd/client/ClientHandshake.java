@@ -50,10 +50,10 @@ final class ClientHandshake {
   private final HandshakeOptionChannel server;
   private final NbdUri uri;
   private final NbdClientTls tls;
-  private Optional<UUID> storage = Optional.empty();
+  private Optional<UUID> storageId = Optional.empty();
 
   /** Whether the server is a disk server that has recorded this client's identity. */
-  private boolean known;
+  private boolean identified;
 
   private boolean endsSessions;
 
@@ -76,33 +76,34 @@ final class ClientHandshake {
    *
    * @param self this client's identity
    * @param session the session that this connection belongs to
-   * @param owed the nodes that the server must fence before it grants the export to this node. The
-   *     map gives the last incarnation to fence for each node number
+   * @param pendingFences the nodes that the server must fence before it grants the export to this
+   *     node. The map gives the last incarnation to fence for each node number
    * @throws ProtocolViolation if the server violates the protocol
    * @throws DeviceException if the server refuses, or does not reply before the deadline
    */
-  NegotiatedExport negotiate(DiskClientIdentity self, SessionId session, Map<Integer, Long> owed)
+  NegotiatedExport negotiate(
+      DiskClientIdentity self, SessionId session, Map<Integer, Long> pendingFences)
       throws IOException {
-    boolean structured = structuredReplies();
+    boolean structured = negotiateStructuredReplies();
     switch (self) {
       case DiskClientIdentity.Unknown _ -> {}
       case DiskClientIdentity.Member(NodeIdentity node) -> {
-        storage = identify(node);
-        known = storage.isPresent();
-        if (known && !owed.isEmpty()) {
-          fence(node.peers(owed));
+        storageId = identify(node);
+        identified = storageId.isPresent();
+        if (identified && !pendingFences.isEmpty()) {
+          fence(node.peers(pendingFences));
         }
       }
-      case DiskClientIdentity.Single single -> claim(single);
+      case DiskClientIdentity.Standalone single -> claim(single);
       case DiskClientIdentity.Attached attached -> attach(attached);
     }
-    if (known) {
+    if (identified) {
       // Disk servers of earlier releases do not support this option.
-      endsSessions = server.ask(NbdProtocolConstants.OPT_SESSION, session.toBytes()).isAck();
+      endsSessions = server.request(NbdProtocolConstants.OPT_SESSION, session.toBytes()).isAck();
     }
-    OptionalInt context = structured ? allocationContext() : OptionalInt.empty();
+    OptionalInt context = structured ? negotiateAllocationContext() : OptionalInt.empty();
     NegotiatedExport export = requestExport(NbdProtocolConstants.OPT_GO, structured, context);
-    if (server.hasMore()) {
+    if (server.hasBufferedInput()) {
       throw new ProtocolViolation("replies were sent before any request");
     }
     return export;
@@ -111,15 +112,16 @@ final class ClientHandshake {
   /**
    * Negotiates as a read-only client. A disk server keeps no state for read-only clients.
    *
-   * @param insists whether to open the export even if the server does not track client identities
+   * @param allowUntracked whether to open the export even if the server does not track client
+   *     identities
    * @return the export, or empty if the client disconnected because the server does not track
    *     client identities
    */
-  Optional<NegotiatedExport> probe(DiskClientIdentity.Single reader, boolean insists)
+  Optional<NegotiatedExport> probe(DiskClientIdentity.Standalone reader, boolean allowUntracked)
       throws IOException {
-    boolean structured = structuredReplies();
+    boolean structured = negotiateStructuredReplies();
     claim(reader);
-    if (!known && !insists) {
+    if (!identified && !allowUntracked) {
       server.abort();
       return Optional.empty();
     }
@@ -133,14 +135,14 @@ final class ClientHandshake {
   String hostReport() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
-        server.ask(
+        server.request(
             NbdProtocolConstants.OPT_HOST_REPORT,
             ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
     if (reply.type() != NbdProtocolConstants.REP_HOST_REPORT) {
       return "";
     }
     String report = UTF_8.decode(reply.data()).toString();
-    return server.reply(NbdProtocolConstants.OPT_HOST_REPORT).isAck() ? report : "";
+    return server.readReply(NbdProtocolConstants.OPT_HOST_REPORT).isAck() ? report : "";
   }
 
   /**
@@ -150,20 +152,20 @@ final class ClientHandshake {
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
-        server.ask(
+        server.request(
             NbdProtocolConstants.OPT_CHECK_PATH,
             ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
     Optional<String> fault = Optional.empty();
     if (reply.type() == NbdProtocolConstants.REP_PATH_FAULT) {
       fault =
           Optional.of(CharMatcher.javaIsoControl().replaceFrom(UTF_8.decode(reply.data()), '?'));
-      reply = server.reply(NbdProtocolConstants.OPT_CHECK_PATH);
+      reply = server.readReply(NbdProtocolConstants.OPT_CHECK_PATH);
     }
     server.abort();
     if (!reply.isAck()) {
       throw reply.type() == NbdProtocolConstants.REP_ERR_UNSUP
           ? unsupported("the server does not check its path")
-          : refused(reply);
+          : refusalException(reply);
     }
     return fault;
   }
@@ -197,21 +199,22 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server to terminate the session of a node that has lost its connection, and then disconnects.
+   * Asks the server to terminate the session of a node that has lost its connection, and then
+   * disconnects.
    *
    * @throws IOException unless the server that held the session confirms the termination
    */
-  void cut(NodeIdentity node, LostSession lost) throws IOException {
+  void terminateSession(NodeIdentity node, LostSession lost) throws IOException {
     if (!identify(node).equals(Optional.of(lost.storage()))) {
       throw new DeviceException(
           IoFailure.OTHER, "the previous session was with a different server");
     }
     Reply reply =
-        server.ask(
+        server.request(
             NbdProtocolConstants.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
     if (!reply.isAck()) {
       throw new DeviceException(
-          IoFailure.OTHER, "the server did not terminate the session" + reply.text());
+          IoFailure.OTHER, "the server did not terminate the session" + reply.messageSuffix());
     }
     server.abort();
   }
@@ -220,46 +223,50 @@ final class ClientHandshake {
    * Identifies this client to the server as one that wants exclusive access to the disk. Only
    * mirrorctl disk servers support this handshake option.
    */
-  private void claim(DiskClientIdentity.Single self) throws IOException {
-    int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;
-    known =
-        server.ask(NbdProtocolConstants.OPT_CLAIM, client(self.id(), writes, self.name())).isAck();
+  private void claim(DiskClientIdentity.Standalone self) throws IOException {
+    int accessMode = self.writes() ? (self.reconnecting() ? 2 : 1) : 0;
+    identified =
+        server
+            .request(
+                NbdProtocolConstants.OPT_CLAIM, encodeClient(self.id(), accessMode, self.name()))
+            .isAck();
   }
 
   /** Identifies a client that wants to attach the array exclusively. */
   private void attach(DiskClientIdentity.Attached self) throws IOException {
     Reply reply =
-        server.ask(
+        server.request(
             NbdProtocolConstants.OPT_ATTACH,
-            client(self.id(), self.returns() ? 2 : 1, self.name()));
+            encodeClient(self.id(), self.reconnecting() ? 2 : 1, self.name()));
     if (!reply.isAck()) {
       throw unsupported(
           "the server is not a node of this release, so it cannot keep other hosts from"
               + " using the array"
-              + reply.text());
+              + reply.messageSuffix());
     }
-    known = true;
+    identified = true;
   }
 
   /**
-   * Reports whether this client still needs the disk, and returns whether the server announces its shutdown. May be called repeatedly.
+   * Reports whether this client still needs the disk, and returns whether the server announces its
+   * shutdown. May be called repeatedly.
    */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
-    server.extendTo(deadline);
+    server.setDeadline(deadline);
     Reply reply =
-        server.ask(NbdProtocolConstants.OPT_POLL_SHUTDOWN, ShutdownVoteCodec.encode(vote));
+        server.request(NbdProtocolConstants.OPT_POLL_SHUTDOWN, ShutdownVoteCodec.encode(vote));
     if (reply.type() != NbdProtocolConstants.REP_ERR_SHUTDOWN && !reply.isAck()) {
       throw unsupported("the server does not announce shutdowns");
     }
     return reply.isError();
   }
 
-  private static byte[] client(UUID id, int writes, String name) {
+  private static byte[] encodeClient(UUID id, int accessMode, String name) {
     byte[] text = name.getBytes(UTF_8);
     return ByteBuffer.allocate(2 * Long.BYTES + 2 * Integer.BYTES + text.length)
         .putLong(id.getMostSignificantBits())
         .putLong(id.getLeastSignificantBits())
-        .putInt(writes)
+        .putInt(accessMode)
         .putInt(text.length)
         .put(text)
         .array();
@@ -270,15 +277,16 @@ final class ClientHandshake {
    * server does not track client identities.
    */
   private Optional<UUID> identify(NodeIdentity node) throws IOException {
-    Reply reply = server.ask(NbdProtocolConstants.OPT_IDENTIFY, bytes(List.of(node)));
+    Reply reply = server.request(NbdProtocolConstants.OPT_IDENTIFY, encodeNodes(List.of(node)));
 
     if (reply.type() == NbdProtocolConstants.REP_ERR_POLICY) {
       throw new DeviceException(
-          IoFailure.GONE, "the server does not serve %s%s".formatted(node, reply.text()));
+          IoFailure.GONE, "the server does not serve %s%s".formatted(node, reply.messageSuffix()));
     }
     if (reply.type() == NbdProtocolConstants.REP_ERR_PLATFORM) {
       throw new DeviceException(
-          IoFailure.GONE, "the server cannot serve %s yet%s".formatted(node, reply.text()));
+          IoFailure.GONE,
+          "the server cannot serve %s yet%s".formatted(node, reply.messageSuffix()));
     }
     if (reply.isError()) {
       return Optional.empty();
@@ -288,31 +296,31 @@ final class ClientHandshake {
       throw new ProtocolViolation("received an invalid reply to the client's identification");
     }
     ByteBuffer id = reply.data();
-    server.reply(NbdProtocolConstants.OPT_IDENTIFY).mustBeAck();
+    server.readReply(NbdProtocolConstants.OPT_IDENTIFY).requireAck();
     return Optional.of(new UUID(id.getLong(), id.getLong()));
   }
 
   private void fence(List<NodeIdentity> victims) throws IOException {
-    Reply reply = server.ask(NbdProtocolConstants.OPT_FENCE, bytes(victims));
+    Reply reply = server.request(NbdProtocolConstants.OPT_FENCE, encodeNodes(victims));
     if (!reply.isAck()) {
       throw new DeviceException(
           reply.type() == NbdProtocolConstants.REP_ERR_POLICY ? IoFailure.BUSY : IoFailure.OTHER,
           "the server has not fenced %s%s"
               .formatted(
                   victims.size() == 1 ? victims.getFirst() : victims.size() + " nodes",
-                  reply.text()));
+                  reply.messageSuffix()));
     }
   }
 
-  private static byte[] bytes(List<NodeIdentity> nodes) {
+  private static byte[] encodeNodes(List<NodeIdentity> nodes) {
     ByteBuffer data = ByteBuffer.allocate(nodes.size() * NodeIdentity.BYTES);
-    nodes.forEach(node -> node.put(data));
+    nodes.forEach(node -> node.writeTo(data));
     return data.array();
   }
 
-  private boolean structuredReplies() throws IOException {
+  private boolean negotiateStructuredReplies() throws IOException {
     try {
-      return server.ask(NbdProtocolConstants.OPT_STRUCTURED_REPLY).isAck();
+      return server.request(NbdProtocolConstants.OPT_STRUCTURED_REPLY).isAck();
     } catch (EOFException | SocketException | SSLException e) {
       if (!uri.tls()) {
         throw e;
@@ -330,7 +338,7 @@ final class ClientHandshake {
     }
   }
 
-  private OptionalInt allocationContext() throws IOException {
+  private OptionalInt negotiateAllocationContext() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     byte[] context = NbdProtocolConstants.CONTEXT_BASE_ALLOCATION.getBytes(UTF_8);
     ByteBuffer request = ByteBuffer.allocate(4 + export.length + 4 + 4 + context.length);
@@ -338,13 +346,13 @@ final class ClientHandshake {
     server.sendOption(NbdProtocolConstants.OPT_SET_META_CONTEXT, request.array());
     OptionalInt id = OptionalInt.empty();
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
-      Reply reply = server.reply(NbdProtocolConstants.OPT_SET_META_CONTEXT);
+      Reply reply = server.readReply(NbdProtocolConstants.OPT_SET_META_CONTEXT);
       if (reply.isError()) {
         // If the error concerns the export, the request for the export will report it more clearly.
         return OptionalInt.empty();
       }
       if (reply.type() != NbdProtocolConstants.REP_META_CONTEXT) {
-        reply.mustBeAck();
+        reply.requireAck();
         return id;
       }
       if (reply.data().remaining() < 4 || id.isPresent()) {
@@ -379,7 +387,7 @@ final class ClientHandshake {
     BlockSizes sizes = NegotiatedExport.DEFAULT_SIZES;
     String description = "";
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
-      Reply reply = server.reply(option);
+      Reply reply = server.readReply(option);
       if (reply.type() == NbdProtocolConstants.REP_ERR_UNSUP
           && option == NbdProtocolConstants.OPT_GO
           && sizeAndFlags.isEmpty()) {
@@ -391,10 +399,10 @@ final class ClientHandshake {
             "");
       }
       if (reply.isError()) {
-        throw refused(reply);
+        throw refusalException(reply);
       }
       if (reply.type() != NbdProtocolConstants.REP_INFO) {
-        reply.mustBeAck();
+        reply.requireAck();
         if (sizeAndFlags.isEmpty()) {
           throw new ProtocolViolation("the export was granted without stating its size");
         }
@@ -431,29 +439,33 @@ final class ClientHandshake {
       String description) {
     long size = sizeAndFlags.getLong();
     int flags = sizeAndFlags.getShort() & 0xffff;
-    int known = (flags & NbdProtocolConstants.FLAG_HAS_FLAGS) == 0 ? 0 : flags;
+    int validFlags = (flags & NbdProtocolConstants.FLAG_HAS_FLAGS) == 0 ? 0 : flags;
     return new NegotiatedExport(
-        size, known, sizes, structured, context, description, storage, endsSessions);
+        size, validFlags, sizes, structured, context, description, storageId, endsSessions);
   }
 
-  private IOException refused(Reply reply) {
+  private IOException refusalException(Reply reply) {
     String export = "export \"" + uri.export() + "\"";
     return switch (reply.type()) {
       case NbdProtocolConstants.REP_ERR_UNKNOWN ->
-          new DeviceException(IoFailure.GONE, "the server has no " + export + reply.text());
+          new DeviceException(
+              IoFailure.GONE, "the server has no " + export + reply.messageSuffix());
 
       case NbdProtocolConstants.REP_ERR_POLICY ->
           new DeviceException(
-              known ? IoFailure.BUSY : IoFailure.READ_ONLY,
-              "the server denies access to " + export + reply.text());
+              identified ? IoFailure.BUSY : IoFailure.READ_ONLY,
+              "the server denies access to " + export + reply.messageSuffix());
       case NbdProtocolConstants.REP_ERR_SHUTDOWN ->
-          new DeviceException(IoFailure.GONE, "the server is shutting down" + reply.text());
+          new DeviceException(
+              IoFailure.GONE, "the server is shutting down" + reply.messageSuffix());
       default ->
           new DeviceException(
               IoFailure.OTHER,
               "the server refuses %s with error %d%s"
                   .formatted(
-                      export, reply.type() & ~NbdProtocolConstants.REP_FLAG_ERROR, reply.text()));
+                      export,
+                      reply.type() & ~NbdProtocolConstants.REP_FLAG_ERROR,
+                      reply.messageSuffix()));
     };
   }
 

@@ -37,7 +37,7 @@ final class ClientSession {
   private static final Duration EXTRA_CONNECTION_TIMEOUT = Duration.ofSeconds(2);
 
   private final NegotiatedExport export;
-  private final Map<Integer, Long> refused;
+  private final Map<Integer, Long> fencedNodes;
   private final Optional<SessionId> id;
   private final List<NbdClientConnection> connections = new ArrayList<>();
 
@@ -51,9 +51,9 @@ final class ClientSession {
   private volatile boolean verifying;
 
   private ClientSession(
-      NegotiatedExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
+      NegotiatedExport export, Map<Integer, Long> fencedNodes, Optional<SessionId> id) {
     this.export = export;
-    this.refused = refused;
+    this.fencedNodes = fencedNodes;
     this.id = id;
   }
 
@@ -61,15 +61,15 @@ final class ClientSession {
    * The parameters from which a session is created.
    *
    * @param self the client's identity, which is the same on all connections
-   * @param sessions supplies the ID of each session
+   * @param sessionIds supplies the ID of each session
    */
   record Setup(
       NbdUri uri,
       NbdClientConfig config,
       DiskClientIdentity self,
       UnflushedWrites unflushed,
-      PendingFenceRequests owed,
-      Supplier<SessionId> sessions,
+      PendingFenceRequests pendingFences,
+      Supplier<SessionId> sessionIds,
       Env env) {
 
     static Setup of(NbdUri uri, NbdClientConfig config, DiskClientIdentity self, Env env) {
@@ -89,21 +89,21 @@ final class ClientSession {
               ? new DiskClientIdentity.Member(config.node().get())
               : config.user().isEmpty()
                   ? new DiskClientIdentity.Unknown()
-                  : new DiskClientIdentity.Single(
+                  : new DiskClientIdentity.Standalone(
                       env.randomUuid(), !config.readOnly(), false, config.user());
       return of(uri, config, self, env);
     }
 
-    Deadline in(Duration limit) {
+    Deadline deadlineIn(Duration limit) {
       return Deadline.in(limit, env.ticker());
     }
 
     /** Returns the deadline for a connection attempt that starts now. */
     Deadline connectDeadline() {
-      return in(config.connectTimeout());
+      return deadlineIn(config.connectTimeout());
     }
 
-    ClientHandshake greet(ClientSocket socket, Deadline deadline) throws IOException {
+    ClientHandshake startHandshake(ClientSocket socket, Deadline deadline) throws IOException {
       return new ClientHandshake(socket, uri, config.tls(), deadline);
     }
   }
@@ -111,32 +111,33 @@ final class ClientSession {
   /**
    * Connects, negotiates and starts serving requests.
    *
-   * @param before the export properties on which the device relies; empty if the device is being
+   * @param previous the export properties on which the device relies; empty if the device is being
    *     opened for the first time
    * @throws IncompatibleException if the export has changed incompatibly
    */
-  static ClientSession open(Setup setup, Optional<NegotiatedExport> before, Deadline deadline)
+  static ClientSession open(Setup setup, Optional<NegotiatedExport> previous, Deadline deadline)
       throws IOException {
     NbdClientConfig config = setup.config();
     ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
     List<ClientSocket> sockets = new ArrayList<>(List.of(socket));
     boolean opened = false;
     try {
-      Map<Integer, Long> owed = setup.owed().pending();
-      SessionId id = setup.sessions().get();
-      DiskClientIdentity self = before.isPresent() ? setup.self().returning() : setup.self();
-      NegotiatedExport export = setup.greet(socket, deadline).negotiate(self, id, owed);
+      Map<Integer, Long> pendingFences = setup.pendingFences().pending();
+      SessionId id = setup.sessionIds().get();
+      DiskClientIdentity self = previous.isPresent() ? setup.self().asReconnecting() : setup.self();
+      NegotiatedExport export =
+          setup.startHandshake(socket, deadline).negotiate(self, id, pendingFences);
       export.checkUsable(config.readOnly());
-      Optional<String> whyNot = before.flatMap(b -> b.incompatibilityWith(export));
-      if (whyNot.isPresent()) {
-        throw new IncompatibleException(whyNot.get());
+      Optional<String> incompatibility = previous.flatMap(b -> b.incompatibilityWith(export));
+      if (incompatibility.isPresent()) {
+        throw new IncompatibleException(incompatibility.get());
       }
       if (export.has(NbdProtocolConstants.FLAG_CAN_MULTI_CONN)) {
-        addConnections(setup, export, id, owed, deadline, sockets);
+        addConnections(setup, export, id, pendingFences, deadline, sockets);
       }
       var session =
           new ClientSession(
-              export, export.storage().isPresent() ? owed : Map.of(), Optional.of(id));
+              export, export.storageId().isPresent() ? pendingFences : Map.of(), Optional.of(id));
       session.start(setup, sockets);
       opened = true;
       return session;
@@ -149,24 +150,26 @@ final class ClientSession {
 
   /**
    * Opens a read-only session with {@link ClientHandshake#probe}. The caller may use the session
-   * only for {@link #check}.
+   * only for {@link #verifyDisk}.
    *
-   * @param insists whether to open the export even if the server does not track client identities
+   * @param allowUntracked whether to open the export even if the server does not track client
+   *     identities
    * @return the session, or empty if no session was opened because the server does not track client
    *     identities
    */
-  static Optional<ClientSession> probe(Setup setup, boolean insists, Deadline deadline)
+  static Optional<ClientSession> probe(Setup setup, boolean allowUntracked, Deadline deadline)
       throws IOException {
     ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
     boolean opened = false;
     try {
       var reader =
-          new DiskClientIdentity.Single(
+          new DiskClientIdentity.Standalone(
               setup.env().randomUuid(),
               false,
               false,
               "a client that is probing the disk's identity");
-      Optional<NegotiatedExport> export = setup.greet(socket, deadline).probe(reader, insists);
+      Optional<NegotiatedExport> export =
+          setup.startHandshake(socket, deadline).probe(reader, allowUntracked);
       if (export.isEmpty()) {
         return Optional.empty();
       }
@@ -194,19 +197,22 @@ final class ClientSession {
       Setup setup,
       NegotiatedExport export,
       SessionId id,
-      Map<Integer, Long> owed,
+      Map<Integer, Long> pendingFences,
       Deadline deadline,
       List<ClientSocket> sockets) {
     while (sockets.size() < setup.config().connections()) {
       // Use a short deadline, because requests may be waiting for the first connection, which is
       // ready.
-      Deadline soon = setup.in(EXTRA_CONNECTION_TIMEOUT).orEarlier(deadline);
+      Deadline attemptDeadline = setup.deadlineIn(EXTRA_CONNECTION_TIMEOUT).orEarlier(deadline);
       ClientSocket socket = null;
       boolean same = false;
       try {
-        socket = ClientSocket.connect(setup.uri().address(), soon);
+        socket = ClientSocket.connect(setup.uri().address(), attemptDeadline);
         same =
-            setup.greet(socket, soon).negotiate(setup.self().returning(), id, owed).equals(export);
+            setup
+                .startHandshake(socket, attemptDeadline)
+                .negotiate(setup.self().asReconnecting(), id, pendingFences)
+                .equals(export);
       } catch (IOException e) {
         System.getLogger(NbdDevice.class.getName())
             .log(
@@ -231,7 +237,7 @@ final class ClientSession {
 
   private synchronized void start(Setup setup, List<ClientSocket> sockets) {
     for (ClientSocket socket : sockets) {
-      connections.add(new NbdClientConnection(socket, export, setup, this::ended));
+      connections.add(new NbdClientConnection(socket, export, setup, this::onConnectionEnded));
     }
     for (NbdClientConnection connection : connections) {
       running++;
@@ -239,18 +245,19 @@ final class ClientSession {
     }
   }
 
-  private synchronized void ended(NbdClientConnection connection) {
+  private synchronized void onConnectionEnded(NbdClientConnection connection) {
     running--;
     if (reason == null) {
       reason = connection.reason();
     }
-    IOException why = reason == null ? new EOFException("closed") : reason;
+    IOException cause = reason == null ? new EOFException("closed") : reason;
     if (reason != null) {
-      connections.forEach(c -> c.abort(why));
+      connections.forEach(c -> c.abort(cause));
     }
     if (verifying) { // No other code collects the unanswered requests during verification.
-      var failure = new Failure(DeviceException.kindOf(why), ServerOutageState.describe(why), why);
-      connection.orphans().forEach(request -> request.fail(failure));
+      var failure =
+          new Failure(DeviceException.kindOf(cause), ServerOutageState.describe(cause), cause);
+      connection.unansweredRequests().forEach(request -> request.fail(failure));
     }
     notifyAll();
   }
@@ -262,11 +269,12 @@ final class ClientSession {
    * @param deadline the time by which the server must have replied
    * @throws IOException if the disk is not admitted or cannot be queried
    */
-  void check(VolatileCacheDevice.Admission admission, Setup setup, Deadline deadline)
+  void verifyDisk(VolatileCacheDevice.ConnectionCheck admission, Setup setup, Deadline deadline)
       throws IOException {
     verifying = true;
-    long usual = setup.config().requestTimeout().toMillis();
-    setRequestTimeout(Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, usual)));
+    long requestTimeoutMillis = setup.config().requestTimeout().toMillis();
+    setRequestTimeout(
+        Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, requestTimeoutMillis)));
     for (NbdClientConnection connection : connections) {
       admission.check(new DiskProbe(setup.uri().toString(), export, connection));
     }
@@ -278,8 +286,8 @@ final class ClientSession {
    * Returns the nodes that the server has agreed to fence, as a map from node number to the last
    * fenced incarnation.
    */
-  Map<Integer, Long> refused() {
-    return refused;
+  Map<Integer, Long> fencedNodes() {
+    return fencedNodes;
   }
 
   /**
@@ -288,7 +296,7 @@ final class ClientSession {
    */
   Optional<LostSession> asLost() {
     return id.filter(_ -> export.toleratesResets())
-        .map(own -> new LostSession(export.storage().orElseThrow(), own.device(), own.number()));
+        .map(own -> new LostSession(export.storageId().orElseThrow(), own.device(), own.number()));
   }
 
   /** Returns the negotiated properties of the export. */
@@ -304,18 +312,18 @@ final class ClientSession {
   }
 
   /** See {@link NbdClientConnection#submit(NbdRequest, Batch, Consumer)}. */
-  boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
-    return leastLoaded().submit(request, with, otherwise);
+  boolean submit(NbdRequest request, Batch batch, Consumer<NbdRequest> fallback) {
+    return leastLoaded().submit(request, batch, fallback);
   }
 
   private NbdClientConnection leastLoaded() {
     NbdClientConnection chosen = connections.getFirst();
     if (connections.size() > 1) {
-      int least = Integer.MAX_VALUE;
+      int minLoad = Integer.MAX_VALUE;
       for (NbdClientConnection connection : connections) {
         int load = connection.load();
-        if (load < least) {
-          least = load;
+        if (load < minLoad) {
+          minLoad = load;
           chosen = connection;
         }
       }
@@ -326,15 +334,15 @@ final class ClientSession {
   /**
    * Stops accepting requests, and ends the session once the submitted requests have been answered.
    *
-   * @param goodbye the cookie to send with the disconnect request
+   * @param disconnectCookie the cookie to send with the disconnect request
    */
-  void finish(long goodbye) {
-    connections.forEach(c -> c.finish(goodbye));
+  void finish(long disconnectCookie) {
+    connections.forEach(c -> c.finish(disconnectCookie));
   }
 
   /** Ends the session immediately. */
-  void abort(IOException why) {
-    connections.forEach(c -> c.abort(why));
+  void abort(IOException cause) {
+    connections.forEach(c -> c.abort(cause));
   }
 
   /** Changes the request timeout, also for requests in flight. */
@@ -359,8 +367,8 @@ final class ClientSession {
   }
 
   /** Returns whether the server has replied to at least one request. */
-  boolean answeredAny() {
-    return connections.stream().anyMatch(NbdClientConnection::answeredAny);
+  boolean hasReceivedReply() {
+    return connections.stream().anyMatch(NbdClientConnection::hasReceivedReply);
   }
 
   /** See {@link NbdClientConnection#timeLeft}. */
@@ -369,7 +377,7 @@ final class ClientSession {
   }
 
   /** Returns the unanswered requests, once the session has ended. */
-  List<NbdRequest> orphans() {
-    return connections.stream().flatMap(c -> c.orphans().stream()).toList();
+  List<NbdRequest> unansweredRequests() {
+    return connections.stream().flatMap(c -> c.unansweredRequests().stream()).toList();
   }
 }

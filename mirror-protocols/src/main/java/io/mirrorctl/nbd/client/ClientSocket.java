@@ -38,11 +38,11 @@ import tlschannel.TlsChannel;
 /**
  * A plain or TLS connection to a server. The connection is always in non-blocking mode.
  *
- * <p>An interrupt closes a channel only in blocking mode. Any thread
- * may therefore write to this socket, even a thread that is being interrupted.
+ * <p>An interrupt closes a channel only in blocking mode. Any thread may therefore write to this
+ * socket, even a thread that is being interrupted.
  *
  * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call
- * {@link #wakeup}, {@link #wantWrite} and {@link #close}.
+ * {@link #wakeup}, {@link #setWriteInterest} and {@link #close}.
  */
 final class ClientSocket implements Closeable {
   /**
@@ -94,7 +94,7 @@ final class ClientSocket implements Closeable {
         yield connect(SocketChannel.open(StandardProtocolFamily.UNIX), address, deadline);
       }
       case Endpoint.Tcp(String host, int port) ->
-          connectToOne(lookUp(host, deadline), port, deadline);
+          connectToAny(resolve(host, deadline), port, deadline);
     };
   }
 
@@ -102,7 +102,7 @@ final class ClientSocket implements Closeable {
    * Resolves a host name on another thread, because an unresponsive name server blocks the caller
    * for half a minute.
    */
-  private static InetAddress[] lookUp(String host, Deadline deadline) throws IOException {
+  private static InetAddress[] resolve(String host, Deadline deadline) throws IOException {
     if (InetAddresses.isInetAddress(host)) {
       return InetAddress.getAllByName(host);
     }
@@ -123,20 +123,20 @@ final class ClientSocket implements Closeable {
   /** An operation that runs on a dedicated connection. */
   @FunctionalInterface
   interface Call {
-    void on(ClientSocket socket) throws IOException;
+    void run(ClientSocket socket) throws IOException;
   }
 
   /** Connects, runs the operation, and closes the connection. */
   static void call(Endpoint server, Deadline deadline, Call call) throws IOException {
     ClientSocket socket = connect(server, deadline);
     try {
-      call.on(socket);
+      call.run(socket);
     } finally {
       socket.abort();
     }
   }
 
-  private static ClientSocket connectToOne(InetAddress[] addresses, int port, Deadline deadline)
+  private static ClientSocket connectToAny(InetAddress[] addresses, int port, Deadline deadline)
       throws IOException {
     IOException first = null;
     for (int i = 0; i < addresses.length; i++) {
@@ -164,11 +164,12 @@ final class ClientSocket implements Closeable {
   private static ClientSocket connectTo(InetSocketAddress server, Deadline deadline)
       throws IOException {
     while (true) {
-      Deadline soon = Deadline.in(ATTEMPT_TIMEOUT, deadline.ticker()).orEarlier(deadline);
+      Deadline attemptDeadline =
+          Deadline.in(ATTEMPT_TIMEOUT, deadline.ticker()).orEarlier(deadline);
       try {
-        return connect(SocketChannel.open(), server, soon);
+        return connect(SocketChannel.open(), server, attemptDeadline);
       } catch (DeviceException e) {
-        if (e.failure() != IoFailure.TIMEOUT || deadline.over()) {
+        if (e.failure() != IoFailure.TIMEOUT || deadline.isExpired()) {
           throw e;
         }
       }
@@ -183,16 +184,16 @@ final class ClientSocket implements Closeable {
     try {
       selector = Selector.open();
       channel.configureBlocking(false);
-      boolean connected = start(channel, address);
+      boolean connected = startConnect(channel, address);
       SelectionKey key = channel.register(selector, SelectionKey.OP_CONNECT);
       while (!connected) {
         select(selector, deadline, "connecting to " + address);
-        connected = finish(channel, address);
+        connected = finishConnect(channel, address);
       }
       key.interestOps(SelectionKey.OP_READ);
       if (address instanceof InetSocketAddress) {
         channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
-        DEFAULT_KEEPALIVE.startOn(channel);
+        DEFAULT_KEEPALIVE.applyTo(channel);
       }
       ready = true;
       return new ClientSocket(channel, selector, key);
@@ -203,7 +204,8 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  private static boolean start(SocketChannel channel, SocketAddress address) throws IOException {
+  private static boolean startConnect(SocketChannel channel, SocketAddress address)
+      throws IOException {
     try {
       return channel.connect(address);
     } catch (UnsupportedAddressTypeException e) {
@@ -213,7 +215,8 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  private static boolean finish(SocketChannel channel, SocketAddress address) throws IOException {
+  private static boolean finishConnect(SocketChannel channel, SocketAddress address)
+      throws IOException {
     try {
       return channel.finishConnect();
     } catch (IOException e) {
@@ -226,16 +229,16 @@ final class ClientSocket implements Closeable {
         "cannot connect to %s: %s".formatted(address, cause.getMessage()), cause);
   }
 
-  private static void select(Selector selector, Deadline deadline, String during)
+  private static void select(Selector selector, Deadline deadline, String activity)
       throws IOException {
-    if (deadline.over()) {
-      throw new DeviceException(IoFailure.TIMEOUT, "no answer in time while " + during);
+    if (deadline.isExpired()) {
+      throw new DeviceException(IoFailure.TIMEOUT, "no answer in time while " + activity);
     }
     try {
       selector.select(Math.max(1, deadline.millisLeft()));
       selector.selectedKeys().clear();
     } catch (ClosedSelectorException e) {
-      throw closedMeanwhile();
+      throw closedException();
     }
     if (Thread.currentThread().isInterrupted()) {
       throw new InterruptedIOException("interrupted while connecting");
@@ -243,15 +246,15 @@ final class ClientSocket implements Closeable {
   }
 
   /** Waits during connection setup until data may be available to read. */
-  void awaitReadable(Deadline deadline, String during) throws IOException {
-    select(selector, deadline, during);
+  void awaitReadable(Deadline deadline, String activity) throws IOException {
+    select(selector, deadline, activity);
   }
 
   /** Waits during connection setup until the socket is writable. */
-  void awaitWritable(Deadline deadline, String during) throws IOException {
-    wantWrite(true);
-    select(selector, deadline, during);
-    wantWrite(false);
+  void awaitWritable(Deadline deadline, String activity) throws IOException {
+    setWriteInterest(true);
+    select(selector, deadline, activity);
+    setWriteInterest(false);
   }
 
   /** Performs the TLS handshake, after which all data goes through TLS. */
@@ -284,7 +287,7 @@ final class ClientSocket implements Closeable {
     } catch (NeedsReadException e) {
       return 0;
     } catch (NeedsWriteException e) {
-      wantWrite(true);
+      setWriteInterest(true);
       return 0;
     }
   }
@@ -339,7 +342,7 @@ final class ClientSocket implements Closeable {
     try {
       return ready(selector.select(millis));
     } catch (ClosedSelectorException | CancelledKeyException e) {
-      throw closedMeanwhile();
+      throw closedException();
     }
   }
 
@@ -348,7 +351,7 @@ final class ClientSocket implements Closeable {
     try {
       return ready(selector.selectNow());
     } catch (ClosedSelectorException | CancelledKeyException e) {
-      throw closedMeanwhile();
+      throw closedException();
     }
   }
 
@@ -360,12 +363,12 @@ final class ClientSocket implements Closeable {
     return key.readyOps();
   }
 
-  private static IOException closedMeanwhile() {
+  private static IOException closedException() {
     return new ClosedChannelException();
   }
 
   /** Sets whether {@link #await} returns when the socket becomes writable. */
-  void wantWrite(boolean wanted) throws IOException {
+  void setWriteInterest(boolean wanted) throws IOException {
     try {
       if (wanted) {
         key.interestOpsOr(SelectionKey.OP_WRITE);
@@ -374,7 +377,7 @@ final class ClientSocket implements Closeable {
         key.interestOpsAnd(~SelectionKey.OP_WRITE);
       }
     } catch (CancelledKeyException e) {
-      throw closedMeanwhile();
+      throw closedException();
     }
   }
 
@@ -390,8 +393,8 @@ final class ClientSocket implements Closeable {
    * Switches between aggressive and default TCP keepalive settings. The settings determine how
    * quickly the kernel detects a dead host.
    */
-  void probe(boolean urgently) {
-    (urgently ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).startOn(channel);
+  void setUrgentKeepalive(boolean urgent) {
+    (urgent ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).applyTo(channel);
   }
 
   /**

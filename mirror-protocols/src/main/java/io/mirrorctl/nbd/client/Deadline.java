@@ -17,7 +17,7 @@ record Deadline(Ticker ticker, long atNanos) {
     return nanos <= 0 ? 0 : TimeUnit.NANOSECONDS.toMillis(nanos - 1) + 1;
   }
 
-  boolean over() {
+  boolean isExpired() {
     return atNanos - ticker.read() <= 0;
   }
 

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
+import io.mirrorctl.core.block.VolatileCacheDevice.ConnectionCheck;
 import java.io.IOException;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
@@ -15,8 +15,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class DiskIdentityCheck {
   private final ClientSession.Setup setup;
-  private final boolean serverKnowsNodes;
-  private volatile @Nullable Admission admission;
+  private final boolean serverTracksClients;
+  private volatile @Nullable ConnectionCheck admission;
 
   /**
    * Creates a check for a device.
@@ -25,14 +25,14 @@ final class DiskIdentityCheck {
    */
   DiskIdentityCheck(ClientSession.Setup setup, NegotiatedExport export) {
     this.setup = setup;
-    this.serverKnowsNodes = export.storage().isPresent();
+    this.serverTracksClients = export.storageId().isPresent();
   }
 
   /**
    * Sets the check that the disk must pass; see {@link
-   * io.mirrorctl.core.block.VolatileCacheDevice#setAdmission}.
+   * io.mirrorctl.core.block.VolatileCacheDevice#setConnectionCheck}.
    */
-  void admitBy(Admission next) {
+  void setAdmission(ConnectionCheck next) {
     admission = next;
   }
 
@@ -45,15 +45,16 @@ final class DiskIdentityCheck {
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */
   void probe(Deadline deadline) throws IOException {
-    Admission by = admission;
-    if (by == null) {
+    ConnectionCheck verifier = admission;
+    if (verifier == null) {
       return;
     }
-    Optional<ClientSession> visit = ClientSession.probe(setup, serverKnowsNodes, deadline);
-    if (visit.isPresent()) {
-      check(visit.get(), by, deadline);
-      visit.get().finish(0);
-      visit.get().awaitEnd();
+    Optional<ClientSession> probeSession =
+        ClientSession.probe(setup, serverTracksClients, deadline);
+    if (probeSession.isPresent()) {
+      check(probeSession.get(), verifier, deadline);
+      probeSession.get().finish(0);
+      probeSession.get().awaitEnd();
     }
   }
 
@@ -64,16 +65,17 @@ final class DiskIdentityCheck {
    *     throwing
    */
   void check(ClientSession session, Deadline deadline) throws IOException {
-    Admission by = admission;
-    if (by != null) {
-      check(session, by, deadline);
+    ConnectionCheck verifier = admission;
+    if (verifier != null) {
+      check(session, verifier, deadline);
     }
   }
 
-  private void check(ClientSession session, Admission by, Deadline deadline) throws IOException {
+  private void check(ClientSession session, ConnectionCheck verifier, Deadline deadline)
+      throws IOException {
     boolean admitted = false;
     try {
-      session.check(by, setup, deadline);
+      session.verifyDisk(verifier, setup, deadline);
       admitted = true;
     } finally {
       if (!admitted) {

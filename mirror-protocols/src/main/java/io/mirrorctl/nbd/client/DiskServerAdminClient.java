@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.FenceableDevice;
-import io.mirrorctl.core.block.FenceableDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.FenceResult;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.env.Timeouts;
@@ -24,7 +24,7 @@ import java.util.Optional;
  * <p>Threading: thread-safe.
  */
 final class DiskServerAdminClient implements DiskServerSessionRecovery {
-  private static final Duration CUT_TIMEOUT = Duration.ofSeconds(2);
+  private static final Duration TERMINATE_TIMEOUT = Duration.ofSeconds(2);
 
   /** The timeout for connecting to a server that has just responded to another node. */
   private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
@@ -46,37 +46,39 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /** Fences dead nodes on the disk server; see {@link FenceableDevice#fence}. */
-  Fence fence(Map<Integer, Long> nodes) throws IOException {
+  FenceResult fence(Map<Integer, Long> nodes) throws IOException {
     List<NodeIdentity> victims = self.peers(nodes);
-    setup.owed().add(nodes);
+    setup.pendingFences().add(nodes);
     if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
-      return Fence.BEFORE_USE; // The next session delivers the fence before any request.
+      return FenceResult.BEFORE_USE; // The next session delivers the fence before any request.
     }
     try {
       // Test whether the host is reachable, because an idle connection may not have noticed that
       // the host is dead. A dead host must not delay the takeover.
-      call(setup.in(Timeouts.RECONNECT), _ -> {});
+      call(setup.deadlineIn(Timeouts.RECONNECT), _ -> {});
       Deadline deadline = setup.connectDeadline();
       // Verify the disk's identity first. A server with a different disk would accept the fence,
       // but the fence would protect nothing.
-      link.disk().probe(deadline);
-      call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));
-      setup.owed().markDelivered(nodes);
-      return Fence.DONE;
+      link.identityCheck().probe(deadline);
+      call(
+          deadline,
+          socket -> setup.startHandshake(socket, deadline).fence(self, victims, link.storageId()));
+      setup.pendingFences().markDelivered(nodes);
+      return FenceResult.DONE;
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
       abortSession("a dead node has to be fenced first: " + ServerOutageState.describe(e));
-      return Fence.BEFORE_USE;
+      return FenceResult.BEFORE_USE;
     }
   }
 
   /**
    * Ensures that dead nodes are fenced before the next request is sent; see {@link
-   * FenceableDevice#fenceFirst}.
+   * FenceableDevice#fenceBeforeNextRequest}.
    */
   void fenceFirst(Map<Integer, Long> nodes) {
-    if (setup.owed().addNew(nodes)) {
+    if (setup.pendingFences().addNew(nodes)) {
       abortSession("a dead node has to be fenced first");
     }
   }
@@ -85,29 +87,30 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
    * Aborts the current session. Before it sends any request, the next session tells the server
    * which nodes still have to be fenced.
    */
-  private void abortSession(String why) {
+  private void abortSession(String reason) {
     // Do not use IoFailure.GONE, which would close the session cleanly. Data that the server has
     // not yet read must be discarded.
-    link.abortSession(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
+    link.abortSession(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + reason));
   }
 
   @Override
-  public Optional<LostSession> lost() {
+  public Optional<LostSession> lostSession() {
     return link.lostSession();
   }
 
   @Override
-  public void cut(LostSession session) throws IOException {
+  public void terminate(LostSession session) throws IOException {
     if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
       throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
     }
-    Deadline deadline = setup.in(CUT_TIMEOUT);
-    call(deadline, socket -> setup.greet(socket, deadline).cut(self, session));
+    Deadline deadline = setup.deadlineIn(TERMINATE_TIMEOUT);
+    call(
+        deadline, socket -> setup.startHandshake(socket, deadline).terminateSession(self, session));
   }
 
   @Override
-  public boolean abandon(LostSession cut) {
-    return !mayBeReachable() && link.abandon(cut);
+  public boolean abandon(LostSession terminated) {
+    return !mayBeReachable() && link.abandon(terminated);
   }
 
   /**
@@ -119,8 +122,8 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private boolean mayBeReachable() {
     try {
       call(
-          setup.in(CONNECT_TIMEOUT),
-          socket -> new HandshakeOptionChannel(socket, setup.in(GREETING_TIMEOUT)).greet());
+          setup.deadlineIn(CONNECT_TIMEOUT),
+          socket -> new HandshakeOptionChannel(socket, setup.deadlineIn(GREETING_TIMEOUT)).greet());
       return true;
     } catch (IOException e) {
       return e.getCause() instanceof UnknownHostException;

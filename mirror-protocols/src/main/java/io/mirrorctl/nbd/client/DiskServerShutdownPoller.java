@@ -20,8 +20,8 @@ import java.util.concurrent.FutureTask;
 final class DiskServerShutdownPoller {
   private static final System.Logger LOG =
       System.getLogger(DiskServerShutdownPoller.class.getName());
-  private static final long RETRY_MILLIS = 250;
-  private static final long VOTE_MILLIS = 50;
+  private static final long RETRY_DELAY_MILLIS = 250;
+  private static final long VOTE_INTERVAL_MILLIS = 50;
 
   private final ClientSession.Setup setup;
   private final ReconnectingServerLink link;
@@ -30,8 +30,8 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The link's reconnect count when the server last rejected shutdown polling as unsupported. The poller tries again after each reconnection, because the server
-   * may have been upgraded.
+   * The link's reconnect count when the server last rejected shutdown polling as unsupported. The
+   * poller tries again after each reconnection, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 
@@ -61,7 +61,7 @@ final class DiskServerShutdownPoller {
           && status.reconnects() != unsupportedAt) {
         connect(status.reconnects());
       }
-    } while (isOpenAfter(RETRY_MILLIS));
+    } while (sleepUnlessClosed(RETRY_DELAY_MILLIS));
   }
 
   private void connect(long reconnects) {
@@ -80,21 +80,21 @@ final class DiskServerShutdownPoller {
       LOG.log(
           Level.WARNING, setup.uri() + ": polling for a shutdown failed and will be retried", e);
     } finally {
-      listener.ended();
+      listener.onServerExited();
     }
   }
 
   private void poll(ClientSocket socket) throws IOException {
-    ClientHandshake server = setup.greet(socket, setup.connectDeadline());
+    ClientHandshake server = setup.startHandshake(socket, setup.connectDeadline());
     Vote vote = Vote.IN_USE;
     do {
       if (server.pollShutdown(vote, setup.connectDeadline())) {
-        vote = listener.announced();
+        vote = listener.onShutdownAnnounced();
       }
-    } while (isOpenAfter(VOTE_MILLIS));
+    } while (sleepUnlessClosed(VOTE_INTERVAL_MILLIS));
   }
 
-  private boolean isOpenAfter(long millis) {
+  private boolean sleepUnlessClosed(long millis) {
     return !Uninterruptibles.awaitUninterruptibly(closed, Duration.ofMillis(millis));
   }
 }

@@ -12,7 +12,7 @@ import java.util.List;
  * block counts as zero only if all of its extents are zero.
  */
 final class ExtentBlockAligner {
-  private final int block;
+  private final int blockBytes;
   private final List<Extent> rounded = new ArrayList<>();
 
   /**
@@ -25,8 +25,8 @@ final class ExtentBlockAligner {
   private boolean pendingHole;
   private boolean pendingZero;
 
-  private ExtentBlockAligner(int block) {
-    this.block = block;
+  private ExtentBlockAligner(int blockBytes) {
+    this.blockBytes = blockBytes;
   }
 
   /**
@@ -34,28 +34,28 @@ final class ExtentBlockAligner {
    * the result omits that block. If the extents cover less than one block in total, the result is
    * one block of data.
    */
-  static List<Extent> toBlocks(List<Extent> extents, int block) {
-    var rounding = new ExtentBlockAligner(block);
-    extents.forEach(rounding::take);
-    return rounding.rounded.isEmpty()
-        ? List.of(new Extent(block, false, false))
-        : List.copyOf(rounding.rounded);
+  static List<Extent> toBlocks(List<Extent> extents, int blockBytes) {
+    var aligner = new ExtentBlockAligner(blockBytes);
+    extents.forEach(aligner::accept);
+    return aligner.rounded.isEmpty()
+        ? List.of(new Extent(blockBytes, false, false))
+        : List.copyOf(aligner.rounded);
   }
 
-  private void take(Extent extent) {
+  private void accept(Extent extent) {
     long left = extent.length();
     if (pending > 0) {
-      int filling = (int) Math.min(block - pending, left);
+      int filling = (int) Math.min(blockBytes - pending, left);
       pending += filling;
       left -= filling;
       pendingHole &= extent.hole();
       pendingZero &= extent.zero();
-      if (pending == block) {
-        add(new Extent(block, pendingHole, pendingZero));
+      if (pending == blockBytes) {
+        add(new Extent(blockBytes, pendingHole, pendingZero));
         pending = 0;
       }
     }
-    long whole = left - left % block;
+    long whole = left - left % blockBytes;
     if (whole > 0) {
       add(new Extent(whole, extent.hole(), extent.zero()));
     }

@@ -36,11 +36,11 @@ final class HandshakeOptionChannel {
    * The maximum length of a reply to any option that this client sends. Strings are limited to 4096
    * bytes.
    */
-  private static final int MAX_REPLY = 4096 + 64;
+  private static final int MAX_REPLY_BYTES = 4096 + 64;
 
   private final ClientSocket socket;
   private Deadline deadline;
-  private final ByteBuffer in = ByteBuffer.allocate(2 * MAX_REPLY).flip();
+  private final ByteBuffer in = ByteBuffer.allocate(2 * MAX_REPLY_BYTES).flip();
   private boolean noZeroes;
 
   HandshakeOptionChannel(ClientSocket socket, Deadline deadline) {
@@ -50,7 +50,7 @@ final class HandshakeOptionChannel {
 
   /** Reads the server's greeting and sends the client flags. */
   void greet() throws IOException {
-    need(16, "greeting");
+    requireBytes(16, "greeting");
     long magic = in.getLong();
     long style = in.getLong();
     if (magic != NbdProtocolConstants.INIT_MAGIC) {
@@ -61,25 +61,26 @@ final class HandshakeOptionChannel {
       throw unsupported("the server speaks the oldstyle protocol, which cannot name exports");
     }
     if (style != NbdProtocolConstants.OPTION_MAGIC) {
-      throw new ProtocolViolation("the greeting has an unknown negotiation style 0x%016x".formatted(style));
+      throw new ProtocolViolation(
+          "the greeting has an unknown negotiation style 0x%016x".formatted(style));
     }
-    need(2, "greeting");
+    requireBytes(2, "greeting");
     int flags = in.getShort();
     if ((flags & NbdProtocolConstants.FLAG_FIXED_NEWSTYLE) == 0) {
       throw unsupported("the server speaks newstyle without \"fixed\", which is too old");
     }
     noZeroes = (flags & NbdProtocolConstants.FLAG_NO_ZEROES) != 0;
-    int answer =
+    int clientFlags =
         NbdProtocolConstants.FLAG_C_FIXED_NEWSTYLE
             | (noZeroes ? NbdProtocolConstants.FLAG_C_NO_ZEROES : 0);
-    send(ByteBuffer.allocate(4).putInt(answer));
+    send(ByteBuffer.allocate(4).putInt(clientFlags));
   }
 
   /** Starts TLS, after which all data is encrypted. */
   void startTls(NbdClientTls tls, NbdUri uri) throws IOException {
-    Reply reply = ask(NbdProtocolConstants.OPT_STARTTLS);
+    Reply reply = request(NbdProtocolConstants.OPT_STARTTLS);
     if (!reply.isAck()) {
-      throw unsupported("the server does not support TLS" + reply.text());
+      throw unsupported("the server does not support TLS" + reply.messageSuffix());
     }
     if (in.hasRemaining()) {
       // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
@@ -94,14 +95,14 @@ final class HandshakeOptionChannel {
   }
 
   /** Sets a new deadline. This method is for connections that remain in the handshake phase. */
-  void extendTo(Deadline next) {
+  void setDeadline(Deadline next) {
     deadline = next;
   }
 
   /** Sends an option, and returns its first reply. */
-  Reply ask(int option, byte... data) throws IOException {
+  Reply request(int option, byte... data) throws IOException {
     sendOption(option, data);
-    return reply(option);
+    return readReply(option);
   }
 
   /**
@@ -111,7 +112,7 @@ final class HandshakeOptionChannel {
   ByteBuffer exportName(String name) throws IOException {
     sendOption(NbdProtocolConstants.OPT_EXPORT_NAME, name.getBytes(UTF_8));
     try {
-      need(10, "answer to EXPORT_NAME");
+      requireBytes(10, "answer to EXPORT_NAME");
     } catch (EOFException e) {
       throw new DeviceException(
           IoFailure.GONE,
@@ -121,7 +122,7 @@ final class HandshakeOptionChannel {
     }
     ByteBuffer sizeAndFlags = ByteBuffer.allocate(10).putLong(in.getLong()).putShort(in.getShort());
     if (!noZeroes) {
-      need(NbdProtocolConstants.EXPORT_NAME_PADDING, "answer to EXPORT_NAME");
+      requireBytes(NbdProtocolConstants.EXPORT_NAME_PADDING, "answer to EXPORT_NAME");
       in.position(in.position() + NbdProtocolConstants.EXPORT_NAME_PADDING);
     }
     return sizeAndFlags.flip();
@@ -133,7 +134,7 @@ final class HandshakeOptionChannel {
   }
 
   /** Returns whether the server has sent data that has not been consumed yet. */
-  boolean hasMore() {
+  boolean hasBufferedInput() {
     return in.hasRemaining();
   }
 
@@ -158,21 +159,22 @@ final class HandshakeOptionChannel {
    *
    * @throws DeviceException if the server requires TLS first
    */
-  Reply reply(int option) throws IOException {
-    String during = "answer to option " + option;
-    need(NbdProtocolConstants.OPTION_REPLY_HEADER_BYTES, during);
+  Reply readReply(int option) throws IOException {
+    String description = "answer to option " + option;
+    requireBytes(NbdProtocolConstants.OPTION_REPLY_HEADER_BYTES, description);
     long magic = in.getLong();
-    int about = in.getInt();
+    int repliedOption = in.getInt();
     int type = in.getInt();
     int length = in.getInt();
-    if (magic != NbdProtocolConstants.OPTION_REPLY_MAGIC || about != option) {
-      throw new ProtocolViolation("the %s has an invalid header".formatted(during));
+    if (magic != NbdProtocolConstants.OPTION_REPLY_MAGIC || repliedOption != option) {
+      throw new ProtocolViolation("the %s has an invalid header".formatted(description));
     }
-    if (length < 0 || length > MAX_REPLY) {
+    if (length < 0 || length > MAX_REPLY_BYTES) {
       throw new ProtocolViolation(
-          "a length of %s bytes is too large for the %s".formatted(Integer.toUnsignedString(length), during));
+          "a length of %s bytes is too large for the %s"
+              .formatted(Integer.toUnsignedString(length), description));
     }
-    need(length, during);
+    requireBytes(length, description);
     byte[] data = new byte[length];
     in.get(data);
     if (type == NbdProtocolConstants.REP_ERR_TLS_REQD
@@ -182,7 +184,7 @@ final class HandshakeOptionChannel {
     return new Reply(type, ByteBuffer.wrap(data));
   }
 
-  private void need(int bytes, String what) throws IOException {
+  private void requireBytes(int bytes, String what) throws IOException {
     while (in.remaining() < bytes) {
       in.compact();
       int n;
@@ -200,8 +202,8 @@ final class HandshakeOptionChannel {
     }
   }
 
-  static DeviceException unsupported(String why) {
-    return new DeviceException(IoFailure.NOT_SUPPORTED, why);
+  static DeviceException unsupported(String reason) {
+    return new DeviceException(IoFailure.NOT_SUPPORTED, reason);
   }
 
   /** Returns text from a server in a form that is safe to display. */
@@ -225,12 +227,12 @@ final class HandshakeOptionChannel {
     /** Returns true if the server acknowledged the option, or false if it replied with an error. */
     boolean isAck() throws ProtocolViolation {
       if (!isError()) {
-        mustBeAck();
+        requireAck();
       }
       return !isError();
     }
 
-    void mustBeAck() throws ProtocolViolation {
+    void requireAck() throws ProtocolViolation {
       if (type != NbdProtocolConstants.REP_ACK) {
         throw new ProtocolViolation("unexpected option reply %d".formatted(type));
       }
@@ -240,7 +242,7 @@ final class HandshakeOptionChannel {
      * Returns the message that the server sent with an error, formatted to be appended to another
      * message.
      */
-    String text() {
+    String messageSuffix() {
       return data.hasRemaining()
           ? "; it says " + printable(UTF_8.decode(data.duplicate()).toString())
           : "";
@@ -250,7 +252,7 @@ final class HandshakeOptionChannel {
   /** Returns a human-readable explanation of a failed TLS handshake. */
   private static String explain(SSLException e, NbdClientTls tls) {
     Throwable cause = Throwables.getRootCause(e);
-    String said = String.valueOf(e.getMessage());
+    String message = String.valueOf(e.getMessage());
     if (cause instanceof CertPathBuilderException || cause instanceof CertPathValidatorException) {
       return "its certificate is not trusted: none of the authorities in %s has signed it (%s)"
               .formatted(
@@ -264,25 +266,25 @@ final class HandshakeOptionChannel {
           .formatted(cause.getMessage());
     }
     if (cause instanceof CertificateException
-        && (said.contains("name matching") || said.contains("ubject alternative"))) {
+        && (message.contains("name matching") || message.contains("ubject alternative"))) {
       return "its certificate is for another name (%s); if this is the correct server, give that name in the URL as tls-hostname=NAME"
           .formatted(cause.getMessage());
     }
-    if (said.contains("Received fatal alert")) {
-      return "it aborted the TLS handshake (%s); see the server's log".formatted(said);
+    if (message.contains("Received fatal alert")) {
+      return "it aborted the TLS handshake (%s); see the server's log".formatted(message);
     }
-    return "the TLS handshake failed: " + said;
+    return "the TLS handshake failed: " + message;
   }
 
   /** Creates a client TLS engine for a connection to the given URI. */
   static SSLEngine engine(NbdClientTls tls, NbdUri uri) throws IOException {
     SSLContext context = TlsContexts.client(tls.certificate(), tls.key(), tls.authorities());
-    Optional<String> dialled =
+    Optional<String> uriHost =
         switch (uri.address()) {
           case Endpoint.Tcp(String host, int _) -> Optional.of(host);
           case Endpoint.Unix _ -> Optional.empty();
         };
-    Optional<String> expected = uri.tlsHostname().or(() -> dialled);
+    Optional<String> expected = uri.tlsHostname().or(() -> uriHost);
     SSLEngine engine =
         expected.isPresent()
             ? context.createSSLEngine(expected.get(), NbdProtocolConstants.PORT)

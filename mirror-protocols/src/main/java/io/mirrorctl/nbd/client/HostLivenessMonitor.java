@@ -35,12 +35,12 @@ final class HostLivenessMonitor {
    * @param silentNanos how long the client has waited for a reply without receiving any data
    */
   boolean isUnreachable(long silentNanos) {
-    boolean asks = silentNanos >= PROBE_DELAY_NANOS;
-    if (asks != probing) {
-      probing = asks;
-      socket.probe(asks);
+    boolean shouldProbe = silentNanos >= PROBE_DELAY_NANOS;
+    if (shouldProbe != probing) {
+      probing = shouldProbe;
+      socket.setUrgentKeepalive(shouldProbe);
     }
-    return asks && socket.retransmissions() >= MAX_RETRANSMISSIONS;
+    return shouldProbe && socket.retransmissions() >= MAX_RETRANSMISSIONS;
   }
 
   /** Returns whether the server has been silent for so long that the kernel is probing its host. */

@@ -19,7 +19,7 @@ final class InDoubtWrites {
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final Ticker ticker;
-  private boolean exists;
+  private boolean inDoubt;
 
   /**
    * The time at which the server last became responsive, or empty if the server is unresponsive.
@@ -33,15 +33,15 @@ final class InDoubtWrites {
   /**
    * Records that a session has ended.
    *
-   * @param withChanges whether the session had sent writes whose outcome is unknown
+   * @param hadWritesInFlight whether the session had sent writes whose outcome is unknown
    */
-  void sessionEnded(boolean withChanges) {
-    exists |= withChanges;
+  void onSessionEnded(boolean hadWritesInFlight) {
+    inDoubt |= hadWritesInFlight;
     responsiveSince = OptionalLong.empty();
   }
 
   /** Records that a new session has been established. */
-  void connected() {
+  void onConnected() {
     responsiveSince = OptionalLong.of(ticker.read());
   }
 
@@ -51,14 +51,14 @@ final class InDoubtWrites {
    * @param closed whether the device is closed. If the device is closed, the server counts as
    *     responsive from now on, because the caller has its own connection to the server
    */
-  boolean exists(boolean closed) {
-    if (exists && closed && responsiveSince.isEmpty()) {
-      connected();
+  boolean mayStillExecute(boolean closed) {
+    if (inDoubt && closed && responsiveSince.isEmpty()) {
+      onConnected();
     }
-    exists =
-        exists
+    inDoubt =
+        inDoubt
             && (responsiveSince.isEmpty()
                 || ticker.read() - responsiveSince.getAsLong() < SETTLE_NANOS);
-    return exists;
+    return inDoubt;
   }
 }

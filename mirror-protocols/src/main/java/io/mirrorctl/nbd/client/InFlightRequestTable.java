@@ -89,7 +89,7 @@ final class InFlightRequestTable {
 
   /** Removes all requests, and returns them in the order in which they were added. */
   List<NbdRequest> removeAll() {
-    int[] taken =
+    int[] usedSlots =
         IntStream.range(0, SLOTS)
             .filter(slot -> requests[slot] != null)
             .boxed()
@@ -97,7 +97,7 @@ final class InFlightRequestTable {
             .mapToInt(slot -> slot)
             .toArray();
     List<NbdRequest> all = new ArrayList<>();
-    for (int slot : taken) {
+    for (int slot : usedSlots) {
       all.add(requests[slot]);
       remove(cookies[slot]);
     }

@@ -17,16 +17,16 @@ import java.util.Optional;
  *     treats a slower server as lost, because it cannot predict what that server will do
  * @param retryLimit how long requests wait for a lost connection to be re-established. Requests
  *     fail when the limit expires, or immediately if the limit is zero. If the client detects an
- *     unresponsive host before the request timeout expires, it adds the rest of that
- *     timeout to the limit
+ *     unresponsive host before the request timeout expires, it adds the rest of that timeout to the
+ *     limit
  * @param readOnly whether the client rejects writes, so that a read-only export is sufficient
  * @param connections the maximum number of connections. The client uses several connections only if
  *     the server advertises CAN_MULTI_CONN, which means that a flush on one connection covers all
  *     connections
  * @param node this client's identity as a cluster node, if the client shares the device with other
  *     nodes. Other nodes may also have written to a shared device. A node therefore reports every
- *     broken connection as a possible loss of writes, unless it knows that the server has
- *     lost nothing
+ *     broken connection as a possible loss of writes, unless it knows that the server has lost
+ *     nothing
  * @param user the human-readable name of a client that is not a cluster node. A disk server that
  *     receives the name prevents other clients from writing. If the name is empty, the client is
  *     anonymous, like any ordinary NBD client
@@ -107,7 +107,7 @@ public record NbdClientConfig(
   }
 
   /** Returns a copy for a cluster node that shares the device with other nodes. */
-  public NbdClientConfig sharedBy(NodeIdentity newNode) {
+  public NbdClientConfig withNode(NodeIdentity newNode) {
     return new NbdClientConfig(
         tls,
         connectTimeout,
@@ -123,7 +123,7 @@ public record NbdClientConfig(
    * Returns a copy of these settings for a client that identifies itself by name. A named client
    * that writes has exclusive access to the disk.
    */
-  public NbdClientConfig as(String newUser) {
+  public NbdClientConfig withUser(String newUser) {
     return new NbdClientConfig(
         tls, connectTimeout, requestTimeout, retryLimit, readOnly, connections, node, newUser);
   }

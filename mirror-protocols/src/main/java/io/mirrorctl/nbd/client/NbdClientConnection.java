@@ -36,7 +36,7 @@ import java.util.function.Consumer;
  *
  * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
  * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
- * #orphans}.
+ * #unanswered}.
  */
 final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
@@ -45,23 +45,23 @@ final class NbdClientConnection implements ReplyReader.Requests {
    * The maximum number of consecutive sends that a caller's thread performs when it submits a
    * request. The reader thread sends any remaining data.
    */
-  private static final int CALLER_ROUNDS = 16;
+  private static final int MAX_CALLER_ROUNDS = 16;
 
   /**
    * The maximum number of consecutive reads or sends on the reader thread. The limit lets the
    * reader thread do its other work, such as checking timeouts.
    */
-  private static final int READER_ROUNDS = 64;
+  private static final int MAX_READER_ROUNDS = 64;
 
   private final ClientSocket socket;
-  private final Optional<HostLivenessMonitor> host;
+  private final Optional<HostLivenessMonitor> hostMonitor;
   private final UnflushedWrites unflushed;
   private volatile Duration requestTimeout;
   private final Env env;
   private final String name;
-  private final Consumer<NbdClientConnection> whenEnded;
+  private final Consumer<NbdClientConnection> onEnded;
   private final ReplyReader replies;
-  private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
+  private final ByteBuffer receiveBuffer = ByteBuffer.allocateDirect(RECEIVE_BYTES);
 
   private final ReentrantLock sendLock = new ReentrantLock();
 
@@ -69,7 +69,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
    * The outgoing request stream. Guarded by {@code sendLock}, but a thread may call {@code
    * sending()} without the lock.
    */
-  private final RequestBatchWriter stream = new RequestBatchWriter();
+  private final RequestBatchWriter writer = new RequestBatchWriter();
 
   private final PendingRequestTracker requests;
 
@@ -82,7 +82,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** The reason why the connection must end, or null if there is none. */
   private final AtomicReference<IOException> reason = new AtomicReference<>();
 
-  private volatile boolean answeredAny;
+  private volatile boolean receivedReply;
 
   /** The cookie to send with the disconnect request. */
   private volatile long disconnectCookie;
@@ -99,26 +99,26 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** See {@link #timeLeft}. */
   private volatile Duration timeLeft = Duration.ZERO;
 
-  private List<NbdRequest> orphans = List.of();
+  private List<NbdRequest> unanswered = List.of();
 
   /**
    * Creates a connection on a negotiated socket.
    *
-   * @param whenEnded called once by the reader thread, as its last action
+   * @param onEnded called once by the reader thread, as its last action
    */
   NbdClientConnection(
       ClientSocket socket,
       NegotiatedExport export,
       ClientSession.Setup setup,
-      Consumer<NbdClientConnection> whenEnded) {
+      Consumer<NbdClientConnection> onEnded) {
     this.socket = socket;
-    this.host =
+    this.hostMonitor =
         export.toleratesResets() ? Optional.of(new HostLivenessMonitor(socket)) : Optional.empty();
     this.unflushed = setup.unflushed();
     this.requestTimeout = setup.config().requestTimeout();
     this.env = setup.env();
     this.name = setup.uri().toString();
-    this.whenEnded = whenEnded;
+    this.onEnded = onEnded;
     this.replies = new ReplyReader(export, this);
     this.requests = new PendingRequestTracker(env.ticker(), socket::wakeup);
     this.lastReceivedNanos = env.ticker().read();
@@ -133,7 +133,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
 
   /**
    * Takes ownership of a request. If the connection ends before it has completed the request,
-   * {@link #orphans} returns the request.
+   * {@link #unanswered} returns the request.
    *
    * @return false if this connection no longer accepts requests, in which case nothing was done
    */
@@ -141,7 +141,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
     if (!requests.add(request)) {
       return false;
     }
-    send(CALLER_ROUNDS);
+    send(MAX_CALLER_ROUNDS);
     return true;
   }
 
@@ -149,40 +149,40 @@ final class NbdClientConnection implements ReplyReader.Requests {
    * Submits a request like {@link #submit(NbdRequest)}, but as part of a batch. The connection
    * sends all requests of a batch together when the caller submits the batch.
    *
-   * @param otherwise the callback that receives the request if this connection ends before the
-   *     batch is submitted
+   * @param fallback the callback that receives the request if this connection ends before the batch
+   *     is submitted
    */
-  boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
+  boolean submit(NbdRequest request, Batch batch, Consumer<NbdRequest> fallback) {
     if (!requests.announce()) {
       return false;
     }
-    SubmitHook hook = hooks.get(with); // Only one thread at a time uses a batch.
+    SubmitHook hook = hooks.get(batch); // Only one thread at a time uses a batch.
     if (hook == null) {
-      hook = new SubmitHook(with, otherwise);
-      hooks.put(with, hook);
-      with.onSubmit(hook);
+      hook = new SubmitHook(batch, fallback);
+      hooks.put(batch, hook);
+      batch.onSubmit(hook);
     }
-    hook.all.add(request);
+    hook.batched.add(request);
     return true;
   }
 
   private final class SubmitHook implements Runnable {
     private final Batch batch;
-    private final Consumer<NbdRequest> otherwise;
-    private final List<NbdRequest> all = new ArrayList<>();
+    private final Consumer<NbdRequest> fallback;
+    private final List<NbdRequest> batched = new ArrayList<>();
 
-    private SubmitHook(Batch batch, Consumer<NbdRequest> otherwise) {
+    private SubmitHook(Batch batch, Consumer<NbdRequest> fallback) {
       this.batch = batch;
-      this.otherwise = otherwise;
+      this.fallback = fallback;
     }
 
     @Override
     public void run() {
       hooks.remove(batch);
-      if (requests.addAnnounced(all)) {
-        send(CALLER_ROUNDS);
+      if (requests.addAnnounced(batched)) {
+        send(MAX_CALLER_ROUNDS);
       } else {
-        all.forEach(otherwise);
+        batched.forEach(fallback);
       }
     }
   }
@@ -199,7 +199,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
    */
   void finish(long cookie) {
     disconnectCookie = cookie;
-    requests.finish();
+    requests.startDraining();
     socket.wakeup();
   }
 
@@ -207,8 +207,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
    * Ends the connection as soon as possible, and records the reason unless one is already recorded.
    * Requests submitted from now on are not sent.
    */
-  void abort(IOException why) {
-    reason.compareAndSet(null, why);
+  void abort(IOException cause) {
+    reason.compareAndSet(null, cause);
     requests.end();
     socket.wakeup();
   }
@@ -219,8 +219,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /** Returns whether the server has replied to at least one request. */
-  boolean answeredAny() {
-    return answeredAny;
+  boolean hasReceivedReply() {
+    return receivedReply;
   }
 
   /**
@@ -232,8 +232,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /** Returns the unanswered requests, oldest first, once the connection has ended. */
-  List<NbdRequest> orphans() {
-    return orphans;
+  List<NbdRequest> unansweredRequests() {
+    return unanswered;
   }
 
   // ---- sending -----------------------------------------------------------------------------
@@ -241,7 +241,10 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private void send(int rounds) {
     // A thread that cannot acquire the lock may return, because the holder checks for unsent
     // requests after unlocking.
-    while (!blocked && reason.get() == null && requests.anyToSend() && sendLock.tryLock()) {
+    while (!blocked
+        && reason.get() == null
+        && requests.hasSendableRequest()
+        && sendLock.tryLock()) {
       try {
         if (!blocked) {
           sendLocked(rounds);
@@ -256,10 +259,10 @@ final class NbdClientConnection implements ReplyReader.Requests {
   @GuardedBy("sendLock")
   private void sendLocked(int rounds) {
     try {
-      if (stream.send(socket, () -> requests.next(stream, unflushed), rounds)
+      if (writer.send(socket, () -> requests.next(writer, unflushed), rounds)
           != RequestBatchWriter.Result.ALL_SENT) {
         blocked = true;
-        socket.wantWrite(true);
+        socket.setWriteInterest(true);
       }
     } catch (IOException e) {
       abort(e);
@@ -272,8 +275,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
     sendLock.lock();
     try {
       blocked = false;
-      socket.wantWrite(false);
-      sendLocked(READER_ROUNDS);
+      socket.setWriteInterest(false);
+      sendLocked(MAX_READER_ROUNDS);
     } finally {
       sendLock.unlock();
     }
@@ -298,7 +301,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
         end();
       } finally {
         thread.setName(idleName);
-        whenEnded.accept(this);
+        onEnded.accept(this);
       }
     }
   }
@@ -317,11 +320,11 @@ final class NbdClientConnection implements ReplyReader.Requests {
       }
       if (more || ready != 0) {
         more = receive();
-        send(READER_ROUNDS);
+        send(MAX_READER_ROUNDS);
       }
       quiet = ready == 0;
       checkTimeouts();
-      if (requests.finished()) {
+      if (requests.isDrained()) {
         return;
       }
     }
@@ -337,14 +340,14 @@ final class NbdClientConnection implements ReplyReader.Requests {
 
   /** Returns the interval between checks for overdue replies. */
   private long tickMillis() {
-    return Math.clamp(requestTimeout.toMillis() / 8, 1, host.isPresent() ? 250 : 1000);
+    return Math.clamp(requestTimeout.toMillis() / 8, 1, hostMonitor.isPresent() ? 250 : 1000);
   }
 
   /** Reads the available data, and returns whether more may be available. */
   private boolean receive() throws IOException {
-    for (int round = 0; round < READER_ROUNDS; round++) {
+    for (int round = 0; round < MAX_READER_ROUNDS; round++) {
       ByteBuffer direct = replies.directSink();
-      ByteBuffer into = direct == null ? received : direct;
+      ByteBuffer into = direct == null ? receiveBuffer : direct;
       int n = socket.read(into);
       if (n < 0) {
         throw new EOFException("the server closed the connection");
@@ -354,7 +357,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
       }
       receivedSinceCheck = true;
       boolean drained = into.hasRemaining() && !socket.mayHaveBufferedInput();
-      IoCompletionGroup.of(() -> take(direct));
+      IoCompletionGroup.deliver(() -> processReceived(direct));
       if (drained || reason.get() != null) {
         return false;
       }
@@ -362,32 +365,32 @@ final class NbdClientConnection implements ReplyReader.Requests {
     return true;
   }
 
-  private void take(ByteBuffer direct) {
+  private void processReceived(ByteBuffer direct) {
     try {
       if (direct != null) {
-        replies.filled();
+        replies.onDirectRead();
         return;
       }
-      received.flip();
-      replies.consume(received);
-      received.compact();
+      receiveBuffer.flip();
+      replies.consume(receiveBuffer);
+      receiveBuffer.compact();
     } catch (IOException e) {
       abort(e);
     }
   }
 
   @Override
-  public NbdRequest waiting(long cookie) throws ProtocolViolation {
-    return requests.waiting(cookie);
+  public NbdRequest findPending(long cookie) throws ProtocolViolation {
+    return requests.findInFlight(cookie);
   }
 
   @Override
-  public void answered(long cookie, NbdRequest request) throws IOException {
+  public void onReply(long cookie, NbdRequest request) throws IOException {
     checkFullySent(request);
-    answeredAny = true;
-    boolean over = request.answered(unflushed);
-    requests.answered(cookie, request, over);
-    if (over) {
+    receivedReply = true;
+    boolean complete = request.onReplyComplete(unflushed);
+    requests.onReply(cookie, request, complete);
+    if (complete) {
       request.complete();
     }
   }
@@ -397,14 +400,15 @@ final class NbdClientConnection implements ReplyReader.Requests {
    * would complete the request, and the caller could then reuse a buffer that is still being sent.
    */
   private void checkFullySent(NbdRequest request) throws ProtocolViolation {
-    if (stream.sending() != request) {
+    if (writer.sending() != request) {
       return;
     }
     // Another thread may have just finished sending the request without having recorded that yet.
     sendLock.lock();
     try {
-      if (stream.sending() == request) {
-        throw new ProtocolViolation("received a reply to a " + request + " that has not been fully sent");
+      if (writer.sending() == request) {
+        throw new ProtocolViolation(
+            "received a reply to a " + request + " that has not been fully sent");
       }
     } finally {
       sendLock.unlock();
@@ -421,14 +425,15 @@ final class NbdClientConnection implements ReplyReader.Requests {
       receivedSinceCheck = false;
       lastReceivedNanos = now;
     }
-    long waiting = now - requests.oldestNanos(now);
+    long waiting = now - requests.oldestSendNanos(now);
     long silent = Math.min(waiting, now - lastReceivedNanos);
-    if (host.isPresent()) {
-      boolean isGone = host.get().isUnreachable(silent);
-      long left = host.get().isProbing() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
+    if (hostMonitor.isPresent()) {
+      boolean isUnreachable = hostMonitor.get().isUnreachable(silent);
+      long left =
+          hostMonitor.get().isProbing() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
       // Record the remaining time now, because the kernel may close the connection.
       timeLeft = Duration.ofNanos(left);
-      if (isGone) {
+      if (isUnreachable) {
         throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not respond");
       }
     }
@@ -448,7 +453,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
       // no new write starts.
       sendLock.lock();
       try {
-        orphans = requests.removeAll();
+        unanswered = requests.removeAll();
       } finally {
         sendLock.unlock();
       }
@@ -456,9 +461,9 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   private void closeSocket() {
-    IOException why = reason.get();
-    boolean shutdown = why instanceof DeviceException e && e.failure() == IoFailure.GONE;
-    if (why == null || shutdown) {
+    IOException cause = reason.get();
+    boolean shutdown = cause instanceof DeviceException e && e.failure() == IoFailure.GONE;
+    if (cause == null || shutdown) {
       disconnect();
       socket.close();
     } else {
@@ -469,7 +474,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private void disconnect() {
     sendLock.lock();
     try {
-      stream.disconnect(socket, disconnectCookie);
+      writer.disconnect(socket, disconnectCookie);
     } catch (IOException e) {
       // The disconnect request is only a courtesy to the server.
     } finally {

@@ -9,11 +9,11 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.DiskServerShutdownListener;
 import io.mirrorctl.core.block.FenceableDevice;
-import io.mirrorctl.core.block.FenceableDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.FenceResult;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileCacheDevice;
-import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
+import io.mirrorctl.core.block.VolatileCacheDevice.ConnectionCheck;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
@@ -67,7 +67,7 @@ public final class NbdDevice
    * The largest allocation unit (cluster size) of a qcow2 image. A server that exports a disk image
    * can zero a range quickly if the range consists of whole allocation units.
    */
-  private static final long LARGEST_UNIT = 2 << 20;
+  private static final long MAX_ALLOCATION_UNIT = 2 << 20;
 
   private static final int ZERO_BYTES = 1 << 20;
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(ZERO_BYTES).asReadOnlyBuffer();
@@ -84,7 +84,7 @@ public final class NbdDevice
    * The client for administrative requests to the disk server. Present only if this device belongs
    * to a cluster node and the server supports fencing.
    */
-  private final Optional<DiskServerAdminClient> calls;
+  private final Optional<DiskServerAdminClient> adminClient;
 
   /**
    * The features that this device currently advertises. The device withdraws a feature if the
@@ -99,7 +99,7 @@ public final class NbdDevice
     this.setup = setup;
     this.export = link.export();
     this.features = Set.copyOf(export.features(setup.config().readOnly()));
-    this.calls =
+    this.adminClient =
         setup
             .config()
             .node()
@@ -127,8 +127,8 @@ public final class NbdDevice
    * the client if another client has been admitted in the meantime.
    *
    * @param client the client's identity, which is the same on all of its connections
-   * @param returns whether the client has written data through earlier connections and relies on
-   *     that data
+   * @param reconnecting whether the client has written data through earlier connections and relies
+   *     on that data
    * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
    *     {@link IoFailure#BUSY} if another client has attached the array, or {@link
    *     IoFailure#NOT_SUPPORTED} if the node's mirrorctl version does not guarantee exclusive
@@ -138,10 +138,10 @@ public final class NbdDevice
       NbdUri uri,
       NbdClientConfig config,
       ExclusiveClientAttachLock.Client client,
-      boolean returns,
+      boolean reconnecting,
       Env env)
       throws IOException {
-    var self = new DiskClientIdentity.Attached(client.id(), returns, client.name());
+    var self = new DiskClientIdentity.Attached(client.id(), reconnecting, client.name());
     return connect(ClientSession.Setup.of(uri, config, self, env));
   }
 
@@ -211,18 +211,18 @@ public final class NbdDevice
 
   @Override
   public Optional<String> trouble() {
-    return Optional.of(link.status().trouble())
+    return Optional.of(link.status().lastError())
         .filter(trouble -> !trouble.isEmpty())
         .map(trouble -> name + ": " + trouble);
   }
 
   @Override
   public void cancelRetryExtension() {
-    link.hurry();
+    link.cancelRetryExtension();
   }
 
   @Override
-  public boolean isInDoubt() {
+  public boolean hasWritesInDoubt() {
     return link.isInDoubt();
   }
 
@@ -232,17 +232,17 @@ public final class NbdDevice
   }
 
   @Override
-  public Optional<DiskServerSessionRecovery> sessions() {
-    return calls.map(sessions -> sessions);
+  public Optional<DiskServerSessionRecovery> sessionRecovery() {
+    return adminClient.map(sessions -> sessions);
   }
 
   @Override
-  public void setAdmission(Admission admission) {
-    link.disk().admitBy(admission);
+  public void setConnectionCheck(ConnectionCheck admission) {
+    link.identityCheck().setAdmission(admission);
   }
 
   @Override
-  public void onShutdown(DiskServerShutdownListener listener) {
+  public void setShutdownListener(DiskServerShutdownListener listener) {
     if (export.endsSessions()) { // Other NBD servers may accept only one connection.
       var next = new DiskServerShutdownPoller(setup, link, listener);
       replacePoller(next);
@@ -264,17 +264,17 @@ public final class NbdDevice
 
   /** Returns whether the server can fence dead nodes. */
   public boolean supportsFencing() {
-    return export.storage().isPresent();
+    return export.storageId().isPresent();
   }
 
   @Override
-  public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return calls.isPresent() ? calls.get().fence(victims) : Fence.NOT_POSSIBLE;
+  public FenceResult fence(Map<Integer, Long> victims) throws IOException {
+    return adminClient.isPresent() ? adminClient.get().fence(victims) : FenceResult.NOT_POSSIBLE;
   }
 
   @Override
-  public void fenceFirst(Map<Integer, Long> victims) {
-    calls.ifPresent(server -> server.fenceFirst(victims));
+  public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
+    adminClient.ifPresent(server -> server.fenceFirst(victims));
   }
 
   @Override
@@ -352,7 +352,7 @@ public final class NbdDevice
       return;
     }
     boolean durable = options.contains(WriteOption.DURABLE);
-    inParts(
+    runInParts(
         offset,
         length,
         export.blockSizes().maximum(),
@@ -371,8 +371,8 @@ public final class NbdDevice
       return;
     }
     long end = offset + length;
-    long first = Math.min(end, Math.ceilDiv(offset, LARGEST_UNIT) * LARGEST_UNIT);
-    long last = Math.max(first, end - end % LARGEST_UNIT);
+    long first = Math.min(end, Math.ceilDiv(offset, MAX_ALLOCATION_UNIT) * MAX_ALLOCATION_UNIT);
+    long last = Math.max(first, end - end % MAX_ALLOCATION_UNIT);
     writeZeroes(offset, first - offset, options);
     try {
       writeZeroes(
@@ -403,13 +403,13 @@ public final class NbdDevice
       int flags =
           (options.contains(WriteOption.KEEP_ALLOCATED) ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0)
               | (fastOnly ? NbdProtocolConstants.CMD_FLAG_FAST_ZERO : 0);
-      inParts(
+      runInParts(
           offset,
           length,
           export.blockSizes().maximum(),
           (at, bytes) -> NbdRequest.writeZeroes(at, bytes, flags, durable, export));
     } else {
-      inParts(
+      runInParts(
           offset,
           length,
           Math.min(ZERO_BYTES, export.blockSizes().maximum()),
@@ -427,8 +427,8 @@ public final class NbdDevice
     if (export.allocationContext().isEmpty()) {
       return List.of(new Extent(length, false, false));
     }
-    int asked = (int) Math.min(length, MAX_STATUS_BYTES);
-    NbdRequest request = NbdRequest.blockStatus(offset, asked);
+    int requestLength = (int) Math.min(length, MAX_STATUS_BYTES);
+    NbdRequest request = NbdRequest.blockStatus(offset, requestLength);
     run(request);
     return ExtentBlockAligner.toBlocks(request.extents(), export.blockSizes().minimum());
   }
@@ -456,25 +456,26 @@ public final class NbdDevice
     request.await(link::withdraw, name);
   }
 
-  private void runFurtherPart(NbdRequest request) throws IOException {
+  private void runUninterruptibly(NbdRequest request) throws IOException {
     link.submit(request);
     request.await(_ -> false, name);
   }
 
   /** A factory for the request that covers one part of a range. */
-  private interface Part {
+  private interface RequestFactory {
     NbdRequest request(long offset, int length);
   }
 
-  private void inParts(long offset, long length, int most, Part part) throws IOException {
+  private void runInParts(long offset, long length, int maxLength, RequestFactory factory)
+      throws IOException {
     long end = offset + length;
     for (long at = offset; at < end; ) {
-      int bytes = (int) Math.min(most, end - at);
-      NbdRequest request = part.request(at, bytes);
+      int bytes = (int) Math.min(maxLength, end - at);
+      NbdRequest request = factory.request(at, bytes);
       if (at == offset) {
         run(request);
       } else {
-        runFurtherPart(request);
+        runUninterruptibly(request);
       }
       at += bytes;
     }
@@ -490,24 +491,24 @@ public final class NbdDevice
     }
   }
 
-  private void checkRequest(String what, long offset, long length, long most)
+  private void checkRequest(String what, long offset, long length, long maxLength)
       throws DeviceException {
-    String wrong = validationError(offset, length, most);
-    if (!wrong.isEmpty()) {
+    String error = validationError(offset, length, maxLength);
+    if (!error.isEmpty()) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s: %s of %d bytes at %d %s".formatted(name, what, length, offset, wrong));
+          "%s: %s of %d bytes at %d %s".formatted(name, what, length, offset, error));
     }
   }
 
   /** Returns a description of why the request is invalid, or an empty string if it is valid. */
-  private String validationError(long offset, long length, long most) {
+  private String validationError(long offset, long length, long maxLength) {
     int block = export.blockSizes().minimum();
     if (offset < 0 || length < 0 || offset > sizeBytes() || length > sizeBytes() - offset) {
       return "reaches outside the device of %d bytes".formatted(sizeBytes());
     } else if (offset % block != 0 || length % block != 0) {
       return "is not a multiple of the block size of %d bytes".formatted(block);
     }
-    return length > most ? "is longer than %d bytes".formatted(most) : "";
+    return length > maxLength ? "is longer than %d bytes".formatted(maxLength) : "";
   }
 }

@@ -21,9 +21,9 @@ import org.jspecify.annotations.Nullable;
  * connections.
  *
  * <p>Threading: the calling thread creates the request. The caller either waits for completion or
- * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the request owns it until completion. When there is no connection, the {@link
- * ReconnectingServerLink} owns it. The request uses the caller's buffer directly, and
- * never accesses it after completion.
+ * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the
+ * request owns it until completion. When there is no connection, the {@link ReconnectingServerLink}
+ * owns it. The request uses the caller's buffer directly, and never accesses it after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */
@@ -32,8 +32,8 @@ final class NbdRequest {
       this(kind, text, null);
     }
 
-    Failure withCause(Throwable why) {
-      return new Failure(kind, text, why);
+    Failure withCause(Throwable reason) {
+      return new Failure(kind, text, reason);
     }
   }
 
@@ -60,7 +60,7 @@ final class NbdRequest {
    * The check that the node's lease is still valid, which runs before the request is sent. The
    * check is present only if the request is synchronous and its caller needs a lease to write.
    */
-  private final Optional<LeaseCheckedWrite> change = LeaseCheckedWrite.current();
+  private final Optional<LeaseCheckedWrite> leaseCheck = LeaseCheckedWrite.current();
 
   /** The transfer to notify of completion, or null if the caller waits. */
   private final Transfer transfer;
@@ -74,12 +74,12 @@ final class NbdRequest {
   private ReadReplyChunkTracker coverage;
   private List<Extent> extents;
   private boolean extentsTruncated;
-  private Failure refusal;
+  private Failure serverFailure;
 
   // State that persists across connections.
   private boolean sent;
   private long lostAtNanos;
-  private boolean lostBefore;
+  private boolean connectionLost;
 
   // Completion state.
   private Failure failure;
@@ -133,12 +133,13 @@ final class NbdRequest {
   }
 
   static NbdRequest write(long offset, ByteBuffer from, boolean durable, NegotiatedExport export) {
-    return change(
+    return modifyingRequest(
         NbdProtocolConstants.CMD_WRITE, 0, offset, from.remaining(), from.slice(), durable, export);
   }
 
   static NbdRequest trim(long offset, int length, boolean durable, NegotiatedExport export) {
-    return change(NbdProtocolConstants.CMD_TRIM, 0, offset, length, null, durable, export);
+    return modifyingRequest(
+        NbdProtocolConstants.CMD_TRIM, 0, offset, length, null, durable, export);
   }
 
   /**
@@ -148,11 +149,11 @@ final class NbdRequest {
    */
   static NbdRequest writeZeroes(
       long offset, int length, int flags, boolean durable, NegotiatedExport export) {
-    return change(
+    return modifyingRequest(
         NbdProtocolConstants.CMD_WRITE_ZEROES, flags, offset, length, null, durable, export);
   }
 
-  private static NbdRequest change(
+  private static NbdRequest modifyingRequest(
       int command,
       int flags,
       long offset,
@@ -183,7 +184,7 @@ final class NbdRequest {
     coverage = null;
     extents = null;
     extentsTruncated = false;
-    refusal = null;
+    serverFailure = null;
   }
 
   /**
@@ -194,7 +195,7 @@ final class NbdRequest {
     return sent
         || (transfer != null
             ? transfer.mayBegin()
-            : change.isEmpty() || change.get().mayContinue());
+            : leaseCheck.isEmpty() || leaseCheck.get().mayContinue());
   }
 
   /**
@@ -203,7 +204,7 @@ final class NbdRequest {
    * @param mark the number of writes acknowledged so far, which the caller has just obtained from
    *     {@link UnflushedWrites#beforeFlush}
    */
-  void aboutToBeSent(long mark) {
+  void markSent(long mark) {
     sent = true;
     flushMark = mark;
   }
@@ -244,7 +245,7 @@ final class NbdRequest {
   }
 
   /** Records a chunk of a read reply; see {@link ReadReplyChunkTracker#add}. */
-  void cover(long absoluteOffset, long size) throws ProtocolViolation {
+  void recordChunk(long absoluteOffset, long size) throws ProtocolViolation {
     if (coverage == null) {
       coverage = new ReadReplyChunkTracker(length);
     }
@@ -252,8 +253,8 @@ final class NbdRequest {
   }
 
   /** Returns whether the reply to a read is complete. */
-  boolean covered() {
-    return coverage != null && coverage.complete();
+  boolean isReadComplete() {
+    return coverage != null && coverage.isComplete();
   }
 
   /** Begins the list of extents. */
@@ -292,22 +293,22 @@ final class NbdRequest {
   }
 
   /** Records that the server reported an error for this request. */
-  void refuse(Failure why) {
-    if (refusal == null) {
-      refusal = why;
+  void recordServerError(Failure reason) {
+    if (serverFailure == null) {
+      serverFailure = reason;
     }
   }
 
   /** Returns the error in the server's reply, or null if there was none. */
   @Nullable DeviceException serverError() {
-    return refusal == null
+    return serverFailure == null
         ? null
-        : new DeviceException(refusal.kind(), this + ": " + refusal.text());
+        : new DeviceException(serverFailure.kind(), this + ": " + serverFailure.text());
   }
 
   /** Returns whether the server has reported an error. */
-  boolean refused() {
-    return refusal != null;
+  boolean hasServerError() {
+    return serverFailure != null;
   }
 
   /**
@@ -316,22 +317,22 @@ final class NbdRequest {
    * @return true if the request is complete, or false if the request still needs a flush and must
    *     be sent again as a flush command
    */
-  boolean answered(UnflushedWrites unflushed) {
-    if (refused()) {
+  boolean onReplyComplete(UnflushedWrites unflushed) {
+    if (hasServerError()) {
       return true;
     }
     if (wireCommand() == NbdProtocolConstants.CMD_FLUSH) {
-      unflushed.flushed(flushMark);
+      unflushed.onFlushed(flushMark);
     } else if (flushAfter) {
       flushing = true;
       return false;
-    } else if (changes() && (flags & NbdProtocolConstants.CMD_FLAG_FUA) == 0) {
-      unflushed.answered();
+    } else if (modifiesData() && (flags & NbdProtocolConstants.CMD_FLAG_FUA) == 0) {
+      unflushed.onWriteAcknowledged();
     }
     return true;
   }
 
-  private boolean changes() {
+  private boolean modifiesData() {
     return command == NbdProtocolConstants.CMD_WRITE
         || command == NbdProtocolConstants.CMD_TRIM
         || command == NbdProtocolConstants.CMD_WRITE_ZEROES;
@@ -343,15 +344,15 @@ final class NbdRequest {
    * Records that a connection broke while this request was pending. Only the first call has an
    * effect.
    */
-  void lost(long nowNanos) {
-    if (!lostBefore) {
-      lostBefore = true;
+  void onConnectionLost(long nowNanos) {
+    if (!connectionLost) {
+      connectionLost = true;
       lostAtNanos = nowNanos;
     }
   }
 
-  boolean lostBefore() {
-    return lostBefore;
+  boolean hasLostConnection() {
+    return connectionLost;
   }
 
   long lostAtNanos() {
@@ -359,12 +360,12 @@ final class NbdRequest {
   }
 
   /** Returns whether the request modifies data and a server may have received it. */
-  boolean mayChange() {
-    return sent && changes();
+  boolean mayHaveModifiedData() {
+    return sent && modifiesData();
   }
 
   /** Returns whether any part of this request may have reached a server. */
-  boolean maybeSent() {
+  boolean mayHaveBeenSent() {
     return sent;
   }
 
@@ -374,7 +375,7 @@ final class NbdRequest {
    * Completes a queued request without sending it. Called when the request is no longer allowed to
    * start, for example because the node's lease has expired.
    */
-  void withdrawn() {
+  void completeUnsent() {
     if (transfer != null) {
       notifyTransfer(Transfer.Outcome.UNFINISHED);
     } else {
@@ -387,21 +388,21 @@ final class NbdRequest {
 
   /** Completes the request after its whole reply has arrived, and wakes the caller. */
   void complete() {
-    end(refusal);
+    end(serverFailure);
   }
 
   /** Fails the request because no reply will arrive, and wakes the caller. */
-  void fail(Failure why) {
-    end(why);
+  void fail(Failure reason) {
+    end(reason);
   }
 
-  private void end(Failure why) {
+  private void end(Failure reason) {
     if (transfer != null) {
       notifyTransfer(
-          why == null ? Transfer.Outcome.DONE : new Transfer.Failed(exception(why, device)));
+          reason == null ? Transfer.Outcome.DONE : new Transfer.Failed(exception(reason, device)));
       return;
     }
-    failure = why;
+    failure = reason;
     done = true;
     LockSupport.unpark(caller);
   }
@@ -416,9 +417,9 @@ final class NbdRequest {
     }
   }
 
-  private DeviceException exception(Failure why, String name) {
+  private DeviceException exception(Failure reason, String name) {
     return new DeviceException(
-        why.kind(), "%s: %s: %s".formatted(name, this, why.text()), why.cause());
+        reason.kind(), "%s: %s: %s".formatted(name, this, reason.text()), reason.cause());
   }
 
   /**

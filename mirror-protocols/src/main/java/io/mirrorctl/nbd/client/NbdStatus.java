@@ -4,14 +4,14 @@ package io.mirrorctl.nbd.client;
  * A snapshot of the connection between an {@link NbdDevice} and its server.
  *
  * @param connection the connection state
- * @param trouble a human-readable description of the current or last failure; empty if the device
+ * @param lastError a human-readable description of the current or last failure; empty if the device
  *     is connected
  * @param lossUnacknowledged whether the server may have lost completed writes and the user has not
  *     yet acknowledged the loss. Every request fails until the user acknowledges the loss
  * @param reconnects how many times a lost connection was re-established
  */
 public record NbdStatus(
-    Connection connection, String trouble, boolean lossUnacknowledged, long reconnects) {
+    Connection connection, String lastError, boolean lossUnacknowledged, long reconnects) {
 
   /** The state of the connection. */
   public enum Connection {

@@ -26,7 +26,7 @@ import java.util.UUID;
  * @param allocationContext the ID of the {@code base:allocation} metadata context, if extents can
  *     be queried
  * @param description the server's human-readable description; empty if there is none
- * @param storage the server's storage ID, which stays the same as long as the server has lost no
+ * @param storageId the server's storage ID, which stays the same as long as the server has lost no
  *     data. Only a server that identifies its clients reports a storage ID
  * @param endsSessions whether the server terminates this client's abandoned {@linkplain SessionId
  *     sessions} before admitting a new session
@@ -38,7 +38,7 @@ record NegotiatedExport(
     boolean structuredReplies,
     OptionalInt allocationContext,
     String description,
-    Optional<UUID> storage,
+    Optional<UUID> storageId,
     boolean endsSessions) {
 
   /** The largest minimum block size that the protocol allows. */
@@ -51,11 +51,11 @@ record NegotiatedExport(
   /**
    * Returns whether the client can safely reset a connection. A reset is safe only if the server
    * gives two guarantees. First, the server never executes the original request after the client
-   * has resent it. Second, the server reports in the next session whether unflushed
-   * writes may have been lost.
+   * has resent it. Second, the server reports in the next session whether unflushed writes may have
+   * been lost.
    */
   boolean toleratesResets() {
-    return endsSessions && storage.isPresent();
+    return endsSessions && storageId.isPresent();
   }
 
   /**
@@ -101,7 +101,8 @@ record NegotiatedExport(
 
   /**
    * Returns whether discarded ranges can be made to read as zeroes. NBD does not guarantee that a
-   * trimmed range reads as zeroes, so the client discards a range by zeroing it. Trim support is still required, as evidence that the server can deallocate storage.
+   * trimmed range reads as zeroes, so the client discards a range by zeroing it. Trim support is
+   * still required, as evidence that the server can deallocate storage.
    */
   boolean discardsToZeroes() {
     return has(NbdProtocolConstants.FLAG_SEND_TRIM)
@@ -168,36 +169,38 @@ record NegotiatedExport(
    * compatible. The new export must still have every capability that this client relies on.
    * Additional capabilities are allowed.
    */
-  Optional<String> incompatibilityWith(NegotiatedExport now) {
-    if (now.sizeBytes != sizeBytes) {
+  Optional<String> incompatibilityWith(NegotiatedExport current) {
+    if (current.sizeBytes != sizeBytes) {
       return Optional.of(
           "the export now has %s bytes instead of %s"
-              .formatted(Long.toUnsignedString(now.sizeBytes), Long.toUnsignedString(sizeBytes)));
+              .formatted(
+                  Long.toUnsignedString(current.sizeBytes), Long.toUnsignedString(sizeBytes)));
     }
-    if (!has(NbdProtocolConstants.FLAG_READ_ONLY) && now.has(NbdProtocolConstants.FLAG_READ_ONLY)) {
+    if (!has(NbdProtocolConstants.FLAG_READ_ONLY)
+        && current.has(NbdProtocolConstants.FLAG_READ_ONLY)) {
       return Optional.of("the export is read-only now");
     }
-    if (now.blockSizes.minimum() > blockSizes.minimum()
-        || now.blockSizes.maximum() < blockSizes.maximum()) {
+    if (current.blockSizes.minimum() > blockSizes.minimum()
+        || current.blockSizes.maximum() < blockSizes.maximum()) {
       return Optional.of(
           "the export now accepts requests of %d to %d bytes, but previously accepted %d to %d"
               .formatted(
-                  now.blockSizes.minimum(),
-                  now.blockSizes.maximum(),
+                  current.blockSizes.minimum(),
+                  current.blockSizes.maximum(),
                   blockSizes.minimum(),
                   blockSizes.maximum()));
     }
-    if (allocationContext.isPresent() && now.allocationContext.isEmpty()) {
+    if (allocationContext.isPresent() && current.allocationContext.isEmpty()) {
       return Optional.of(
           "the server no longer offers " + NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
     }
-    if (storage.isPresent() && now.storage.isEmpty()) {
+    if (storageId.isPresent() && current.storageId.isEmpty()) {
       return Optional.of(
           "the server no longer identifies its clients, so it cannot fence dead nodes");
     }
     for (Capability capability : Capability.values()) {
-      if (has(capability.flag) && !now.has(capability.flag)) {
-        return Optional.of("the server no longer offers " + capability.words);
+      if (has(capability.flag) && !current.has(capability.flag)) {
+        return Optional.of("the server no longer offers " + capability.description);
       }
     }
     return Optional.empty();
@@ -214,11 +217,11 @@ record NegotiatedExport(
         NbdProtocolConstants.FLAG_CAN_MULTI_CONN, "a flush for all connections (multi-conn)");
 
     private final int flag;
-    private final String words;
+    private final String description;
 
-    Capability(int flag, String words) {
+    Capability(int flag, String description) {
       this.flag = flag;
-      this.words = words;
+      this.description = description;
     }
   }
 }

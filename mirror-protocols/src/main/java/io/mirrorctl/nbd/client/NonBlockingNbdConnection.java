@@ -51,23 +51,23 @@ public final class NonBlockingNbdConnection implements Closeable {
   private final ClientSocket socket;
   private final NegotiatedExport export;
   private final Env env;
-  private final HostLivenessMonitor host;
+  private final HostLivenessMonitor hostMonitor;
   private final ReplyReader replies;
-  private final RequestBatchWriter stream = new RequestBatchWriter();
-  private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
+  private final RequestBatchWriter writer = new RequestBatchWriter();
+  private final ByteBuffer receiveBuffer = ByteBuffer.allocateDirect(RECEIVE_BYTES);
   private final Queue<RequestBatchWriter.Outgoing> unsent = new ArrayDeque<>();
   private final LinkedHashMap<Long, Pending> pending = new LinkedHashMap<>();
   private long lastCookie;
-  private long heardNanos;
+  private long lastReceiveNanos;
   private boolean largePayloads;
 
   private NonBlockingNbdConnection(ClientSocket socket, NegotiatedExport export, Env env) {
     this.socket = socket;
     this.export = export;
     this.env = env;
-    this.host = new HostLivenessMonitor(socket);
+    this.hostMonitor = new HostLivenessMonitor(socket);
     this.replies = new ReplyReader(export, new PendingRequests());
-    this.heardNanos = env.ticker().read();
+    this.lastReceiveNanos = env.ticker().read();
   }
 
   /** Connects a client that has attached the array before; see {@link NbdDevice#attach}. */
@@ -112,38 +112,38 @@ public final class NonBlockingNbdConnection implements Closeable {
   }
 
   public void read(long offset, ByteBuffer into, Completion completion) {
-    queue(NbdRequest.read(offset, into), completion);
+    enqueue(NbdRequest.read(offset, into), completion);
   }
 
   public void write(long offset, ByteBuffer from, Completion completion) {
-    queue(NbdRequest.write(offset, from, false, export), completion);
+    enqueue(NbdRequest.write(offset, from, false, export), completion);
   }
 
   public void writeZeroes(long offset, int length, boolean keepAllocated, Completion completion) {
     int flags = keepAllocated ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0;
-    queue(NbdRequest.writeZeroes(offset, length, flags, false, export), completion);
+    enqueue(NbdRequest.writeZeroes(offset, length, flags, false, export), completion);
   }
 
   public void flush(Completion completion) {
-    queue(NbdRequest.flush(), completion);
+    enqueue(NbdRequest.flush(), completion);
   }
 
-  private void queue(NbdRequest request, Completion completion) {
+  private void enqueue(NbdRequest request, Completion completion) {
     pending.put(++lastCookie, new Pending(request, completion, env.ticker().read()));
     unsent.add(new RequestBatchWriter.Outgoing(request, lastCookie));
   }
 
   /** Sends the queued requests as one batch. Returns false if the socket has become full. */
   public boolean send() throws IOException {
-    return stream.send(socket, this::nextUnsent, Integer.MAX_VALUE)
+    return writer.send(socket, this::nextUnsent, Integer.MAX_VALUE)
         == RequestBatchWriter.Result.ALL_SENT;
   }
 
   private RequestBatchWriter.@Nullable Outgoing nextUnsent() {
     RequestBatchWriter.Outgoing next = unsent.poll();
     if (next != null) {
-      stream.announce(next.request());
-      next.request().aboutToBeSent(0);
+      writer.markSending(next.request());
+      next.request().markSent(0);
     }
     return next;
   }
@@ -156,7 +156,7 @@ public final class NonBlockingNbdConnection implements Closeable {
       ByteBuffer into =
           direct != null
               ? direct
-              : received.limit(largePayloads ? SHORT_READ_BYTES : RECEIVE_BYTES);
+              : receiveBuffer.limit(largePayloads ? SHORT_READ_BYTES : RECEIVE_BYTES);
       int bytes = socket.read(into);
       if (bytes < 0) {
         throw new EOFException("the server closed the connection");
@@ -164,29 +164,30 @@ public final class NonBlockingNbdConnection implements Closeable {
       if (bytes == 0) {
         return;
       }
-      heardNanos = env.ticker().read();
+      lastReceiveNanos = env.ticker().read();
       more = socket.mayHaveBufferedInput() || (direct == null && !into.hasRemaining());
       if (direct != null) {
-        replies.filled();
+        replies.onDirectRead();
       } else {
-        replies.consume(received.flip());
-        received.compact();
+        replies.consume(receiveBuffer.flip());
+        receiveBuffer.compact();
       }
     }
   }
 
   /**
-   * Checks that the server is still responding. The event loop calls this method several times per second.
+   * Checks that the server is still responding. The event loop calls this method several times per
+   * second.
    *
    * @throws DeviceException of kind TIMEOUT if a request is overdue, or GONE if the host is down
    */
   public void checkTimeout(Duration timeout) throws DeviceException {
     long now = env.ticker().read();
-    long waiting = pending.isEmpty() ? 0 : now - pending.firstEntry().getValue().startNanos;
-    if (host.isUnreachable(Math.min(waiting, now - heardNanos))) {
+    long oldestAgeNanos = pending.isEmpty() ? 0 : now - pending.firstEntry().getValue().startNanos;
+    if (hostMonitor.isUnreachable(Math.min(oldestAgeNanos, now - lastReceiveNanos))) {
       throw new DeviceException(IoFailure.GONE, "the server's host does not respond");
     }
-    if (waiting > timeout.toNanos()) {
+    if (oldestAgeNanos > timeout.toNanos()) {
       throw new DeviceException(
           IoFailure.TIMEOUT,
           "the server has not answered a request for %d ms".formatted(timeout.toMillis()));
@@ -206,7 +207,7 @@ public final class NonBlockingNbdConnection implements Closeable {
   /** Notifies the node that other hosts may attach the array, and closes the connection. */
   public void detach() {
     try (socket) {
-      stream.disconnect(socket, NbdProtocolConstants.DETACH_COOKIE);
+      writer.disconnect(socket, NbdProtocolConstants.DETACH_COOKIE);
     } catch (IOException e) {
       // The node releases the array after a timeout instead.
     }
@@ -220,16 +221,16 @@ public final class NonBlockingNbdConnection implements Closeable {
 
   private final class PendingRequests implements ReplyReader.Requests {
     @Override
-    public NbdRequest waiting(long cookie) throws ProtocolViolation {
+    public NbdRequest findPending(long cookie) throws ProtocolViolation {
       Pending found = pending.get(cookie);
-      if (found == null || !found.request.maybeSent() || found.request == stream.sending()) {
+      if (found == null || !found.request.mayHaveBeenSent() || found.request == writer.sending()) {
         throw new ProtocolViolation("received a reply to a request that has not been sent");
       }
       return found.request;
     }
 
     @Override
-    public void answered(long cookie, NbdRequest request) {
+    public void onReply(long cookie, NbdRequest request) {
       largePayloads = request.length >= LARGE_PAYLOAD_BYTES;
       pending.remove(cookie).completion.completed(request.serverError());
     }

@@ -34,17 +34,18 @@ final class PendingRequestTracker {
   private final Queue<NbdRequest> forbidden = new ConcurrentLinkedQueue<>();
 
   @GuardedBy("lock")
-  private final InFlightRequestTable slots = new InFlightRequestTable();
+  private final InFlightRequestTable inFlight = new InFlightRequestTable();
 
   /** Whether new requests are rejected while the pending requests are completed. */
   @GuardedBy("lock")
-  private boolean finishing;
+  private boolean draining;
 
   @GuardedBy("lock")
   private boolean ended;
 
   /**
-   * Whether the reader thread is waiting without a time limit. If so, a new request must wake the thread so that it can enforce the request's timeout.
+   * Whether the reader thread is waiting without a time limit. If so, a new request must wake the
+   * thread so that it can enforce the request's timeout.
    */
   @GuardedBy("lock")
   private boolean readerSleeping;
@@ -66,7 +67,7 @@ final class PendingRequestTracker {
   boolean add(NbdRequest request) {
     lock.lock();
     try {
-      if (ended || finishing) {
+      if (ended || draining) {
         return false;
       }
       request.startAttempt();
@@ -83,9 +84,9 @@ final class PendingRequestTracker {
   boolean announce() {
     lock.lock();
     try {
-      boolean taken = !ended && !finishing;
-      announced += taken ? 1 : 0;
-      return taken;
+      boolean accepted = !ended && !draining;
+      announced += accepted ? 1 : 0;
+      return accepted;
     } finally {
       lock.unlock();
     }
@@ -110,33 +111,33 @@ final class PendingRequestTracker {
   }
 
   /** Returns whether {@link #next} would return a request now. */
-  boolean anyToSend() {
+  boolean hasSendableRequest() {
     lock.lock();
     try {
-      return sendable();
+      return canSendNext();
     } finally {
       lock.unlock();
     }
   }
 
   @GuardedBy("lock")
-  private boolean sendable() {
-    return !ended && !queue.isEmpty() && slots.hasRoomFor(queue.peek());
+  private boolean canSendNext() {
+    return !ended && !queue.isEmpty() && inFlight.hasRoomFor(queue.peek());
   }
 
   /**
-   * Removes the next request from the send queue, marks it as in flight, and returns it.
-   * Returns null if the queue is empty or the in-flight limit has been reached. The caller must
-   * call {@link #completeForbidden} afterwards.
+   * Removes the next request from the send queue, marks it as in flight, and returns it. Returns
+   * null if the queue is empty or the in-flight limit has been reached. The caller must call {@link
+   * #completeForbidden} afterwards.
    *
-   * @param stream the writer that sends the request. The writer is notified before any reply can be
+   * @param writer the writer that sends the request. The writer is notified before any reply can be
    *     matched to the request
    */
-  RequestBatchWriter.Outgoing next(RequestBatchWriter stream, UnflushedWrites unflushed) {
+  RequestBatchWriter.Outgoing next(RequestBatchWriter writer, UnflushedWrites unflushed) {
     lock.lock();
     try {
       NbdRequest request = null;
-      while (request == null && sendable()) {
+      while (request == null && canSendNext()) {
         boolean allowed = queue.peek().mayBeSent();
         NbdRequest first = queue.remove();
         if (allowed) {
@@ -148,9 +149,9 @@ final class PendingRequestTracker {
       if (request == null) {
         return null;
       }
-      stream.announce(request);
-      request.aboutToBeSent(unflushed.beforeFlush());
-      long cookie = slots.add(request, ticker.read());
+      writer.markSending(request);
+      request.markSent(unflushed.beforeFlush());
+      long cookie = inFlight.add(request, ticker.read());
       if (readerSleeping) {
         readerSleeping = false;
         wakeReader.run();
@@ -167,17 +168,17 @@ final class PendingRequestTracker {
    */
   void completeForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
-      next.withdrawn();
+      next.completeUnsent();
     }
   }
 
   /**
    * Returns the request in flight that has the given cookie; see {@link InFlightRequestTable#find}.
    */
-  NbdRequest waiting(long cookie) throws ProtocolViolation {
+  NbdRequest findInFlight(long cookie) throws ProtocolViolation {
     lock.lock();
     try {
-      return slots.find(cookie);
+      return inFlight.find(cookie);
     } finally {
       lock.unlock();
     }
@@ -186,14 +187,14 @@ final class PendingRequestTracker {
   /**
    * Records that a request has been answered.
    *
-   * @param over whether the request is complete. An incomplete request must be sent once more, and
-   *     goes to the head of the queue because it has already waited
+   * @param complete whether the request is complete. An incomplete request must be sent once more,
+   *     and goes to the head of the queue because it has already waited
    */
-  void answered(long cookie, NbdRequest request, boolean over) {
+  void onReply(long cookie, NbdRequest request, boolean complete) {
     lock.lock();
     try {
-      slots.remove(cookie);
-      if (!over) {
+      inFlight.remove(cookie);
+      if (!complete) {
         queue.addFirst(request);
       }
     } finally {
@@ -208,7 +209,7 @@ final class PendingRequestTracker {
   int size() {
     lock.lock();
     try {
-      return announced + queue.size() + slots.size();
+      return announced + queue.size() + inFlight.size();
     } finally {
       lock.unlock();
     }
@@ -218,10 +219,10 @@ final class PendingRequestTracker {
    * Returns the send time of the oldest request in flight. If no request is in flight, returns the
    * given default value.
    */
-  long oldestNanos(long otherwise) {
+  long oldestSendNanos(long defaultNanos) {
     lock.lock();
     try {
-      return slots.oldestNanos(otherwise);
+      return inFlight.oldestNanos(defaultNanos);
     } finally {
       lock.unlock();
     }
@@ -231,7 +232,7 @@ final class PendingRequestTracker {
   boolean readerMaySleep() {
     lock.lock();
     try {
-      readerSleeping = queue.isEmpty() && slots.isEmpty() && !finishing;
+      readerSleeping = queue.isEmpty() && inFlight.isEmpty() && !draining;
       return readerSleeping;
     } finally {
       lock.unlock();
@@ -239,20 +240,20 @@ final class PendingRequestTracker {
   }
 
   /** Stops accepting requests. */
-  void finish() {
+  void startDraining() {
     lock.lock();
     try {
-      finishing = true;
+      draining = true;
     } finally {
       lock.unlock();
     }
   }
 
   /** Returns whether new requests are rejected and all pending requests have been answered. */
-  boolean finished() {
+  boolean isDrained() {
     lock.lock();
     try {
-      return finishing && announced == 0 && queue.isEmpty() && slots.isEmpty();
+      return draining && announced == 0 && queue.isEmpty() && inFlight.isEmpty();
     } finally {
       lock.unlock();
     }
@@ -272,7 +273,7 @@ final class PendingRequestTracker {
   List<NbdRequest> removeAll() {
     lock.lock();
     try {
-      List<NbdRequest> all = new ArrayList<>(slots.removeAll());
+      List<NbdRequest> all = new ArrayList<>(inFlight.removeAll());
       all.addAll(queue);
       queue.clear();
       return all;

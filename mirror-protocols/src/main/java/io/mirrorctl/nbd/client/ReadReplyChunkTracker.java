@@ -8,16 +8,16 @@ import java.util.TreeMap;
  * arrive in any order.
  *
  * <p>Memory use is bounded regardless of the input: a server may not leave more than {@link
- * #MAX_PIECES} disjoint ranges at a time.
+ * #MAX_RANGES} disjoint ranges at a time.
  */
 final class ReadReplyChunkTracker {
   /** The maximum number of disjoint ranges in one read. Real servers stay far below this limit. */
-  static final int MAX_PIECES = 4096;
+  static final int MAX_RANGES = 4096;
 
   private final long length;
 
   /** Maps the start of each received range to its end. The ranges neither overlap nor touch. */
-  private final TreeMap<Long, Long> pieces = new TreeMap<>();
+  private final TreeMap<Long, Long> ranges = new TreeMap<>();
 
   ReadReplyChunkTracker(long length) {
     this.length = length;
@@ -33,11 +33,12 @@ final class ReadReplyChunkTracker {
   void add(long start, long size) throws ProtocolViolation {
     if (start < 0 || size <= 0 || start > length || size > length - start) {
       throw new ProtocolViolation(
-          "a reply chunk of %d bytes at offset %d is invalid for a read of %d bytes".formatted(size, start, length));
+          "a reply chunk of %d bytes at offset %d is invalid for a read of %d bytes"
+              .formatted(size, start, length));
     }
     long end = start + size;
-    var before = pieces.floorEntry(start);
-    var after = pieces.ceilingEntry(start);
+    var before = ranges.floorEntry(start);
+    var after = ranges.ceilingEntry(start);
     if ((before != null && before.getValue() > start) || (after != null && after.getKey() < end)) {
       throw new ProtocolViolation("two chunks of one read overlap at byte " + start);
     }
@@ -48,16 +49,17 @@ final class ReadReplyChunkTracker {
     }
     if (after != null && after.getKey() == end) {
       mergedEnd = after.getValue();
-      pieces.remove(after.getKey());
+      ranges.remove(after.getKey());
     }
-    pieces.put(mergedStart, mergedEnd);
-    if (pieces.size() > MAX_PIECES) {
-      throw new ProtocolViolation("the reply to a read is split into more than " + MAX_PIECES + " pieces");
+    ranges.put(mergedStart, mergedEnd);
+    if (ranges.size() > MAX_RANGES) {
+      throw new ProtocolViolation(
+          "the reply to a read is split into more than " + MAX_RANGES + " pieces");
     }
   }
 
   /** Returns whether every byte has been received. */
-  boolean complete() {
-    return pieces.size() == 1 && pieces.firstKey() == 0 && pieces.firstEntry().getValue() == length;
+  boolean isComplete() {
+    return ranges.size() == 1 && ranges.firstKey() == 0 && ranges.firstEntry().getValue() == length;
   }
 }

@@ -31,23 +31,23 @@ final class ReconnectDelay {
    * after short-lived connections keeps the client from flooding a server that drops every
    * connection immediately.
    *
-   * @param ofUse whether the server replied to any request
+   * @param receivedReply whether the server replied to any request
    */
-  void ended(long afterNanos, boolean ofUse) {
-    if (afterNanos >= STABLE_CONNECTION_TIME.toNanos()) {
+  void onConnectionEnded(long lifetimeNanos, boolean receivedReply) {
+    if (lifetimeNanos >= STABLE_CONNECTION_TIME.toNanos()) {
       delay = Duration.ZERO;
     } else {
-      delay = ofUse ? BACKOFF.first() : BACKOFF.after(delay);
+      delay = receivedReply ? BACKOFF.first() : BACKOFF.after(delay);
     }
   }
 
   /** Records a failed connection attempt. */
-  void failed() {
+  void onAttemptFailed() {
     delay = BACKOFF.after(delay);
   }
 
   /** Returns the delay before the next attempt. */
-  long pauseNanos() {
+  long nextDelayNanos() {
     return Backoff.withJitter(delay, random).toNanos();
   }
 }

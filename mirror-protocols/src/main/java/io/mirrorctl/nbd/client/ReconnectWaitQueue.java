@@ -35,7 +35,7 @@ final class ReconnectWaitQueue {
    * or may already have been sent.
    */
   boolean withdraw(NbdRequest request) {
-    return waiting.contains(request) && !request.maybeSent() && waiting.remove(request);
+    return waiting.contains(request) && !request.mayHaveBeenSent() && waiting.remove(request);
   }
 
   List<NbdRequest> takeAll() {
@@ -47,9 +47,9 @@ final class ReconnectWaitQueue {
   /**
    * Marks all waiting requests as failed. The caller must call {@link #reportFailures} afterwards.
    */
-  void fail(Failure why) {
+  void failAll(Failure failure) {
     List<NbdRequest> failed = takeAll();
-    failures.add(() -> failed.forEach(request -> request.fail(why)));
+    failures.add(() -> failed.forEach(request -> request.fail(failure)));
   }
 
   void reportFailures() {

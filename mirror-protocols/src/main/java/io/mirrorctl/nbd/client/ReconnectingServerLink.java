@@ -18,8 +18,8 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between an NBD device and its server. It maintains a session, reconnects when the session is lost, and decides whether to resend or fail the requests that were in
- * flight.
+ * The link between an NBD device and its server. It maintains a session, reconnects when the
+ * session is lost, and decides whether to resend or fail the requests that were in flight.
  *
  * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost
  * those writes. After a possible data loss, every request fails with {@link
@@ -69,10 +69,10 @@ final class ReconnectingServerLink {
 
   private final NegotiatedExport export;
 
-  private final DiskIdentityCheck disk;
+  private final DiskIdentityCheck identityCheck;
 
   /** The session that accepts requests, or null if there is no usable session. */
-  private volatile ClientSession open;
+  private volatile ClientSession usableSession;
 
   /** The current session, whether or not it may be used; null between sessions. */
   @GuardedBy("this")
@@ -80,7 +80,7 @@ final class ReconnectingServerLink {
 
   /** The last session that was able to accept requests. */
   @GuardedBy("this")
-  private Optional<LostSession> latest;
+  private Optional<LostSession> lastUsableSession;
 
   /**
    * The requests that are waiting for a session. This object's monitor guards the queue, but a
@@ -93,20 +93,20 @@ final class ReconnectingServerLink {
    * #acknowledgeLoss} has cleared it.
    */
   @GuardedBy("this")
-  private Failure loss;
+  private Failure suspectedLoss;
 
   /**
    * The storage ID that the server reported in the last session, or empty if the server reported
    * none.
    */
   @GuardedBy("this")
-  private Optional<UUID> storage;
+  private Optional<UUID> storageId;
 
   @GuardedBy("this")
   private final ServerOutageState outage;
 
   @GuardedBy("this")
-  private final InDoubtWrites doubt;
+  private final InDoubtWrites inDoubtWrites;
 
   @GuardedBy("this")
   private long reconnects;
@@ -116,14 +116,14 @@ final class ReconnectingServerLink {
 
   /** The failure reported for requests once the link is closing. */
   @GuardedBy("this")
-  private Failure closed = CLOSED;
+  private Failure closeFailure = CLOSED;
 
   /**
    * The background thread that reconnects to the server. The field is set only during a connection
    * attempt, when the thread may be interrupted, and is null otherwise.
    */
   @GuardedBy("this")
-  private Thread connecting;
+  private Thread connectingThread;
 
   @GuardedBy("this")
   private boolean keeperEnded;
@@ -134,14 +134,14 @@ final class ReconnectingServerLink {
     this.env = setup.env();
     this.name = setup.uri().toString();
     this.export = first.export();
-    this.disk = new DiskIdentityCheck(setup, export);
+    this.identityCheck = new DiskIdentityCheck(setup, export);
 
-    this.doubt = new InDoubtWrites(env.ticker());
+    this.inDoubtWrites = new InDoubtWrites(env.ticker());
     this.outage = new ServerOutageState(env.ticker(), setup.config().retryLimit());
     this.session = first;
-    this.latest = first.asLost();
-    this.storage = export.storage();
-    this.open = first;
+    this.lastUsableSession = first.asLost();
+    this.storageId = export.storageId();
+    this.usableSession = first;
   }
 
   /** Makes the first connection, which is not retried. */
@@ -156,11 +156,11 @@ final class ReconnectingServerLink {
     try {
       setup.env().io().execute(() -> link.runKeeper(first));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      var why =
+      var cause =
           new IOException(
               "cannot start a thread to maintain the connection: " + noThread, noThread);
-      first.abort(why);
-      throw why;
+      first.abort(cause);
+      throw cause;
     }
     return link;
   }
@@ -178,14 +178,14 @@ final class ReconnectingServerLink {
   /** Submits a request, and guarantees that it eventually completes or fails. */
   void submit(NbdRequest request) {
     while (true) {
-      ClientSession now = open;
-      if (now != null && now.submit(request)) {
+      ClientSession current = usableSession;
+      if (current != null && current.submit(request)) {
         return;
       }
       Failure refusal;
       synchronized (this) {
-        refusal = closing ? closed : loss != null ? loss : outage.failure();
-        if (refusal == null && (open == now || open == null)) {
+        refusal = closing ? closeFailure : suspectedLoss != null ? suspectedLoss : outage.failure();
+        if (refusal == null && (usableSession == current || usableSession == null)) {
           // Either there is no session, or the keeper has not yet noticed that the session has
           // ended.
           parked.add(request);
@@ -205,9 +205,9 @@ final class ReconnectingServerLink {
    *
    * @return false if the request would have to wait for a session, in which case nothing was done
    */
-  boolean submit(NbdRequest request, Batch with) {
-    ClientSession now = open;
-    return now != null && now.submit(request, with, this::submit);
+  boolean submit(NbdRequest request, Batch batch) {
+    ClientSession current = usableSession;
+    return current != null && current.submit(request, batch, this::submit);
   }
 
   /** Throws an exception if the device is closed. */
@@ -227,29 +227,29 @@ final class ReconnectingServerLink {
 
   /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#acknowledgeLoss}. */
   synchronized void acknowledgeLoss() {
-    if (loss != null) {
+    if (suspectedLoss != null) {
       // No request has been served since the data loss was suspected, so only the writes that may
       // have been lost are forgotten.
       unflushed.forget();
-      loss = null;
-      admit();
+      suspectedLoss = null;
+      updateUsableSession();
     }
   }
 
-  /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#isInDoubt}. */
+  /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#hasWritesInDoubt}. */
   synchronized boolean isInDoubt() {
-    return doubt.exists(closing);
+    return inDoubtWrites.mayStillExecute(closing);
   }
 
   /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#cancelRetryExtension}. */
-  synchronized void hurry() {
+  synchronized void cancelRetryExtension() {
     outage.extend(Duration.ZERO);
     notifyAll();
   }
 
-  /** See {@link DiskServerSessionRecovery#lost}. */
+  /** See {@link DiskServerSessionRecovery#lostSession}. */
   synchronized Optional<LostSession> lostSession() {
-    return session == null && !closing ? latest : Optional.empty();
+    return session == null && !closing ? lastUsableSession : Optional.empty();
   }
 
   /**
@@ -257,34 +257,35 @@ final class ReconnectingServerLink {
    * has reconnected since, the requests may already have been resent, so this method does nothing
    * and returns false.
    */
-  boolean abandon(LostSession cut) {
+  boolean abandon(LostSession expected) {
     synchronized (this) {
-      if (!lostSession().equals(Optional.of(cut))) {
+      if (!lostSession().equals(Optional.of(expected))) {
         return false;
       }
-      closed = ABANDONED;
+      closeFailure = ABANDONED;
       beginClosing();
     }
     parked.reportFailures();
     return true;
   }
 
-  DiskIdentityCheck disk() {
-    return disk;
+  DiskIdentityCheck identityCheck() {
+    return identityCheck;
   }
 
   /**
-   * Returns the storage ID that the server reported in the last session. A session that fails the disk identity check does not update the ID.
+   * Returns the storage ID that the server reported in the last session. A session that fails the
+   * disk identity check does not update the ID.
    */
-  Optional<UUID> storage() {
+  Optional<UUID> storageId() {
     synchronized (this) {
-      return storage;
+      return storageId;
     }
   }
 
   /** Aborts the current session, if there is one. */
-  void abortSession(DeviceException why) {
-    currentSession().ifPresent(now -> now.abort(why));
+  void abortSession(DeviceException cause) {
+    currentSession().ifPresent(current -> current.abort(cause));
   }
 
   private synchronized Optional<ClientSession> currentSession() {
@@ -301,7 +302,7 @@ final class ReconnectingServerLink {
                     ? NbdStatus.Connection.GONE
                     : NbdStatus.Connection.RECONNECTING;
     String text = session != null ? "" : outage.describe();
-    return new NbdStatus(connection, text, loss != null, reconnects);
+    return new NbdStatus(connection, text, suspectedLoss != null, reconnects);
   }
 
   /**
@@ -310,9 +311,9 @@ final class ReconnectingServerLink {
    * returns once all threads have ended. If the calling thread is interrupted, the method stops
    * waiting for the server.
    *
-   * @param goodbye the cookie to send with the disconnect request
+   * @param disconnectCookie the cookie to send with the disconnect request
    */
-  void close(long goodbye) {
+  void close(long disconnectCookie) {
     ClientSession last;
     synchronized (this) {
       last = session;
@@ -320,7 +321,7 @@ final class ReconnectingServerLink {
     }
     parked.reportFailures();
     if (last != null) {
-      last.finish(goodbye);
+      last.finish(disconnectCookie);
     }
     awaitKeeper(last);
   }
@@ -328,10 +329,10 @@ final class ReconnectingServerLink {
   @GuardedBy("this")
   private void beginClosing() {
     closing = true;
-    admit();
-    parked.fail(closed);
-    if (connecting != null) {
-      connecting.interrupt();
+    updateUsableSession();
+    parked.failAll(closeFailure);
+    if (connectingThread != null) {
+      connectingThread.interrupt();
     }
     notifyAll();
   }
@@ -361,28 +362,28 @@ final class ReconnectingServerLink {
     thread.setName("nbd-keeper " + name);
     var backoff = new ReconnectDelay(env.random());
     try {
-      ClientSession present = first;
-      while (present != null) {
+      ClientSession current = first;
+      while (current != null) {
         long since = env.ticker().read();
-        present.awaitEnd();
-        backoff.ended(env.ticker().read() - since, present.answeredAny());
-        boolean last = !handleSessionEnd(present, present == first);
+        current.awaitEnd();
+        backoff.onConnectionEnded(env.ticker().read() - since, current.hasReceivedReply());
+        boolean last = !handleSessionEnd(current, current == first);
         parked.reportFailures();
-        present = last ? null : reconnect(backoff);
+        current = last ? null : reconnect(backoff);
       }
     } finally {
       thread.setName(idleName);
       synchronized (this) {
         closing = true;
-        admit();
-        parked.fail(CLOSED);
+        updateUsableSession();
+        parked.failAll(CLOSED);
       }
       parked.reportFailures();
-      keeperEnds();
+      onKeeperExit();
     }
   }
 
-  private synchronized void keeperEnds() {
+  private synchronized void onKeeperExit() {
     keeperEnded = true;
     notifyAll();
   }
@@ -393,27 +394,29 @@ final class ReconnectingServerLink {
    */
   private synchronized boolean handleSessionEnd(ClientSession ended, boolean first) {
     session = null;
-    admit();
-    List<NbdRequest> left = ended.orphans();
-    boolean ofUse = first || ended.answeredAny() || left.isEmpty();
-    outage.sessionEnded(ofUse, left, ended.reason());
-    if (ofUse) {
+    updateUsableSession();
+    List<NbdRequest> unanswered = ended.unansweredRequests();
+    boolean sessionWorked = first || ended.hasReceivedReply() || unanswered.isEmpty();
+    outage.onSessionEnded(sessionWorked, unanswered, ended.reason());
+    if (sessionWorked) {
       outage.extend(ended.timeLeft());
     }
-    boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
+    boolean timedOut = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
     // A mirrorctl server terminates the old session before it accepts the next one.
-    doubt.sessionEnded(
-        cutOff && storage.isEmpty() && left.stream().anyMatch(NbdRequest::mayChange));
-    parked.addFirst(left);
+    inDoubtWrites.onSessionEnded(
+        timedOut
+            && storageId.isEmpty()
+            && unanswered.stream().anyMatch(NbdRequest::mayHaveModifiedData));
+    parked.addFirst(unanswered);
     if (closing) {
-      parked.fail(CLOSED);
+      parked.failAll(CLOSED);
       return false;
     }
-    log(Level.WARNING, "connection lost; requests in flight: " + left.size());
-    if (storage.isEmpty() && setup.config().node().isPresent()) {
-      lost(SHARED_LOSS.withCause(ended.reason()));
-    } else if (storage.isEmpty() && unflushed.exist()) {
-      lost(LOSS.withCause(ended.reason()));
+    log(Level.WARNING, "connection lost; requests in flight: " + unanswered.size());
+    if (storageId.isEmpty() && setup.config().node().isPresent()) {
+      recordSuspectedLoss(SHARED_LOSS.withCause(ended.reason()));
+    } else if (storageId.isEmpty() && unflushed.exist()) {
+      recordSuspectedLoss(LOSS.withCause(ended.reason()));
     } // In all other cases, the next session will reveal whether the server has lost writes.
     var _ = failIfRetryLimitExpired();
     return true;
@@ -421,24 +424,24 @@ final class ReconnectingServerLink {
 
   /** Reconnects to the server. Returns the new session, or null if the device was closed first. */
   private ClientSession reconnect(ReconnectDelay backoff) {
-    while (pause(backoff.pauseNanos())) {
+    while (awaitNextAttempt(backoff.nextDelayNanos())) {
       Deadline full = setup.connectDeadline();
       Deadline deadline = full.orEarlier(retryDeadline(full));
       try {
-        disk.probe(deadline);
+        identityCheck.probe(deadline);
         ClientSession next = ClientSession.open(setup, Optional.of(export), deadline);
-        disk.check(next, deadline);
+        identityCheck.check(next, deadline);
         if (install(next)) {
           return next;
         }
       } catch (IOException e) {
-        backoff.failed();
-        attemptFailed(e, deadline.equals(full));
+        backoff.onAttemptFailed();
+        onAttemptFailed(e, deadline.equals(full));
       } catch (RuntimeException | OutOfMemoryError e) {
         // Threads or memory are exhausted, or there is a bug. Treat this as a failed attempt, so
         // that the array member does not hang.
-        backoff.failed();
-        attemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
+        backoff.onAttemptFailed();
+        onAttemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
       }
     }
     return null;
@@ -448,7 +451,7 @@ final class ReconnectingServerLink {
    * Waits before a connection attempt. If the retry limit expires during the wait, this method
    * fails the queued requests. Returns false if the link is closing.
    */
-  private boolean pause(long nanos) {
+  private boolean awaitNextAttempt(long nanos) {
     long until = env.ticker().read() + nanos;
     while (true) {
       parked.reportFailures();
@@ -462,7 +465,7 @@ final class ReconnectingServerLink {
         long now = env.ticker().read();
         long left = until - now;
         if (left <= 0) {
-          connecting = Thread.currentThread();
+          connectingThread = Thread.currentThread();
           return true;
         }
         if (outage.failure() == null) {
@@ -486,20 +489,20 @@ final class ReconnectingServerLink {
   }
 
   @GuardedBy("this")
-  private void connectingIsOver() {
-    connecting = null;
+  private void clearConnectingThread() {
+    connectingThread = null;
     // A late interrupt must not affect the next operation.
     var _ = Thread.interrupted();
   }
 
-  private void attemptFailed(IOException e, boolean hadFullTime) {
+  private void onAttemptFailed(IOException e, boolean hadFullTimeout) {
     synchronized (this) {
-      connectingIsOver();
-      boolean news = outage.attemptFailed(e, hadFullTime);
-      log(news ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
+      clearConnectingThread();
+      boolean isNewError = outage.onAttemptFailed(e, hadFullTimeout);
+      log(isNewError ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
       if (e instanceof ClientSession.IncompatibleException && outage.failure() == null) {
         outage.failWith(new Failure(IoFailure.GONE, ServerOutageState.describe(e), e));
-        parked.fail(outage.failure());
+        parked.failAll(outage.failure());
       }
       var _ = failIfRetryLimitExpired();
     }
@@ -514,24 +517,24 @@ final class ReconnectingServerLink {
     List<NbdRequest> waiting;
     boolean unwanted;
     synchronized (this) {
-      connectingIsOver();
-      setup.owed().markDelivered(next.refused());
-      if (setup.owed().any() && !closing) {
+      clearConnectingThread();
+      setup.pendingFences().markDelivered(next.fencedNodes());
+      if (setup.pendingFences().hasPending() && !closing) {
         // Another node was added to the list of nodes to fence after this session had sent it.
         next.abort(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }
       session = next;
-      latest = next.asLost();
-      Optional<UUID> now = next.export().storage();
-      if (!storage.equals(now)) {
-        storage = now;
-        lost(STORAGE_LOSS);
+      lastUsableSession = next.asLost();
+      Optional<UUID> newStorageId = next.export().storageId();
+      if (!storageId.equals(newStorageId)) {
+        storageId = newStorageId;
+        recordSuspectedLoss(STORAGE_LOSS);
       }
-      admit();
+      updateUsableSession();
       waiting = parked.takeAll();
-      outage.connected();
-      doubt.connected();
+      outage.onConnected();
+      inDoubtWrites.onConnected();
       reconnects++;
       unwanted = closing;
     }
@@ -545,22 +548,23 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails the queued requests if the retry limit has just expired. Returns true only for the call that first detects the expiry.
+   * Fails the queued requests if the retry limit has just expired. Returns true only for the call
+   * that first detects the expiry.
    */
   @GuardedBy("this")
   private boolean failIfRetryLimitExpired() {
-    boolean late = outage.expireIfDue();
-    if (late) {
+    boolean expired = outage.expireIfDue();
+    if (expired) {
       log(Level.WARNING, "the retry limit has expired; failed requests: " + parked.size());
-      parked.fail(outage.failure());
+      parked.failAll(outage.failure());
     }
-    return late;
+    return expired;
   }
 
   @GuardedBy("this")
-  private void lost(Failure why) {
-    loss = why;
-    parked.fail(why);
+  private void recordSuspectedLoss(Failure cause) {
+    suspectedLoss = cause;
+    parked.failAll(cause);
   }
 
   /**
@@ -568,12 +572,12 @@ final class ReconnectingServerLink {
    * refused if the link is closing, or if a possible data loss has not been acknowledged.
    */
   @GuardedBy("this")
-  private void admit() {
-    open = closing || loss != null ? null : session;
+  private void updateUsableSession() {
+    usableSession = closing || suspectedLoss != null ? null : session;
   }
 
   @GuardedBy("this")
-  private void log(Level level, String what) {
-    LOG.log(level, "{0}: {1}: {2}", name, what, outage.describe());
+  private void log(Level level, String message) {
+    LOG.log(level, "{0}: {1}: {2}", name, message, outage.describe());
   }
 }

@@ -14,7 +14,8 @@ import java.nio.ByteBuffer;
  * A parser that decodes a server's stream of replies and validates every field.
  *
  * <p>Input may arrive in pieces of any size. Completed replies are reported to {@link Requests}.
- * The parser validates every length field against the request before using it, and never allocates memory based on one. After an exception the stream is unusable.
+ * The parser validates every length field against the request before using it, and never allocates
+ * memory based on one. After an exception the stream is unusable.
  *
  * <p>Threading: confined to one thread.
  */
@@ -38,10 +39,10 @@ final class ReplyReader {
   /** The requests that are waiting for a reply. */
   interface Requests {
     /** Returns the pending request that has the given cookie. */
-    NbdRequest waiting(long cookie) throws ProtocolViolation;
+    NbdRequest findPending(long cookie) throws ProtocolViolation;
 
     /** Called when the reply to a request is complete. */
-    void answered(long cookie, NbdRequest request) throws IOException;
+    void onReply(long cookie, NbdRequest request) throws IOException;
   }
 
   private enum Expecting {
@@ -88,7 +89,7 @@ final class ReplyReader {
   /**
    * Returns a buffer that can be filled directly from the socket, if the next bytes are a large
    * read payload. Returns null if the next bytes must go through {@link #consume}. Call {@link
-   * #filled} after filling the buffer partly or completely.
+   * #onDirectRead} after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {
     boolean worthIt = expecting == Expecting.DATA && sink.isDirect() && sink.remaining() >= 4096;
@@ -96,44 +97,44 @@ final class ReplyReader {
   }
 
   /** Reports that bytes were read into the {@link #directSink}. */
-  void filled() throws IOException {
+  void onDirectRead() throws IOException {
     if (!sink.hasRemaining()) {
-      dataEnds();
+      finishData();
     }
   }
 
   private boolean step(ByteBuffer in) throws IOException {
     return switch (expecting) {
-      case HEADER -> header(in);
+      case HEADER -> parseHeader(in);
       case OFFSET_OF_DATA -> in.remaining() >= 8 && startData(in.getLong());
-      case DATA -> data(in);
-      case HOLE -> in.remaining() >= 12 && hole(in.getLong(), in.getInt());
-      case ERROR -> in.remaining() >= chunkLength && errorChunk(in);
+      case DATA -> copyData(in);
+      case HOLE -> in.remaining() >= 12 && fillHole(in.getLong(), in.getInt());
+      case ERROR -> in.remaining() >= chunkLength && parseErrorChunk(in);
       case CONTEXT -> in.remaining() >= 4 && startExtents(in.getInt());
-      case EXTENTS -> in.remaining() >= EXTENT_BYTES && extent(in);
+      case EXTENTS -> in.remaining() >= EXTENT_BYTES && parseExtent(in);
     };
   }
 
   // ---- headers -----------------------------------------------------------------------------
 
-  private boolean header(ByteBuffer in) throws IOException {
+  private boolean parseHeader(ByteBuffer in) throws IOException {
     if (in.remaining() < 4) {
       return false;
     }
     int magic = in.getInt(in.position());
     if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
-      return in.remaining() >= NbdProtocolConstants.SIMPLE_REPLY_BYTES && simpleReply(in);
+      return in.remaining() >= NbdProtocolConstants.SIMPLE_REPLY_BYTES && parseSimpleReply(in);
     }
     if (magic == NbdProtocolConstants.STRUCTURED_REPLY_MAGIC && export.structuredReplies()) {
-      return in.remaining() >= NbdProtocolConstants.STRUCTURED_REPLY_BYTES && chunk(in);
+      return in.remaining() >= NbdProtocolConstants.STRUCTURED_REPLY_BYTES && parseChunkHeader(in);
     }
     throw new ProtocolViolation("invalid reply magic 0x%08x".formatted(magic));
   }
 
-  private boolean simpleReply(ByteBuffer in) throws IOException {
+  private boolean parseSimpleReply(ByteBuffer in) throws IOException {
     in.getInt();
     int error = in.getInt();
-    begin(in.getLong());
+    selectRequest(in.getLong());
     lastChunk = true;
     int command = request.wireCommand();
     if (command == NbdProtocolConstants.CMD_READ && export.structuredReplies()) {
@@ -141,70 +142,70 @@ final class ReplyReader {
           "received a simple reply to a read although structured replies were negotiated");
     }
     if (error != 0) {
-      refuse(error, "");
-      chunkEnds();
+      handleServerError(error, "");
+      finishChunk();
     } else if (command == NbdProtocolConstants.CMD_READ) {
-      request.cover(request.offset, request.length);
+      request.recordChunk(request.offset, request.length);
       sink = request.sink(0, request.length);
       expecting = Expecting.DATA;
     } else if (command == NbdProtocolConstants.CMD_BLOCK_STATUS) {
       throw new ProtocolViolation("received a simple reply to a block status request");
     } else {
-      chunkEnds();
+      finishChunk();
     }
     return true;
   }
 
-  private boolean chunk(ByteBuffer in) throws IOException {
+  private boolean parseChunkHeader(ByteBuffer in) throws IOException {
     in.getInt();
     int flags = in.getShort();
     chunkType = in.getShort() & 0xffff;
-    begin(in.getLong());
+    selectRequest(in.getLong());
     chunkLength = in.getInt();
     lastChunk = (flags & NbdProtocolConstants.REPLY_FLAG_DONE) != 0;
     if ((chunkType & NbdProtocolConstants.REPLY_TYPE_FLAG_ERROR) != 0) {
-      int least = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 14 : 6;
-      mustBe(chunkLength >= least && chunkLength <= MAX_ERROR_CHUNK);
+      int minLength = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 14 : 6;
+      checkChunk(chunkLength >= minLength && chunkLength <= MAX_ERROR_CHUNK);
       expecting = Expecting.ERROR;
       return true;
     }
     int command = request.wireCommand();
     switch (chunkType) {
       case NbdProtocolConstants.REPLY_TYPE_NONE -> {
-        mustBe(chunkLength == 0 && lastChunk);
-        chunkEnds();
+        checkChunk(chunkLength == 0 && lastChunk);
+        finishChunk();
       }
       case NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA -> {
-        mustBe(
+        checkChunk(
             command == NbdProtocolConstants.CMD_READ
                 && chunkLength > 8
                 && chunkLength - 8 <= request.length);
         expecting = Expecting.OFFSET_OF_DATA;
       }
       case NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE -> {
-        mustBe(command == NbdProtocolConstants.CMD_READ && chunkLength == 12);
+        checkChunk(command == NbdProtocolConstants.CMD_READ && chunkLength == 12);
         expecting = Expecting.HOLE;
       }
       case NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS -> {
-        mustBe(
+        checkChunk(
             command == NbdProtocolConstants.CMD_BLOCK_STATUS
                 && chunkLength >= 4 + EXTENT_BYTES
                 && chunkLength <= MAX_STATUS_CHUNK
                 && (chunkLength - 4) % EXTENT_BYTES == 0);
         expecting = Expecting.CONTEXT;
       }
-      default -> mustBe(false);
+      default -> checkChunk(false);
     }
     return true;
   }
 
-  private void begin(long newCookie) throws ProtocolViolation {
+  private void selectRequest(long newCookie) throws ProtocolViolation {
     cookie = newCookie;
-    request = requests.waiting(newCookie);
+    request = requests.findPending(newCookie);
   }
 
-  private void mustBe(boolean sane) throws ProtocolViolation {
-    if (!sane) {
+  private void checkChunk(boolean valid) throws ProtocolViolation {
+    if (!valid) {
       throw new ProtocolViolation(
           "received a chunk of type %d and %s bytes, which is invalid in reply to a %s"
               .formatted(chunkType, Integer.toUnsignedString(chunkLength), request));
@@ -215,13 +216,13 @@ final class ReplyReader {
 
   private boolean startData(long offset) throws ProtocolViolation {
     int size = chunkLength - 8;
-    request.cover(offset, size);
+    request.recordChunk(offset, size);
     sink = request.sink((int) (offset - request.offset), size);
     expecting = Expecting.DATA;
     return true;
   }
 
-  private boolean data(ByteBuffer in) throws IOException {
+  private boolean copyData(ByteBuffer in) throws IOException {
     int n = Math.min(in.remaining(), sink.remaining());
     if (n == 0) {
       return false;
@@ -229,50 +230,50 @@ final class ReplyReader {
     sink.put(in.slice(in.position(), n));
     in.position(in.position() + n);
     if (!sink.hasRemaining()) {
-      dataEnds();
+      finishData();
     }
     return true;
   }
 
-  private void dataEnds() throws IOException {
+  private void finishData() throws IOException {
     sink = null;
-    chunkEnds();
+    finishChunk();
   }
 
-  private boolean hole(long offset, int size) throws IOException {
+  private boolean fillHole(long offset, int size) throws IOException {
     long length = Integer.toUnsignedLong(size);
-    request.cover(offset, length);
+    request.recordChunk(offset, length);
     ByteBuffer into = request.sink((int) (offset - request.offset), (int) length);
     while (into.hasRemaining()) {
       into.put(ZEROES.slice(0, Math.min(into.remaining(), ZEROES.capacity())));
     }
-    chunkEnds();
+    finishChunk();
     return true;
   }
 
-  private boolean errorChunk(ByteBuffer in) throws IOException {
+  private boolean parseErrorChunk(ByteBuffer in) throws IOException {
     ByteBuffer chunk = in.slice(in.position(), chunkLength);
     in.position(in.position() + chunkLength);
     int error = chunk.getInt();
     int textLength = chunk.getShort() & 0xffff;
-    int behind = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 8 : 0;
-    mustBe(
+    int trailerBytes = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 8 : 0;
+    checkChunk(
         error != 0
             && textLength <= NbdProtocolConstants.MAX_STRING
-            && textLength <= chunk.remaining() - behind);
+            && textLength <= chunk.remaining() - trailerBytes);
     byte[] text = new byte[textLength];
     chunk.get(text);
     String place = "";
     if (chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET) {
       long offset = chunk.getLong();
       long end = request.offset + Math.max(1, request.length);
-      mustBe(offset >= request.offset && offset < end);
+      checkChunk(offset >= request.offset && offset < end);
       place = " at byte " + offset;
     }
-    String said =
+    String serverMessage =
         textLength == 0 ? "" : ": " + HandshakeOptionChannel.printable(new String(text, UTF_8));
-    refuse(error, place + said);
-    chunkEnds();
+    handleServerError(error, place + serverMessage);
+    finishChunk();
     return true;
   }
 
@@ -287,54 +288,56 @@ final class ReplyReader {
     return true;
   }
 
-  private boolean extent(ByteBuffer in) throws IOException {
+  private boolean parseExtent(ByteBuffer in) throws IOException {
     long length = Integer.toUnsignedLong(in.getInt());
     int state = in.getInt();
     if (length == 0 || extentsEnd >= request.length) {
       throw new ProtocolViolation("received extents that are empty or beyond the requested range");
     }
     // The last extent may extend beyond the end of the range.
-    long inside = Math.min(length, request.length - extentsEnd);
-    extentsEnd += inside;
+    long clippedLength = Math.min(length, request.length - extentsEnd);
+    extentsEnd += clippedLength;
     request.addExtent(
         new Extent(
-            inside,
+            clippedLength,
             (state & NbdProtocolConstants.STATE_HOLE) != 0,
             (state & NbdProtocolConstants.STATE_ZERO) != 0));
     if (--extentsLeft == 0) {
-      chunkEnds();
+      finishChunk();
     }
     return true;
   }
 
   // ---- completion --------------------------------------------------------------------------
 
-  private void chunkEnds() throws IOException {
+  private void finishChunk() throws IOException {
     expecting = Expecting.HEADER;
     NbdRequest ended = request;
     request = null;
     if (!lastChunk) {
       return;
     }
-    if (!ended.refused()) {
-      if (ended.wireCommand() == NbdProtocolConstants.CMD_READ && !ended.covered()) {
+    if (!ended.hasServerError()) {
+      if (ended.wireCommand() == NbdProtocolConstants.CMD_READ && !ended.isReadComplete()) {
         throw new ProtocolViolation("the answer to a " + ended + " has gaps");
       }
       if (ended.wireCommand() == NbdProtocolConstants.CMD_BLOCK_STATUS && ended.extents() == null) {
         throw new ProtocolViolation("the answer to a " + ended + " has no extents");
       }
     }
-    requests.answered(cookie, ended);
+    requests.onReply(cookie, ended);
   }
 
-  private void refuse(int error, String details) throws DeviceException {
+  private void handleServerError(int error, String details) throws DeviceException {
     if (error == NbdProtocolConstants.ESHUTDOWN) {
       throw new DeviceException(IoFailure.GONE, "the server is shutting down" + details);
     }
-    request.refuse(new NbdRequest.Failure(kind(error), "the server says " + name(error) + details));
+    request.recordServerError(
+        new NbdRequest.Failure(
+            failureKind(error), "the server says " + errorName(error) + details));
   }
 
-  private static IoFailure kind(int error) {
+  private static IoFailure failureKind(int error) {
     return switch (error) {
       case NbdProtocolConstants.EPERM -> IoFailure.READ_ONLY;
       case NbdProtocolConstants.EIO -> IoFailure.MEDIUM;
@@ -345,7 +348,7 @@ final class ReplyReader {
     };
   }
 
-  private static String name(int error) {
+  private static String errorName(int error) {
     return switch (error) {
       case NbdProtocolConstants.EPERM -> "EPERM (not permitted)";
       case NbdProtocolConstants.EIO -> "EIO (input/output error)";

@@ -18,18 +18,18 @@ final class RequestBatchWriter {
   /**
    * The payload size below which copying is faster than an additional buffer in a gathering write.
    */
-  private static final int COPY_BYTES = 16 << 10;
+  private static final int MAX_COPY_BYTES = 16 << 10;
 
-  private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
+  private static final ByteBuffer EMPTY = ByteBuffer.allocate(0);
 
   /** A request about to be sent, with its cookie. */
   record Outgoing(NbdRequest request, long cookie) {}
 
   private final ByteBuffer staging = ByteBuffer.allocateDirect(STAGING_BYTES).limit(0);
-  private final ByteBuffer[] parts = {staging, NOTHING};
+  private final ByteBuffer[] parts = {staging, EMPTY};
 
   /** The unsent remainder of the current request's payload. */
-  private ByteBuffer payload = NOTHING;
+  private ByteBuffer payload = EMPTY;
 
   private volatile NbdRequest sending;
 
@@ -37,7 +37,7 @@ final class RequestBatchWriter {
    * Whether the socket object still buffers bytes that it could not send. The socket sends those
    * bytes only when its write method is called again.
    */
-  private boolean kept;
+  private boolean socketHasBacklog;
 
   /** The outcome of {@link #send}. */
   enum Result {
@@ -50,22 +50,22 @@ final class RequestBatchWriter {
   }
 
   /**
-   * Sends requests until none is left, the socket's send buffer is full, or {@code rounds}
+   * Sends requests until none is left, the socket's send buffer is full, or {@code maxRounds}
    * iterations have run.
    *
    * @param next supplies the next request, or null if there is none
    */
-  Result send(ClientSocket socket, Supplier<Outgoing> next, int rounds) throws IOException {
-    for (int round = 0; round < rounds; round++) {
-      if (!staging.hasRemaining() && !payloadGoesDirectly()) {
+  Result send(ClientSocket socket, Supplier<Outgoing> next, int maxRounds) throws IOException {
+    for (int round = 0; round < maxRounds; round++) {
+      if (!staging.hasRemaining() && !isZeroCopyPayload()) {
         fill(next);
       }
-      parts[1] = payloadGoesDirectly() ? payload : NOTHING;
-      if (!kept && !staging.hasRemaining() && !parts[1].hasRemaining()) {
+      parts[1] = isZeroCopyPayload() ? payload : EMPTY;
+      if (!socketHasBacklog && !staging.hasRemaining() && !parts[1].hasRemaining()) {
         return Result.ALL_SENT;
       }
-      kept = !socket.write(parts);
-      if (kept) {
+      socketHasBacklog = !socket.write(parts);
+      if (socketHasBacklog) {
         return Result.BLOCKED;
       }
       if (!payload.hasRemaining()) {
@@ -79,7 +79,7 @@ final class RequestBatchWriter {
    * Records which request will be sent next. Call this method before a reply can be matched to that
    * request.
    */
-  void announce(NbdRequest request) {
+  void markSending(NbdRequest request) {
     sending = request;
   }
 
@@ -104,15 +104,15 @@ final class RequestBatchWriter {
     }
   }
 
-  private boolean payloadGoesDirectly() {
-    return payload.hasRemaining() && payload.isDirect() && payload.remaining() > COPY_BYTES;
+  private boolean isZeroCopyPayload() {
+    return payload.hasRemaining() && payload.isDirect() && payload.remaining() > MAX_COPY_BYTES;
   }
 
   private void fill(Supplier<Outgoing> next) {
     staging.clear();
     while (true) {
       if (payload.hasRemaining()) {
-        if (payloadGoesDirectly()) {
+        if (isZeroCopyPayload()) {
           break;
         }
         int n = Math.min(payload.remaining(), staging.remaining());

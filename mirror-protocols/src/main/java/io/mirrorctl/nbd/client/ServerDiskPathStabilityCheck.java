@@ -7,9 +7,9 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A check that asks a disk server whether it would find its disk again after a restart. NBD
- * allows options only during the handshake, so each query needs its own connection. The result is
- * cached for a few seconds.
+ * A check that asks a disk server whether it would find its disk again after a restart. NBD allows
+ * options only during the handshake, so each query needs its own connection. The result is cached
+ * for a few seconds.
  *
  * <p>Threading: thread-safe.
  */
@@ -31,26 +31,27 @@ final class ServerDiskPathStabilityCheck {
   ServerDiskPathStabilityCheck(ClientSession.Setup setup, ReconnectingServerLink link) {
     this.setup = setup;
     this.link = link;
-    this.expiry = setup.in(Duration.ZERO);
+    this.expiry = setup.deadlineIn(Duration.ZERO);
   }
 
   /**
-   * Returns the last known problem, if any, with the path by which the server opens its disk. This method queries only mirrorctl disk servers, never other NBD servers.
+   * Returns the last known problem, if any, with the path by which the server opens its disk. This
+   * method queries only mirrorctl disk servers, never other NBD servers.
    */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();
     if (link.export().endsSessions()
         && status.connection() == NbdStatus.Connection.CONNECTED
         && status.reconnects() != unsupportedAt
-        && expiry.over()) {
-      expiry = setup.in(MAX_AGE);
+        && expiry.isExpired()) {
+      expiry = setup.deadlineIn(MAX_AGE);
       Deadline deadline = setup.connectDeadline();
       try {
         ClientSocket.call(
             setup.uri().address(),
             deadline,
             socket -> {
-              ClientHandshake handshake = setup.greet(socket, deadline);
+              ClientHandshake handshake = setup.startHandshake(socket, deadline);
               hostReport = handshake.hostReport();
               fault = handshake.checkPath();
             });
@@ -65,9 +66,7 @@ final class ServerDiskPathStabilityCheck {
     return fault.map(text -> "on its disk server, " + text);
   }
 
-  /**
-   * Returns the report about its host that the disk server sent during the last check.
-   */
+  /** Returns the report about its host that the disk server sent during the last check. */
   String hostReport() {
     return hostReport;
   }

@@ -20,9 +20,9 @@ import java.util.List;
  */
 final class ServerOutageState {
   private final Ticker ticker;
-  private final Duration limit;
+  private final Duration retryLimit;
 
-  private long sinceNanos;
+  private long startNanos;
   private Duration extension = Duration.ZERO;
   private IOException lastError;
   private Failure failure;
@@ -30,33 +30,33 @@ final class ServerOutageState {
   /**
    * Creates the outage state of a link.
    *
-   * @param limit how long requests wait before they fail
+   * @param retryLimit how long requests wait before they fail
    */
-  ServerOutageState(Ticker ticker, Duration limit) {
+  ServerOutageState(Ticker ticker, Duration retryLimit) {
     this.ticker = ticker;
-    this.limit = limit;
+    this.retryLimit = retryLimit;
   }
 
   /**
    * Records that a session has ended.
    *
-   * @param ofUse whether the session worked; if so, a new outage begins, and otherwise the previous
-   *     outage continues
-   * @param left the session's unanswered requests
+   * @param sessionWorked whether the session worked; if so, a new outage begins, and otherwise the
+   *     previous outage continues
+   * @param unanswered the session's unanswered requests
    */
-  void sessionEnded(boolean ofUse, List<NbdRequest> left, IOException why) {
-    lastError = why;
+  void onSessionEnded(boolean sessionWorked, List<NbdRequest> unanswered, IOException cause) {
+    lastError = cause;
     long now = ticker.read();
-    if (ofUse) {
-      sinceNanos = now;
+    if (sessionWorked) {
+      startNanos = now;
       extension = Duration.ZERO;
     }
-    for (NbdRequest request : left) {
-      request.lost(now);
+    for (NbdRequest request : unanswered) {
+      request.onConnectionLost(now);
       // If a request has been pending in several broken sessions, the outage counts from the end of
       // the first of those sessions.
-      if (request.lostAtNanos() - sinceNanos < 0) {
-        sinceNanos = request.lostAtNanos();
+      if (request.lostAtNanos() - startNanos < 0) {
+        startNanos = request.lostAtNanos();
       }
     }
   }
@@ -65,27 +65,27 @@ final class ServerOutageState {
    * Extends the time that requests wait during this outage. If the client detected the outage
    * early, the extension ensures that the server still gets the full timeout to recover.
    */
-  void extend(Duration by) {
-    extension = by;
+  void extend(Duration extraTime) {
+    extension = extraTime;
   }
 
   /**
    * Records a failed connection attempt.
    *
-   * @param hadFullTime false if the retry limit cut the attempt short; the timeout of a shortened
-   *     attempt says nothing about the server
+   * @param hadFullTimeout false if the retry limit cut the attempt short; the timeout of a
+   *     shortened attempt says nothing about the server
    * @return whether the error differs from the previous error
    */
-  boolean attemptFailed(IOException why, boolean hadFullTime) {
-    boolean news = !describe(why).equals(describe(lastError));
-    if (hadFullTime || DeviceException.kindOf(why) != IoFailure.TIMEOUT) {
-      lastError = why;
+  boolean onAttemptFailed(IOException cause, boolean hadFullTimeout) {
+    boolean isNewError = !describe(cause).equals(describe(lastError));
+    if (hadFullTimeout || DeviceException.kindOf(cause) != IoFailure.TIMEOUT) {
+      lastError = cause;
     }
-    return news;
+    return isNewError;
   }
 
   /** Records that a new session has been established, although it may yet prove unusable. */
-  void connected() {
+  void onConnected() {
     failure = null;
   }
 
@@ -96,30 +96,30 @@ final class ServerOutageState {
 
   /**
    * Checks whether the retry limit has expired. Only the first call that finds the limit expired
-   * returns true; {@link #connected} resets this state.
+   * returns true; {@link #onConnected} resets this state.
    */
   boolean expireIfDue() {
-    if (failure != null || !deadline().over()) {
+    if (failure != null || !deadline().isExpired()) {
       return false;
     }
-    boolean silent = DeviceException.kindOf(lastError) == IoFailure.TIMEOUT;
+    boolean timedOut = DeviceException.kindOf(lastError) == IoFailure.TIMEOUT;
     failure =
         new Failure(
-            silent ? IoFailure.TIMEOUT : IoFailure.GONE,
+            timedOut ? IoFailure.TIMEOUT : IoFailure.GONE,
             "no working connection for %.1f s: %s"
-                .formatted(limit.plus(extension).toMillis() / 1e3, describe(lastError)),
+                .formatted(retryLimit.plus(extension).toMillis() / 1e3, describe(lastError)),
             lastError);
     return true;
   }
 
   /** Makes requests fail from now on, because waiting is pointless. */
-  void failWith(Failure why) {
-    failure = why;
+  void failWith(Failure cause) {
+    failure = cause;
   }
 
   /** Returns the time at which the waiting requests will fail. */
   Deadline deadline() {
-    return new Deadline(ticker, sinceNanos + limit.plus(extension).toNanos());
+    return new Deadline(ticker, startNanos + retryLimit.plus(extension).toNanos());
   }
 
   /** Returns a description of the last error. */

@@ -12,36 +12,36 @@ import java.util.concurrent.atomic.AtomicLong;
  * <p>Threading: thread-safe. The tracker's state is exact once no request is in flight.
  */
 final class UnflushedWrites {
-  private final AtomicLong answered = new AtomicLong();
-  private final AtomicLong covered = new AtomicLong();
+  private final AtomicLong acknowledgedCount = new AtomicLong();
+  private final AtomicLong flushedCount = new AtomicLong();
 
   /**
    * Records that a write without FUA was acknowledged. Must be called before the write's caller is
    * notified.
    */
-  void answered() {
-    answered.incrementAndGet();
+  void onWriteAcknowledged() {
+    acknowledgedCount.incrementAndGet();
   }
 
   /**
    * Returns the number of writes acknowledged so far. Call this method before sending a flush, and
-   * pass the result to {@link #flushed} when the flush has succeeded.
+   * pass the result to {@link #onFlushed} when the flush has succeeded.
    */
   long beforeFlush() {
-    return answered.get();
+    return acknowledgedCount.get();
   }
 
   /**
    * Records that a flush has succeeded. The {@code mark} argument is the value that {@link
    * #beforeFlush} returned before the flush was sent.
    */
-  void flushed(long mark) {
-    covered.accumulateAndGet(mark, Math::max);
+  void onFlushed(long mark) {
+    flushedCount.accumulateAndGet(mark, Math::max);
   }
 
   /** Returns whether any acknowledged write is not covered by a flush. */
   boolean exist() {
-    return covered.get() < answered.get();
+    return flushedCount.get() < acknowledgedCount.get();
   }
 
   /**
@@ -49,6 +49,6 @@ final class UnflushedWrites {
    * loss.
    */
   void forget() {
-    covered.set(answered.get());
+    flushedCount.set(acknowledgedCount.get());
   }
 }

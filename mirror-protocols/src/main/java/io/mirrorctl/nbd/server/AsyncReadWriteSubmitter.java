@@ -25,33 +25,33 @@ final class AsyncReadWriteSubmitter {
 
   private final BlockDevice device;
   private final NbdCommandExecutor commands;
-  private final AlignedBuffers memory;
+  private final AlignedBuffers buffers;
   private final BooleanSupplier mayBegin;
-  private final Consumer<Request> undone;
-  private final Consumer<NbdRequestResult> done;
+  private final Consumer<Request> threadFallback;
+  private final Consumer<NbdRequestResult> onResult;
 
   /**
    * Creates a submitter for a device.
    *
    * @param mayBegin returns whether writes may still start
-   * @param undone called with each request that could not be completed asynchronously and must be
-   *     executed on a thread; must not block
-   * @param done called with the reply to each request that was completed asynchronously; must not
-   *     block
+   * @param threadFallback called with each request that could not be completed asynchronously and
+   *     must be executed on a thread; must not block
+   * @param onResult called with the reply to each request that was completed asynchronously; must
+   *     not block
    */
   AsyncReadWriteSubmitter(
       BlockDevice device,
       NbdCommandExecutor commands,
-      AlignedBuffers memory,
+      AlignedBuffers buffers,
       BooleanSupplier mayBegin,
-      Consumer<Request> undone,
-      Consumer<NbdRequestResult> done) {
+      Consumer<Request> threadFallback,
+      Consumer<NbdRequestResult> onResult) {
     this.device = device;
     this.commands = commands;
-    this.memory = memory;
+    this.buffers = buffers;
     this.mayBegin = mayBegin;
-    this.undone = undone;
-    this.done = done;
+    this.threadFallback = threadFallback;
+    this.onResult = onResult;
   }
 
   /**
@@ -59,14 +59,14 @@ final class AsyncReadWriteSubmitter {
    * request instead.
    */
   boolean start(Request request, Batch batch) {
-    boolean plain =
+    boolean eligible =
         request.fault() == null
             && request.length() > 0
             && request.length() <= MAX_LENGTH
             && (request.flags()
                     & ~(NbdProtocolConstants.CMD_FLAG_FUA | NbdProtocolConstants.CMD_FLAG_DF))
                 == 0;
-    if (!plain) {
+    if (!eligible) {
       return false;
     }
     return switch (request.type()) {
@@ -96,17 +96,17 @@ final class AsyncReadWriteSubmitter {
 
     @Override
     public void ended(Outcome outcome) {
-      if (isKnown(outcome)) {
-        memory.release(request.payload());
-        done.accept(reply(request, outcome, new NbdRequestResult.Done(request)));
+      if (isFinal(outcome)) {
+        buffers.release(request.payload());
+        onResult.accept(reply(request, outcome, new NbdRequestResult.Done(request)));
       } else {
-        undone.accept(request);
+        threadFallback.accept(request);
       }
     }
   }
 
   private boolean read(Request request, Batch batch) {
-    ByteBuffer payload = memory.acquire((int) request.length());
+    ByteBuffer payload = buffers.acquire((int) request.length());
     boolean started =
         device.start(
             batch,
@@ -114,30 +114,30 @@ final class AsyncReadWriteSubmitter {
             payload,
             Transfer.read(outcome -> {
               if (outcome.equals(Transfer.Outcome.DONE)) {
-                done.accept(commands.data(request, payload));
+                onResult.accept(commands.readResult(request, payload));
                 return;
               }
-              memory.release(payload);
-              if (isKnown(outcome)) {
-                done.accept(reply(request, outcome, null));
+              buffers.release(payload);
+              if (isFinal(outcome)) {
+                onResult.accept(reply(request, outcome, null));
               } else {
-                undone.accept(request);
+                threadFallback.accept(request);
               }
             }));
     if (!started) {
-      memory.release(payload);
+      buffers.release(payload);
     }
     return started;
   }
 
-  private static boolean isKnown(Transfer.Outcome outcome) {
+  private static boolean isFinal(Transfer.Outcome outcome) {
     return outcome.equals(Transfer.Outcome.DONE) || outcome instanceof Transfer.Failed;
   }
 
   private NbdRequestResult reply(
       Request request, Transfer.Outcome outcome, NbdRequestResult success) {
     return outcome instanceof Transfer.Failed(DeviceException cause)
-        ? commands.failed(request, cause)
+        ? commands.failureResult(request, cause)
         : success;
   }
 }

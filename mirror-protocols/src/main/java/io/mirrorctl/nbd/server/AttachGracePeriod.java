@@ -9,8 +9,10 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * The grace period during which an attached array stays reserved for a host that has disconnected.
- * The disconnected host may be failing over to another node. Another host can attach the array once this node has seen the previous host stay disconnected for one minute. The minute restarts whenever the claim (the record of which host has attached the array) changes. Each node measures the grace period itself, so nodes
- * never need to compare their clocks.
+ * The disconnected host may be failing over to another node. Another host can attach the array once
+ * this node has seen the previous host stay disconnected for one minute. The minute restarts
+ * whenever the claim (the record of which host has attached the array) changes. Each node measures
+ * the grace period itself, so nodes never need to compare their clocks.
  *
  * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
  * because the host had no chance to reconnect during it.
@@ -19,7 +21,7 @@ import java.util.concurrent.TimeUnit;
  */
 final class AttachGracePeriod {
   private static final long GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
-  private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long TICK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
    * The granularity, in seconds, with which messages state the remaining grace period. Without
@@ -28,19 +30,20 @@ final class AttachGracePeriod {
   private static final long REPORT_STEP_SECONDS = 10;
 
   @GuardedBy("this")
-  private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
+  private ExclusiveClientAttachLock.Claim observedClaim = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. It applies to the holder of the most recently observed claim.
+   * The time left in the grace period, in nanoseconds. It applies to the holder of the most
+   * recently observed claim.
    */
   @GuardedBy("this")
-  private long left;
+  private long remainingNanos;
 
   @GuardedBy("this")
-  private boolean stepping;
+  private boolean ticking;
 
   @GuardedBy("this")
-  private long lastStep;
+  private long lastTickNanos;
 
   /**
    * Returns the reason why another host cannot attach the array yet, or empty if the grace period
@@ -49,36 +52,36 @@ final class AttachGracePeriod {
    * @param claim a claim that is still held although its holder is disconnected
    */
   synchronized Optional<String> refusalReason(ExclusiveClientAttachLock.Claim claim, Env env) {
-    if (!claim.equals(seen)) {
-      seen = claim;
-      left = GRACE_NANOS;
-      lastStep = env.ticker().read();
-      if (!stepping) {
-        stepping = true;
-        scheduleStep(env);
+    if (!claim.equals(observedClaim)) {
+      observedClaim = claim;
+      remainingNanos = GRACE_NANOS;
+      lastTickNanos = env.ticker().read();
+      if (!ticking) {
+        ticking = true;
+        scheduleTick(env);
       }
     }
-    return left <= 0
+    return remainingNanos <= 0
         ? Optional.empty()
         : Optional.of(
             "%s has it attached but is disconnected; unless that client reconnects, others can attach it in %d s"
                 .formatted(
                     claim.holder().name(),
-                    Math.ceilDiv(left, TimeUnit.SECONDS.toNanos(REPORT_STEP_SECONDS))
+                    Math.ceilDiv(remainingNanos, TimeUnit.SECONDS.toNanos(REPORT_STEP_SECONDS))
                         * REPORT_STEP_SECONDS));
   }
 
-  private void scheduleStep(Env env) {
-    Future<?> _ = env.timer().schedule(() -> step(env), STEP_NANOS, TimeUnit.NANOSECONDS);
+  private void scheduleTick(Env env) {
+    Future<?> _ = env.timer().schedule(() -> tick(env), TICK_NANOS, TimeUnit.NANOSECONDS);
   }
 
-  private synchronized void step(Env env) {
+  private synchronized void tick(Env env) {
     long now = env.ticker().read();
-    left -= Math.min(now - lastStep, 2 * STEP_NANOS);
-    lastStep = now;
-    stepping = left > 0;
-    if (stepping) {
-      scheduleStep(env);
+    remainingNanos -= Math.min(now - lastTickNanos, 2 * TICK_NANOS);
+    lastTickNanos = now;
+    ticking = remainingNanos > 0;
+    if (ticking) {
+      scheduleTick(env);
     }
   }
 }

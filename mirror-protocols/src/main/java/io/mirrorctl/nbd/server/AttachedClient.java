@@ -34,14 +34,14 @@ final class AttachedClient {
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  private final ExclusiveClientAttachLock shared;
+  private final ExclusiveClientAttachLock attachLock;
 
   @GuardedBy("this")
-  private DiskClientIdentity.@Nullable Attached present;
+  private DiskClientIdentity.@Nullable Attached holder;
 
   /** Whether a thread is acquiring the attach lock. */
   @GuardedBy("this")
-  private boolean taking;
+  private boolean acquiring;
 
   @GuardedBy("this")
   private final Set<NbdTransmissionSession> sessions = new HashSet<>();
@@ -51,8 +51,8 @@ final class AttachedClient {
   private boolean detached;
 
   /**
-   * The grace period of a disconnected client. Only the thread that has set {@link #taking} may use
-   * this field.
+   * The grace period of a disconnected client. Only the thread that has set {@link #acquiring} may
+   * use this field.
    */
   private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
@@ -60,62 +60,65 @@ final class AttachedClient {
   @GuardedBy("this")
   private int probingThreads;
 
-  AttachedClient(ExclusiveClientAttachLock shared) {
-    this.shared = shared;
+  AttachedClient(ExclusiveClientAttachLock attachLock) {
+    this.attachLock = attachLock;
   }
 
   /**
-   * Admits a session, which stays registered until {@link #ended} is called.
+   * Admits a session, which stays registered until {@link #onSessionEnded} is called.
    *
-   * @param nanos how long to wait for another client to leave
+   * @param maxWaitNanos how long to wait for another client to leave
    * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(
-      NbdTransmissionSession session, DiskClientIdentity.Attached client, long nanos, Env env)
+      NbdTransmissionSession session,
+      DiskClientIdentity.Attached client,
+      long maxWaitNanos,
+      Env env)
       throws InterruptedException {
-    long until = env.ticker().read() + nanos;
+    long deadline = env.ticker().read() + maxWaitNanos;
     synchronized (this) {
-      if (isHeldAgainst(client)) {
+      if (isHeldByOtherThan(client)) {
         env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
       }
-      while (taking || isHeldAgainst(client)) {
-        long left = until - env.ticker().read();
+      while (acquiring || isHeldByOtherThan(client)) {
+        long left = deadline - env.ticker().read();
         if (left <= 0) {
-          return taking
+          return acquiring
               ? "another client is currently being admitted"
-              : present + " has it attached";
+              : holder + " has it attached";
         }
         TimeUnit.NANOSECONDS.timedWait(this, left);
       }
-      if (present != null) {
+      if (holder != null) {
         sessions.add(session);
         detached = false;
         return null;
       }
-      taking = true;
+      acquiring = true;
     }
-    Optional<String> obstacle = Optional.of("cannot determine which host has the array attached");
+    Optional<String> refusal = Optional.of("cannot determine which host has the array attached");
     try {
-      long left = Math.max(0, until - env.ticker().read());
-      obstacle =
-          shared.acquire(
+      long left = Math.max(0, deadline - env.ticker().read());
+      refusal =
+          attachLock.acquire(
               new ExclusiveClientAttachLock.Client(client.id(), client.name()),
-              client.returns(),
+              client.reconnecting(),
               Duration.ofNanos(left),
               claim -> gracePeriod.refusalReason(claim, env),
               () -> endUnresponsiveSessions(env.ticker()));
     } finally {
       synchronized (this) {
-        taking = false;
-        if (obstacle.isEmpty()) {
-          present = client;
+        acquiring = false;
+        if (refusal.isEmpty()) {
+          holder = client;
           sessions.add(session);
           detached = false;
         }
         notifyAll();
       }
     }
-    return obstacle.orElse(null);
+    return refusal.orElse(null);
   }
 
   /**
@@ -124,38 +127,38 @@ final class AttachedClient {
    */
   Optional<String> name() throws IOException {
     synchronized (this) {
-      if (present != null) {
-        return Optional.of(present.name());
+      if (holder != null) {
+        return Optional.of(holder.name());
       }
     }
-    ExclusiveClientAttachLock.Claim last = shared.last();
+    ExclusiveClientAttachLock.Claim last = attachLock.lastClaim();
     return last.hasActiveHolder() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
   /**
-   * Returns the name of the connected host. The call also starts a probe: if the host is dead, its sessions are
-   * terminated a few seconds after this call.
+   * Returns the name of the connected host. The call also starts a probe: if the host is dead, its
+   * sessions are terminated a few seconds after this call.
    */
-  synchronized Optional<String> connected(Env env) {
-    if (present == null) {
+  synchronized Optional<String> probeConnectedHost(Env env) {
+    if (holder == null) {
       return Optional.empty();
     }
     env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
-    return Optional.of(present.name());
+    return Optional.of(holder.name());
   }
 
   @GuardedBy("this")
-  private boolean isHeldAgainst(DiskClientIdentity.Attached client) {
-    return present != null && !present.isSameAs(client);
+  private boolean isHeldByOtherThan(DiskClientIdentity.Attached client) {
+    return holder != null && !holder.isSameAs(client);
   }
 
   /** Unregisters a session whose threads have all finished. */
-  synchronized void ended(NbdTransmissionSession session) {
+  synchronized void onSessionEnded(NbdTransmissionSession session) {
     if (sessions.remove(session)) {
       detached |= session.hasDetached();
       if (sessions.isEmpty()) {
-        present = null;
-        shared.release(detached);
+        holder = null;
+        attachLock.release(detached);
         notifyAll();
       }
     }
@@ -174,23 +177,23 @@ final class AttachedClient {
     } finally {
       probingThreads--;
       if (probingThreads == 0) { // Otherwise another thread is still waiting for the probe results.
-        sessions.forEach(session -> session.line().probe(false));
+        sessions.forEach(session -> session.socket().setUrgentKeepalive(false));
       }
     }
   }
 
   @GuardedBy("this")
   private void probeHosts(Ticker ticker) throws InterruptedException {
-    long until = ticker.read() + PROBE_DURATION_NANOS;
+    long deadline = ticker.read() + PROBE_DURATION_NANOS;
     Set<PeerSocket> probed = new HashSet<>();
-    while (!sessions.isEmpty() && ticker.read() - until < 0) {
+    while (!sessions.isEmpty() && ticker.read() - deadline < 0) {
       for (NbdTransmissionSession session : List.copyOf(sessions)) {
-        PeerSocket line = session.line();
-        if (probed.add(line)) {
-          line.probe(true);
+        PeerSocket socket = session.socket();
+        if (probed.add(socket)) {
+          socket.setUrgentKeepalive(true);
         }
-        if (line.isUnresponsive()) {
-          session.cut("closed because the client's host does not respond", Level.WARNING);
+        if (socket.isUnresponsive()) {
+          session.abort("closed because the client's host does not respond", Level.WARNING);
         }
       }
       TimeUnit.NANOSECONDS.timedWait(this, POLL_INTERVAL_NANOS);

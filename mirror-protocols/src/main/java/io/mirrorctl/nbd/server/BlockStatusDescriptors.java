@@ -7,17 +7,17 @@ import java.util.List;
 
 /** Converts a device's extents into the descriptors of a block status reply. */
 final class BlockStatusDescriptors {
-  private final int block;
+  private final int blockSize;
   private final int maxPairs;
   private final ImmutableLongArray.Builder pairs = ImmutableLongArray.builder();
-  private int closed;
-  private long closedUpTo;
+  private int pairCount;
+  private long emittedUpTo;
   private long describedUpTo;
   private int flags = -1;
 
-  private BlockStatusDescriptors(int block, int most) {
-    this.block = block;
-    this.maxPairs = most;
+  private BlockStatusDescriptors(int blockSize, int maxPairs) {
+    this.blockSize = blockSize;
+    this.maxPairs = maxPairs;
   }
 
   /**
@@ -27,11 +27,12 @@ final class BlockStatusDescriptors {
    *
    * @param length the number of bytes that the client requested, a nonzero multiple of the block
    *     size; nothing beyond it is described
-   * @param block the minimum block size
-   * @param most the maximum number of pairs
+   * @param blockSize the minimum block size
+   * @param maxPairs the maximum number of pairs
    */
-  static ImmutableLongArray of(List<BlockDevice.Extent> extents, long length, int block, int most) {
-    var result = new BlockStatusDescriptors(block, most);
+  static ImmutableLongArray of(
+      List<BlockDevice.Extent> extents, long length, int blockSize, int maxPairs) {
+    var result = new BlockStatusDescriptors(blockSize, maxPairs);
     long from = 0;
     for (BlockDevice.Extent extent : extents) {
       long to = from + Math.min(extent.length(), length - from);
@@ -42,8 +43,8 @@ final class BlockStatusDescriptors {
   }
 
   private void add(long from, long to, long length, BlockDevice.Extent extent) {
-    long alignedFrom = (from + block - 1) & -block;
-    long alignedTo = to == length ? length : to & -block;
+    long alignedFrom = (from + blockSize - 1) & -blockSize;
+    long alignedTo = to == length ? length : to & -blockSize;
     extend(alignedFrom, 0);
     extend(
         alignedTo,
@@ -51,29 +52,29 @@ final class BlockStatusDescriptors {
             | (extent.zero() ? NbdProtocolConstants.STATE_ZERO : 0));
   }
 
-  private void extend(long upTo, int flagsUpTo) {
+  private void extend(long upTo, int newFlags) {
     if (upTo <= describedUpTo) {
       return;
     }
-    if (flags != flagsUpTo) {
-      close();
-      flags = flagsUpTo;
+    if (flags != newFlags) {
+      emitPair();
+      flags = newFlags;
     }
     describedUpTo = upTo;
   }
 
-  private void close() {
-    if (describedUpTo > closedUpTo && closed < maxPairs) {
-      pairs.add(describedUpTo - closedUpTo);
+  private void emitPair() {
+    if (describedUpTo > emittedUpTo && pairCount < maxPairs) {
+      pairs.add(describedUpTo - emittedUpTo);
       pairs.add(flags);
-      closed++;
+      pairCount++;
     }
-    closedUpTo = describedUpTo;
+    emittedUpTo = describedUpTo;
   }
 
   private ImmutableLongArray finish() {
-    extend(describedUpTo == 0 ? block : 0, 0);
-    close();
+    extend(describedUpTo == 0 ? blockSize : 0, 0);
+    emitPair();
     return pairs.build();
   }
 }

@@ -15,42 +15,42 @@ import java.util.Optional;
  * @param <S> the type of a connection
  */
 final class DiskClientRegistry<S> {
-  private final Map<S, User> users = new LinkedHashMap<>();
+  private final Map<S, Registration> registrations = new LinkedHashMap<>();
 
   /** The writer that was admitted last, even if it has disconnected. */
   private Optional<DiskClientIdentity> lastWriter = Optional.empty();
 
-  private record User(DiskClientIdentity client, boolean writes) {}
+  private record Registration(DiskClientIdentity client, boolean writes) {}
 
   /** A connection and its client. */
-  record Present<S>(S connection, DiskClientIdentity client) {}
+  record ConnectedClient<S>(S connection, DiskClientIdentity client) {}
 
   /**
    * Registers a connection. The connection's requests may reach the disk until {@link #remove} is
    * called.
    */
   void add(S connection, DiskClientIdentity client, boolean writes) {
-    users.put(connection, new User(client, writes));
+    registrations.put(connection, new Registration(client, writes));
     if (writes) {
       lastWriter = Optional.of(client);
     }
   }
 
   void remove(S connection) {
-    users.remove(connection);
+    registrations.remove(connection);
   }
 
   /** Returns all connections with their clients. */
-  List<Present<S>> all() {
-    return users.entrySet().stream()
-        .map(user -> new Present<>(user.getKey(), user.getValue().client))
+  List<ConnectedClient<S>> all() {
+    return registrations.entrySet().stream()
+        .map(user -> new ConnectedClient<>(user.getKey(), user.getValue().client))
         .toList();
   }
 
   /** Returns the writers that prevent the given client from writing. */
-  List<Present<S>> conflictingWriters(DiskClientIdentity client) {
+  List<ConnectedClient<S>> conflictingWriters(DiskClientIdentity client) {
     return all().stream()
-        .filter(user -> users.get(user.connection()).writes)
+        .filter(user -> registrations.get(user.connection()).writes)
         .filter(user -> !client.canShareDiskWith(user.client()))
         .toList();
   }
@@ -60,14 +60,15 @@ final class DiskClientRegistry<S> {
    * disconnected. After another client's writes, a reconnecting client has a stale view of the disk
    * and must not base writes on it.
    */
-  Optional<DiskClientIdentity> successorOf(DiskClientIdentity client) {
-    boolean returns = client instanceof DiskClientIdentity.Single single && single.returns();
-    return lastWriter.filter(last -> returns && !client.canShareDiskWith(last));
+  Optional<DiskClientIdentity> interveningWriter(DiskClientIdentity client) {
+    boolean reconnecting =
+        client instanceof DiskClientIdentity.Standalone single && single.reconnecting();
+    return lastWriter.filter(last -> reconnecting && !client.canShareDiskWith(last));
   }
 
   /** Returns whether any cluster node has the disk open. */
   boolean hasNode() {
-    return users.values().stream()
+    return registrations.values().stream()
         .anyMatch(user -> user.client instanceof DiskClientIdentity.Member);
   }
 }

@@ -40,8 +40,8 @@ import org.jspecify.annotations.Nullable;
  * in the meantime. Intervening writes go undetected if the reconnecting client is anonymous or the
  * server has restarted.
  *
- * <p>Threading: thread-safe. The methods {@link #identify}, {@link #fence}, {@link #cut}, {@link
- * #isReadOnlyFor} and {@link #admit} may block.
+ * <p>Threading: thread-safe. The methods {@link #identify}, {@link #fence}, {@link
+ * #terminateSessions}, {@link #isReadOnlyFor} and {@link #admit} may block.
  */
 public final class DiskFencingEnforcer {
   private static final System.Logger LOG = System.getLogger(DiskFencingEnforcer.class.getName());
@@ -52,69 +52,70 @@ public final class DiskFencingEnforcer {
   /** The interval between checks of whether a conflicting client has disconnected. */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  private final FencedNodesFile state;
-  private final UUID storage;
-  private final boolean anonymousWriters;
+  private final FencedNodesFile stateFile;
+  private final UUID storageId;
+  private final boolean allowAnonymousWriters;
   private final Ticker ticker;
-  private final Duration limit;
+  private final Duration timeout;
 
   /** The highest fenced incarnation of each node. */
   @GuardedBy("this")
   private final SortedMap<Node, Long> fenced;
 
   @GuardedBy("this")
-  private final DiskClientRegistry<NbdTransmissionSession> users = new DiskClientRegistry<>();
+  private final DiskClientRegistry<NbdTransmissionSession> clients = new DiskClientRegistry<>();
 
   /**
    * Guards the state file. The state to be written is copied under this lock, so the file never
    * reverts to an older state.
    */
-  private final ReentrantLock writing = new ReentrantLock();
+  private final ReentrantLock persistLock = new ReentrantLock();
 
-  @GuardedBy("writing")
-  private SortedMap<Node, Long> written;
+  @GuardedBy("persistLock")
+  private SortedMap<Node, Long> persisted;
 
   private DiskFencingEnforcer(
-      FencedNodesFile state,
+      FencedNodesFile stateFile,
       SortedMap<Node, Long> fenced,
-      UUID storage,
-      boolean anonymousWriters,
+      UUID storageId,
+      boolean allowAnonymousWriters,
       Ticker ticker,
-      Duration limit) {
-    this.state = state;
+      Duration timeout) {
+    this.stateFile = stateFile;
     this.fenced = new TreeMap<>(fenced);
-    this.written = new TreeMap<>(fenced);
-    this.storage = storage;
-    this.anonymousWriters = anonymousWriters;
+    this.persisted = new TreeMap<>(fenced);
+    this.storageId = storageId;
+    this.allowAnonymousWriters = allowAnonymousWriters;
     this.ticker = ticker;
-    this.limit = limit;
+    this.timeout = timeout;
   }
 
   /**
    * Loads the stored fences, so that a fenced node stays fenced across restarts of the disk server.
    *
    * @param file the state file, which is created when the first node connects
-   * @param storage the storage ID, which stays the same as long as no written data has been lost
-   * @param anonymousWriters whether non-node clients may write to a disk that nodes have used; they
-   *     may never write when a node is connected
-   * @param limit how long a fence waits for the victim's last requests, and how long a node waits
+   * @param storageId the storage ID, which stays the same as long as no written data has been lost
+   * @param allowAnonymousWriters whether non-node clients may write to a disk that nodes have used;
+   *     they may never write when a node is connected
+   * @param timeout how long a fence waits for the victim's last requests, and how long a node waits
    *     for non-node clients to disconnect
    * @throws IOException if the file cannot be used
    */
   public static DiskFencingEnforcer load(
-      Path file, UUID storage, boolean anonymousWriters, Ticker ticker, Duration limit)
+      Path file, UUID storageId, boolean allowAnonymousWriters, Ticker ticker, Duration timeout)
       throws IOException {
-    var state = new FencedNodesFile(file);
-    SortedMap<Node, Long> fenced = state.read();
-    state.reserve();
-    return new DiskFencingEnforcer(state, fenced, storage, anonymousWriters, ticker, limit);
+    var stateFile = new FencedNodesFile(file);
+    SortedMap<Node, Long> fenced = stateFile.read();
+    stateFile.reserve();
+    return new DiskFencingEnforcer(
+        stateFile, fenced, storageId, allowAnonymousWriters, ticker, timeout);
   }
 
   /**
    * Returns the storage ID, which changes if written data may have been lost; see {@link #load}.
    */
-  UUID storage() {
-    return storage;
+  UUID storageId() {
+    return storageId;
   }
 
   /** Signals that a client was refused. */
@@ -136,35 +137,37 @@ public final class DiskFencingEnforcer {
    * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
    *     still in flight
    */
-  void identify(NodeIdentity who) throws RefusedException, IOException, InterruptedException {
+  void identify(NodeIdentity identity) throws RefusedException, IOException, InterruptedException {
     synchronized (this) {
-      checkNotFenced(who);
-      checkRoom(who);
-      if (nonNodeWriter(who).isPresent()) {
+      checkNotFenced(identity);
+      checkNodeLimit(identity);
+      if (nonNodeWriter(identity).isPresent()) {
         return;
       }
     }
-    fenceEarlierIncarnations(who);
+    fenceEarlierIncarnations(identity);
   }
 
   /** Returns a connected writer that is not a node of any cluster. */
   @GuardedBy("this")
-  private Optional<DiskClientRegistry.Present<NbdTransmissionSession>> nonNodeWriter(
-      NodeIdentity who) {
-    return users.conflictingWriters(new DiskClientIdentity.Member(who)).stream()
+  private Optional<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> nonNodeWriter(
+      NodeIdentity identity) {
+    return clients.conflictingWriters(new DiskClientIdentity.Member(identity)).stream()
         .filter(other -> !(other.client() instanceof DiskClientIdentity.Member))
         .findFirst();
   }
 
-  private static String conflictMessage(DiskClientRegistry.Present<NbdTransmissionSession> other) {
+  private static String conflictMessage(
+      DiskClientRegistry.ConnectedClient<NbdTransmissionSession> other) {
     return "%s has the disk open for writing, from %s; stop that client first"
         .formatted(other.client(), other.connection().peer());
   }
 
-  private void fenceEarlierIncarnations(NodeIdentity who) throws IOException, InterruptedException {
+  private void fenceEarlierIncarnations(NodeIdentity identity)
+      throws IOException, InterruptedException {
     fenceUpTo(
-        List.of(who.peer(who.node(), Math.max(0, who.incarnation() - 1))),
-        "the node has reconnected as " + who);
+        List.of(identity.peer(identity.node(), Math.max(0, identity.incarnation() - 1))),
+        "the node has reconnected as " + identity);
   }
 
   /**
@@ -175,51 +178,52 @@ public final class DiskFencingEnforcer {
    * @throws IOException if the fence cannot be stored, or requests of a victim are still in flight;
    *     the nodes are fenced nevertheless
    */
-  void fence(NodeIdentity asker, List<NodeIdentity> victims)
+  void fence(NodeIdentity requester, List<NodeIdentity> victims)
       throws RefusedException, IOException, InterruptedException {
     for (NodeIdentity victim : victims) {
-      if (!asker.cluster().equals(victim.cluster())) {
+      if (!requester.cluster().equals(victim.cluster())) {
         throw new RefusedException("%s does not belong to your cluster".formatted(victim));
       }
-      if (asker.node() == victim.node() && victim.incarnation() >= asker.incarnation()) {
-        throw new RefusedException("%s cannot fence itself".formatted(asker));
+      if (requester.node() == victim.node() && victim.incarnation() >= requester.incarnation()) {
+        throw new RefusedException("%s cannot fence itself".formatted(requester));
       }
     }
     synchronized (this) {
-      checkNotFenced(asker);
-      Optional<DiskClientRegistry.Present<NbdTransmissionSession>> stranger = nonNodeWriter(asker);
-      if (stranger.isPresent()) {
-        throw new RefusedException(conflictMessage(stranger.get()));
+      checkNotFenced(requester);
+      Optional<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> outsideWriter =
+          nonNodeWriter(requester);
+      if (outsideWriter.isPresent()) {
+        throw new RefusedException(conflictMessage(outsideWriter.get()));
       }
       for (NodeIdentity victim : victims) {
-        checkRoom(victim);
+        checkNodeLimit(victim);
       }
     }
-    fenceUpTo(victims, "fenced by " + asker);
+    fenceUpTo(victims, "fenced by " + requester);
     // A request with several victims is not logged, because it comes from a newly connected node
     // that reports all dead nodes.
     if (victims.size() == 1) {
-      LOG.log(Level.INFO, "{0} was fenced by {1}", victims.getFirst(), asker);
+      LOG.log(Level.INFO, "{0} was fenced by {1}", victims.getFirst(), requester);
     }
   }
 
-  private void fenceUpTo(List<NodeIdentity> last, String why)
+  private void fenceUpTo(List<NodeIdentity> last, String reason)
       throws IOException, InterruptedException {
     Map<NbdTransmissionSession, NodeIdentity> victims = new HashMap<>();
     synchronized (this) {
       for (NodeIdentity each : last) {
         long _ = fenced.merge(node(each), each.incarnation(), Math::max);
       }
-      for (DiskClientRegistry.Present<NbdTransmissionSession> user : users.all()) {
+      for (DiskClientRegistry.ConnectedClient<NbdTransmissionSession> user : clients.all()) {
         if (user.client() instanceof DiskClientIdentity.Member(NodeIdentity node)
             && last.stream().anyMatch(each -> isUpTo(node, each))) {
           victims.put(user.connection(), node);
         }
       }
     }
-    victims.keySet().forEach(session -> session.cut("closed, " + why, Level.INFO));
+    victims.keySet().forEach(session -> session.abort("closed, " + reason, Level.INFO));
     persist();
-    awaitOver(victims);
+    awaitTermination(victims);
   }
 
   /**
@@ -232,32 +236,33 @@ public final class DiskFencingEnforcer {
    * @throws RefusedException if the requester is fenced, or the sessions belong to another cluster
    * @throws IOException if requests of those sessions are still in flight
    */
-  void cut(NodeIdentity asker, SessionId last)
+  void terminateSessions(NodeIdentity requester, SessionId last)
       throws RefusedException, IOException, InterruptedException {
     Map<NbdTransmissionSession, NodeIdentity> victims = new HashMap<>();
     synchronized (this) {
-      checkNotFenced(asker);
-      for (DiskClientRegistry.Present<NbdTransmissionSession> user : users.all()) {
+      checkNotFenced(requester);
+      for (DiskClientRegistry.ConnectedClient<NbdTransmissionSession> user : clients.all()) {
         if (!user.connection().isUpTo(last)) {
           continue;
         }
         if (!(user.client() instanceof DiskClientIdentity.Member(NodeIdentity node))
-            || !node.cluster().equals(asker.cluster())) {
+            || !node.cluster().equals(requester.cluster())) {
           throw new RefusedException("%s does not belong to your cluster".formatted(user.client()));
         }
         victims.put(user.connection(), node);
       }
     }
-    String why = "closed because %s reports that the client has lost this session".formatted(asker);
-    victims.keySet().forEach(session -> session.cut(why, Level.INFO));
-    awaitOver(victims);
+    String reason =
+        "closed because %s reports that the client has lost this session".formatted(requester);
+    victims.keySet().forEach(session -> session.abort(reason, Level.INFO));
+    awaitTermination(victims);
   }
 
-  private void awaitOver(Map<NbdTransmissionSession, NodeIdentity> victims)
+  private void awaitTermination(Map<NbdTransmissionSession, NodeIdentity> victims)
       throws IOException, InterruptedException {
-    long until = ticker.read() + limit.toNanos();
+    long deadline = ticker.read() + timeout.toNanos();
     for (Map.Entry<NbdTransmissionSession, NodeIdentity> victim : victims.entrySet()) {
-      if (!victim.getKey().awaitOver(until - ticker.read())) {
+      if (!victim.getKey().awaitTermination(deadline - ticker.read())) {
         throw new IOException(
             "requests of %s are still in flight on the disk".formatted(victim.getValue()));
       }
@@ -265,48 +270,48 @@ public final class DiskFencingEnforcer {
   }
 
   private void persist() throws IOException {
-    writing.lock();
+    persistLock.lock();
     try {
-      SortedMap<Node, Long> now;
+      SortedMap<Node, Long> snapshot;
       synchronized (this) {
-        now = new TreeMap<>(fenced);
+        snapshot = new TreeMap<>(fenced);
       }
-      if (!now.equals(written)) {
-        state.write(now);
-        written = now;
+      if (!snapshot.equals(persisted)) {
+        stateFile.write(snapshot);
+        persisted = snapshot;
       }
     } catch (IOException e) {
-      throw new IOException("%s cannot be written: %s".formatted(state.file(), e), e);
+      throw new IOException("%s cannot be written: %s".formatted(stateFile.file(), e), e);
     } finally {
-      writing.unlock();
+      persistLock.unlock();
     }
   }
 
-  private static boolean isUpTo(NodeIdentity who, NodeIdentity last) {
-    return node(who).equals(node(last)) && who.incarnation() <= last.incarnation();
+  private static boolean isUpTo(NodeIdentity identity, NodeIdentity last) {
+    return node(identity).equals(node(last)) && identity.incarnation() <= last.incarnation();
   }
 
-  private static Node node(NodeIdentity who) {
-    return new Node(who.cluster(), who.node());
+  private static Node node(NodeIdentity identity) {
+    return new Node(identity.cluster(), identity.node());
   }
 
   @GuardedBy("this")
-  private void checkNotFenced(NodeIdentity who) throws RefusedException {
-    Long last = fenced.get(node(who));
-    if (last != null && who.incarnation() <= last) {
+  private void checkNotFenced(NodeIdentity identity) throws RefusedException {
+    Long last = fenced.get(node(identity));
+    if (last != null && identity.incarnation() <= last) {
       throw new RefusedException(
-          "%s is fenced on this server, up to incarnation %d".formatted(who, last));
+          "%s is fenced on this server, up to incarnation %d".formatted(identity, last));
     }
   }
 
   @GuardedBy("this")
-  private void checkRoom(NodeIdentity who) throws RefusedException {
-    if (fenced.size() >= MAX_NODES && !fenced.containsKey(node(who))) {
+  private void checkNodeLimit(NodeIdentity identity) throws RefusedException {
+    if (fenced.size() >= MAX_NODES && !fenced.containsKey(node(identity))) {
       throw new RefusedException(
           ("the limit of %d nodes that have used the disk is reached; stop all nodes that"
                   + " may have the disk open, then remove %s and restart this server. Removing the"
                   + " file earlier could let a fenced node corrupt the disk")
-              .formatted(MAX_NODES, state.file()));
+              .formatted(MAX_NODES, stateFile.file()));
     }
   }
 
@@ -317,67 +322,70 @@ public final class DiskFencingEnforcer {
    * connection that has broken. This method therefore waits a limited time for the existing
    * writer's connection to end.
    *
-   * @param arrival the ticker time at which the client connected
-   * @param nanos the maximum time to wait
+   * @param arrivalNanos the ticker time at which the client connected
+   * @param maxWaitNanos the maximum time to wait
    */
-  boolean isReadOnlyFor(DiskClientIdentity client, long arrival, long nanos)
+  boolean isReadOnlyFor(DiskClientIdentity client, long arrivalNanos, long maxWaitNanos)
       throws InterruptedException {
     if (!(client instanceof DiskClientIdentity.Unknown)) {
-      return client instanceof DiskClientIdentity.Single single && !single.writes();
+      return client instanceof DiskClientIdentity.Standalone single && !single.writes();
     }
     synchronized (this) {
       if (isReservedForNodes()) {
         return true;
       }
-      return !awaitConflictingWriters(client, nanos, other -> isDifferentClient(other, arrival));
+      return !awaitConflictingWriters(
+          client, maxWaitNanos, other -> isDifferentClient(other, arrivalNanos));
     }
   }
 
   /**
-   * Returns whether a new anonymous client is known not to be the existing writer reconnecting. A writer that was still active after the anonymous client connected cannot be
-   * the same client. The {@code arrival} parameter is the time at which the anonymous client
-   * connected.
+   * Returns whether a new anonymous client is known not to be the existing writer reconnecting. A
+   * writer that was still active after the anonymous client connected cannot be the same client.
+   * The {@code arrivalNanos} parameter is the time at which the anonymous client connected.
    */
   private static boolean isDifferentClient(
-      DiskClientRegistry.Present<NbdTransmissionSession> writer, long arrival) {
-    PeerSocket line = writer.connection().line();
-    return writer.client() instanceof DiskClientIdentity.Single
-        ? line.wasOpenAfter(arrival)
-        : line.wasAliveAfter(arrival);
+      DiskClientRegistry.ConnectedClient<NbdTransmissionSession> writer, long arrivalNanos) {
+    PeerSocket socket = writer.connection().socket();
+    return writer.client() instanceof DiskClientIdentity.Standalone
+        ? socket.wasOpenAfter(arrivalNanos)
+        : socket.wasAliveAfter(arrivalNanos);
   }
 
   /**
-   * Returns whether the disk is reserved for cluster nodes. It is reserved while nodes use it. Unless anonymous writers are allowed, it stays reserved afterwards, because the nodes may return at any time.
+   * Returns whether the disk is reserved for cluster nodes. It is reserved while nodes use it.
+   * Unless anonymous writers are allowed, it stays reserved afterwards, because the nodes may
+   * return at any time.
    */
   @GuardedBy("this")
   private boolean isReservedForNodes() {
-    return users.hasNode() || (!fenced.isEmpty() && !anonymousWriters);
+    return clients.hasNode() || (!fenced.isEmpty() && !allowAnonymousWriters);
   }
 
   /**
-   * Admits a session, which stays registered until {@link #ended} is called. If a writer conflicts
-   * with clients that are not cluster nodes, this method waits a limited time for them to
+   * Admits a session, which stays registered until {@link #onSessionEnded} is called. If a writer
+   * conflicts with clients that are not cluster nodes, this method waits a limited time for them to
    * disconnect. The wait is usually short, because most conflicting clients are only probing the
    * disk, and a dead client's connection soon ends.
    *
    * @param writer whether the handshake granted the client write access
-   * @param arrival the ticker time at which the client connected
-   * @param nanos the maximum time to wait
+   * @param arrivalNanos the ticker time at which the client connected
+   * @param maxWaitNanos the maximum time to wait
    * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(
       NbdTransmissionSession session,
       DiskClientIdentity client,
       boolean writer,
-      long arrival,
-      long nanos)
+      long arrivalNanos,
+      long maxWaitNanos)
       throws InterruptedException {
     synchronized (this) {
-      String obstacle = writer ? refusalReason(client, arrival, nanos) : null;
-      if (obstacle != null) {
-        return obstacle;
+      String refusal = writer ? refusalReason(client, arrivalNanos, maxWaitNanos) : null;
+      if (refusal != null) {
+        return refusal;
       }
-      users.add(session, client, writer);
+      clients.add(session, client, writer);
     }
     boolean admitted = false;
     try {
@@ -390,21 +398,21 @@ public final class DiskFencingEnforcer {
       return e.getMessage();
     } finally {
       if (!admitted) {
-        ended(session);
+        onSessionEnded(session);
       }
     }
   }
 
   @GuardedBy("this")
-  private @Nullable String refusalReason(DiskClientIdentity client, long arrival, long nanos)
-      throws InterruptedException {
+  private @Nullable String refusalReason(
+      DiskClientIdentity client, long arrivalNanos, long maxWaitNanos) throws InterruptedException {
     var _ =
         awaitConflictingWriters(
             client,
-            nanos,
+            maxWaitNanos,
             other ->
                 other.client() instanceof DiskClientIdentity.Member
-                    && other.connection().line().wasOpenAfter(arrival));
+                    && other.connection().socket().wasOpenAfter(arrivalNanos));
     if (client instanceof DiskClientIdentity.Member(NodeIdentity node)) {
       try {
         checkNotFenced(node);
@@ -412,15 +420,15 @@ public final class DiskFencingEnforcer {
         return e.getMessage();
       }
     }
-    Optional<DiskClientRegistry.Present<NbdTransmissionSession>> other =
-        users.conflictingWriters(client).stream().findFirst();
+    Optional<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> other =
+        clients.conflictingWriters(client).stream().findFirst();
     if (other.isPresent()) {
       return conflictMessage(other.get());
     }
-    Optional<DiskClientIdentity> successor = users.successorOf(client);
-    if (successor.isPresent()) {
+    Optional<DiskClientIdentity> interveningWriter = clients.interveningWriter(client);
+    if (interveningWriter.isPresent()) {
       return "%s has written to the disk since %s lost its connection; the disk has to be opened again"
-          .formatted(successor.get(), client);
+          .formatted(interveningWriter.get(), client);
     }
     if (!(client instanceof DiskClientIdentity.Member) && isReservedForNodes()) {
       return "nodes of a cluster have used the disk, so it is reserved for them; start its"
@@ -432,45 +440,48 @@ public final class DiskFencingEnforcer {
   /**
    * Waits until the writers that conflict with the client have disconnected.
    *
-   * @param stays returns true for a writer that is not expected to disconnect, which ends the wait
+   * @param staysConnected returns true for a writer that is not expected to disconnect, which ends
+   *     the wait
    * @return whether all conflicting writers have disconnected
    */
   @GuardedBy("this")
   private boolean awaitConflictingWriters(
       DiskClientIdentity client,
-      long nanos,
-      Predicate<DiskClientRegistry.Present<NbdTransmissionSession>> stays)
+      long maxWaitNanos,
+      Predicate<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> staysConnected)
       throws InterruptedException {
-    long until = ticker.read() + Math.min(nanos, limit.toNanos());
+    long deadline = ticker.read() + Math.min(maxWaitNanos, timeout.toNanos());
     Set<PeerSocket> probed = new HashSet<>();
     try {
       while (true) {
-        List<DiskClientRegistry.Present<NbdTransmissionSession>> others =
-            users.conflictingWriters(client);
-        long left = until - ticker.read();
-        if (others.isEmpty() || left <= 0 || others.stream().anyMatch(stays)) {
+        List<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> others =
+            clients.conflictingWriters(client);
+        long left = deadline - ticker.read();
+        if (others.isEmpty() || left <= 0 || others.stream().anyMatch(staysConnected)) {
           return others.isEmpty();
         }
-        for (DiskClientRegistry.Present<NbdTransmissionSession> other : others) {
-          PeerSocket line = other.connection().line();
-          if (probed.add(line)) {
-            line.probe(true);
+        for (DiskClientRegistry.ConnectedClient<NbdTransmissionSession> other : others) {
+          PeerSocket socket = other.connection().socket();
+          if (probed.add(socket)) {
+            socket.setUrgentKeepalive(true);
           }
-          line.requestOpenCheck();
-          if (line.isUnresponsive()) {
-            other.connection().cut("closed because the client's host does not respond", Level.WARNING);
+          socket.requestOpenCheck();
+          if (socket.isUnresponsive()) {
+            other
+                .connection()
+                .abort("closed because the client's host does not respond", Level.WARNING);
           }
         }
         TimeUnit.NANOSECONDS.timedWait(this, Math.min(left, POLL_INTERVAL_NANOS));
       }
     } finally {
-      probed.forEach(line -> line.probe(false));
+      probed.forEach(socket -> socket.setUrgentKeepalive(false));
     }
   }
 
   /** Unregisters a session whose threads have all finished. */
-  synchronized void ended(NbdTransmissionSession session) {
-    users.remove(session);
+  synchronized void onSessionEnded(NbdTransmissionSession session) {
+    clients.remove(session);
     notifyAll();
   }
 }

@@ -36,19 +36,19 @@ final class Export {
   /** How long the server waits to find out whether a busy session's client is still connected. */
   static final Duration DISCONNECT_TIMEOUT = Duration.ofSeconds(1);
 
-  private static final Backoff POLLING =
+  private static final Backoff POLL_BACKOFF =
       new Backoff(Duration.ofNanos(50_000), Duration.ofMillis(5));
 
   private final String name;
   private final BlockDevice device;
   private final String description;
-  private final AttachedClient attached;
+  private final AttachedClient attachedClient;
   private final ExportWriteAccessLock writerLock;
 
   /** Guards the following fields. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  private final Condition someEnded = lock.newCondition();
+  private final Condition sessionEnded = lock.newCondition();
 
   /** The admitted sessions that still have a running thread. */
   private final Set<NbdTransmissionSession> sessions = new HashSet<>();
@@ -63,9 +63,9 @@ final class Export {
       BlockDevice device,
       String description,
       boolean readOnly,
-      AttachedClient attached,
+      AttachedClient attachedClient,
       ExportWriteAccessLock writerLock) {
-    this.attached = attached;
+    this.attachedClient = attachedClient;
     this.writerLock = writerLock;
     this.name = name;
     this.device = device;
@@ -82,8 +82,8 @@ final class Export {
   }
 
   /** Returns the object that tracks which client has attached this export. */
-  AttachedClient attached() {
-    return attached;
+  AttachedClient attachedClient() {
+    return attachedClient;
   }
 
   /** Returns the lock that the server must acquire before it lets a client write to this export. */
@@ -99,9 +99,9 @@ final class Export {
    * Returns the device's capabilities, as advertised to clients.
    *
    * @param structured whether the client accepts structured replies
-   * @param readsOnly whether this client may only read
+   * @param clientReadOnly whether this client may only read
    */
-  int transmissionFlags(boolean structured, boolean readsOnly) {
+  int transmissionFlags(boolean structured, boolean clientReadOnly) {
     Set<DeviceFeature> features = device.features();
     int flags =
         NbdProtocolConstants.FLAG_HAS_FLAGS
@@ -114,7 +114,7 @@ final class Export {
     if (features.contains(DeviceFeature.SHARED_FLUSH)) {
       flags |= NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     }
-    if (readsOnly || isReadOnly()) {
+    if (clientReadOnly || isReadOnly()) {
       return flags | NbdProtocolConstants.FLAG_READ_ONLY;
     }
     flags |= NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES;
@@ -188,41 +188,41 @@ final class Export {
    * Returns the reason why a new session cannot start yet, or null if it can. All sessions whose
    * state is unknown are probed together, so that one wait covers all of them.
    */
-  private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrival) {
-    String obstacle = null;
+  private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrivalNanos) {
+    String reason = null;
     for (NbdTransmissionSession session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
         continue; // This session belongs to another client, which resends only its own requests.
       }
       if (candidate.replaces(session)) {
-        session.cut("closed because the client has reconnected", Level.INFO);
+        session.abort("closed because the client has reconnected", Level.INFO);
       }
       if (session.isEnding()) {
-        if (session.isChanging()) {
-          obstacle = "writes of a closed connection are still in flight";
+        if (session.hasWritesInFlight()) {
+          reason = "writes of a closed connection are still in flight";
         }
-      } else if (!session.line().wasOpenAfter(arrival)) {
-        session.line().requestOpenCheck();
-        obstacle =
+      } else if (!session.socket().wasOpenAfter(arrivalNanos)) {
+        session.socket().requestOpenCheck();
+        reason =
             "the server cannot yet determine whether the client of another, busy connection is still"
                 + " connected";
       }
     }
-    return obstacle;
+    return reason;
   }
 
   /**
    * Waits until a new session may start, and registers it.
    *
-   * @param arrival the ticker time at which the session's client connected
-   * @param nanos how long to wait
+   * @param arrivalNanos the ticker time at which the session's client connected
+   * @param maxWaitNanos how long to wait
    * @return the reason for refusing the session, or null if it is admitted
    */
-  @Nullable String admit(NbdTransmissionSession session, long arrival, long nanos)
+  @Nullable String admit(NbdTransmissionSession session, long arrivalNanos, long maxWaitNanos)
       throws InterruptedException {
     Ticker ticker = session.ticker();
-    long until = ticker.read() + nanos;
-    Duration pause = POLLING.first();
+    long deadline = ticker.read() + maxWaitNanos;
+    Duration pause = POLL_BACKOFF.first();
     lock.lock();
     try {
       while (true) {
@@ -232,16 +232,16 @@ final class Export {
         if (readOnly && session.mayWrite()) {
           return "the export has just become read-only; connect again";
         }
-        String obstacle = reasonToWait(session, arrival);
-        if (obstacle == null) {
+        String reason = reasonToWait(session, arrivalNanos);
+        if (reason == null) {
           sessions.add(session);
           return null;
         }
-        if (ticker.read() - until >= 0) {
-          return obstacle;
+        if (ticker.read() - deadline >= 0) {
+          return reason;
         }
-        var _ = someEnded.awaitNanos(pause.toNanos());
-        pause = POLLING.after(pause);
+        var _ = sessionEnded.awaitNanos(pause.toNanos());
+        pause = POLL_BACKOFF.after(pause);
       }
     } finally {
       lock.unlock();
@@ -252,7 +252,7 @@ final class Export {
    * Waits until the sessions of already disconnected clients have ended, or until the time limit
    * expires.
    */
-  void awaitLeaving(Duration limit) throws InterruptedException {
+  void awaitDisconnectedSessions(Duration timeout) throws InterruptedException {
     List<NbdTransmissionSession> all;
     lock.lock();
     try {
@@ -260,36 +260,37 @@ final class Export {
     } finally {
       lock.unlock();
     }
-    awaitLeaving(all, limit);
+    awaitDisconnectedSessions(all, timeout);
   }
 
-  private static void awaitLeaving(List<NbdTransmissionSession> all, Duration limit)
+  private static void awaitDisconnectedSessions(List<NbdTransmissionSession> all, Duration timeout)
       throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
     Ticker ticker = all.getFirst().ticker();
-    long began = ticker.read();
-    List<NbdTransmissionSession> leaving = leaving(all, began);
-    while (!leaving.isEmpty() && ticker.read() - began < limit.toNanos()) {
-      boolean _ = leaving.getFirst().awaitOver(POLLING.max().toNanos());
-      leaving = leaving(leaving, began);
+    long startNanos = ticker.read();
+    List<NbdTransmissionSession> leaving = possiblyDisconnected(all, startNanos);
+    while (!leaving.isEmpty() && ticker.read() - startNanos < timeout.toNanos()) {
+      boolean _ = leaving.getFirst().awaitTermination(POLL_BACKOFF.max().toNanos());
+      leaving = possiblyDisconnected(leaving, startNanos);
     }
   }
 
   /**
-   * Returns the running sessions whose client may have disconnected, because the session is ending or its connection has not been seen open since the given time.
+   * Returns the running sessions whose client may have disconnected, because the session is ending
+   * or its connection has not been seen open since the given time.
    */
-  private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
-      throws InterruptedException {
+  private static List<NbdTransmissionSession> possiblyDisconnected(
+      List<NbdTransmissionSession> all, long sinceNanos) throws InterruptedException {
     List<NbdTransmissionSession> leaving = new ArrayList<>();
     for (NbdTransmissionSession session : all) {
       if (session.isEnding()) {
-        if (!session.awaitOver(0)) {
+        if (!session.awaitTermination(0)) {
           leaving.add(session);
         }
-      } else if (!session.line().wasOpenAfter(time)) {
-        session.line().requestOpenCheck();
+      } else if (!session.socket().wasOpenAfter(sinceNanos)) {
+        session.socket().requestOpenCheck();
         leaving.add(session);
       }
     }
@@ -297,18 +298,18 @@ final class Export {
   }
 
   /** Unregisters a session whose threads have all finished. */
-  void ended(NbdTransmissionSession session) {
+  void onSessionEnded(NbdTransmissionSession session) {
     lock.lock();
     try {
       sessions.remove(session);
-      someEnded.signalAll();
+      sessionEnded.signalAll();
     } finally {
       lock.unlock();
     }
   }
 
   /** See {@link NbdExports#remove(String, Duration)}. */
-  void close(Duration drain) throws InterruptedException {
+  void close(Duration drainTimeout) throws InterruptedException {
     List<NbdTransmissionSession> all;
     lock.lock();
     try {
@@ -317,31 +318,33 @@ final class Export {
     } finally {
       lock.unlock();
     }
-    endAll(all, drain);
+    closeSessions(all, drainTimeout);
   }
 
   /**
-   * Ends sessions. Requests that have already been received may complete until the drain timeout expires.
+   * Ends sessions. Requests that have already been received may complete until the drain timeout
+   * expires.
    */
-  static void endAll(List<NbdTransmissionSession> all, Duration drain) throws InterruptedException {
+  static void closeSessions(List<NbdTransmissionSession> all, Duration drainTimeout)
+      throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
     try {
       // Let disconnecting clients finish first, because they may have reported that they will not
       // reconnect.
-      awaitLeaving(all, DISCONNECT_TIMEOUT);
+      awaitDisconnectedSessions(all, DISCONNECT_TIMEOUT);
       all.forEach(NbdTransmissionSession::drain);
       Ticker ticker = all.getFirst().ticker();
-      long until = ticker.read() + drain.toNanos();
+      long deadline = ticker.read() + drainTimeout.toNanos();
       for (NbdTransmissionSession session : all) {
-        session.awaitAnswered(until - ticker.read());
+        session.awaitAnswered(deadline - ticker.read());
       }
     } finally {
-      all.forEach(session -> session.cut("closed by the server", Level.DEBUG));
+      all.forEach(session -> session.abort("closed by the server", Level.DEBUG));
     }
     for (NbdTransmissionSession session : all) {
-      session.awaitOver();
+      session.awaitTermination();
     }
   }
 }

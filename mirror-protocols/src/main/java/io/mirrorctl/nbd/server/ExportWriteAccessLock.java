@@ -10,11 +10,11 @@ import java.time.Duration;
  */
 public interface ExportWriteAccessLock {
   /** A lock that allows every client to write. */
-  ExportWriteAccessLock OPEN =
+  ExportWriteAccessLock ALLOW_ALL =
       new ExportWriteAccessLock() {
         @Override
-        public Answer enter(Duration patience) {
-          return Answer.YES;
+        public Decision acquire(Duration timeout) {
+          return Decision.GRANTED;
         }
 
         @Override
@@ -22,11 +22,11 @@ public interface ExportWriteAccessLock {
       };
 
   /** The access that a client is granted. */
-  enum Answer {
+  enum Decision {
     /** The client may write until it disconnects. */
-    YES,
+    GRANTED,
     /** The client may only read. */
-    NO,
+    DENIED,
     /** The lock cannot currently determine whether the client may write. */
     UNKNOWN
   }
@@ -34,9 +34,9 @@ public interface ExportWriteAccessLock {
   /**
    * Requests write access for a new client.
    *
-   * @param patience how long to wait for an answer
+   * @param timeout how long to wait for an answer
    */
-  Answer enter(Duration patience) throws InterruptedException;
+  Decision acquire(Duration timeout) throws InterruptedException;
 
   /**
    * Releases the lock for a client that had write access. Call this method when the client has

@@ -24,7 +24,7 @@ import java.util.UUID;
  */
 final class FencedNodesFile {
   private static final String HEADER = "mirrorctl-fences 1";
-  private static final String LINE = "fenced";
+  private static final String LINE_KEYWORD = "fenced";
 
   private final Path file;
   private final PreallocatedFile storage;
@@ -77,7 +77,7 @@ final class FencedNodesFile {
     for (String line : text.lines().skip(1).toList()) {
       String[] words = line.split(" ", -1);
       try {
-        if (words.length != 4 || !words[0].equals(LINE)) {
+        if (words.length != 4 || !words[0].equals(LINE_KEYWORD)) {
           throw new IllegalArgumentException("unknown line");
         }
         var identity =
@@ -94,10 +94,10 @@ final class FencedNodesFile {
     return fenced;
   }
 
-  private IOException unusableFile(String why) {
+  private IOException unusableFile(String reason) {
     return new IOException(
         "%s cannot be used, so the list of fenced nodes is unknown: %s; restore"
-                .formatted(file, why)
+                .formatted(file, reason)
             + " it from a backup. Remove it only after restarting every node that may have"
             + " the disk open, because a fenced node could otherwise corrupt the disk");
   }
@@ -112,7 +112,8 @@ final class FencedNodesFile {
     var text = new StringBuilder(HEADER).append('\n');
     new TreeMap<>(fenced)
         .forEach((node, incarnation) ->
-            text.append("%s %s %d %d\n".formatted(LINE, node.cluster, node.number, incarnation)));
+            text.append(
+                "%s %s %d %d\n".formatted(LINE_KEYWORD, node.cluster, node.number, incarnation)));
     storage.replace(text.toString().getBytes(UTF_8));
   }
 }

@@ -9,19 +9,19 @@ import java.util.Optional;
  * The parameters that a client and the server agreed on during the handshake.
  *
  * @param export the export that is served
- * @param rules the rules for validating requests
+ * @param validator the rules for validating requests
  * @param headers the header format of requests and replies
  * @param client the identity that the client has sent to a disk server, if any
  * @param session the session ID of the client's device, if the client has sent one
  */
 record HandshakeResult(
     Export export,
-    RequestValidator rules,
-    Headers headers,
+    RequestValidator validator,
+    HeaderFormat headers,
     DiskClientIdentity client,
     Optional<SessionId> session) {
   /** The wire format of requests and replies. */
-  enum Headers {
+  enum HeaderFormat {
     /** Replies have no type, and lengths have 32 bits. */
     SIMPLE,
     /** Read replies and errors are sent in chunks. */
@@ -33,7 +33,7 @@ record HandshakeResult(
     EXTENDED;
 
     /** Returns whether replies can be sent in chunks. */
-    boolean haveChunks() {
+    boolean supportsChunks() {
       return this != SIMPLE;
     }
 

@@ -40,15 +40,16 @@ final class NbdCommandExecutor {
   private static final long MAX_STEP_BYTES = 1L << 30;
 
   /**
-   * The number of bytes that a cache request reads at a time. {@code CACHE_LIMIT} limits the total.
+   * The number of bytes that a cache request reads at a time. {@code MAX_CACHE_BYTES} limits the
+   * total.
    */
-  static final int CACHE_STEP = 1 << 20;
+  static final int CACHE_STEP_BYTES = 1 << 20;
 
-  private static final long CACHE_LIMIT = 32L << 20;
+  private static final long MAX_CACHE_BYTES = 32L << 20;
 
   private final BlockDevice device;
-  private final LostWriteReporter lost;
-  private final AlignedBuffers memory;
+  private final LostWriteReporter lostWrites;
+  private final AlignedBuffers buffers;
 
   /**
    * Whether the client accepts structured replies. Only structured read replies can describe holes.
@@ -58,10 +59,10 @@ final class NbdCommandExecutor {
   private final DiskClientIdentity client;
 
   NbdCommandExecutor(
-      BlockDevice device, AlignedBuffers memory, boolean structured, DiskClientIdentity client) {
+      BlockDevice device, AlignedBuffers buffers, boolean structured, DiskClientIdentity client) {
     this.device = device;
-    this.lost = new LostWriteReporter(device);
-    this.memory = memory;
+    this.lostWrites = new LostWriteReporter(device);
+    this.buffers = buffers;
     this.structured = structured;
     this.client = client;
   }
@@ -73,7 +74,7 @@ final class NbdCommandExecutor {
         case NbdProtocolConstants.CMD_READ -> read(request);
         case NbdProtocolConstants.CMD_WRITE -> write(request);
         case NbdProtocolConstants.CMD_FLUSH -> {
-          lost.flush();
+          lostWrites.flush();
           yield new NbdRequestResult.Done(request);
         }
         case NbdProtocolConstants.CMD_TRIM -> trim(request);
@@ -84,7 +85,7 @@ final class NbdCommandExecutor {
       };
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s: %s".formatted(device.name(), describe(request), e));
-      return failed(request, e);
+      return failureResult(request, e);
     } catch (OutOfMemoryError e) {
       LOG.log(Level.ERROR, () -> device.name() + ": " + describe(request), e);
       return new NbdRequestResult.Failed(request, RequestError.outOfMemory(client));
@@ -94,13 +95,13 @@ final class NbdCommandExecutor {
           request, new RequestError(NbdProtocolConstants.EIO, "internal error: " + e));
     } finally {
       if (request.payload() != null) {
-        memory.release(request.payload());
+        buffers.release(request.payload());
       }
     }
   }
 
   /** Returns the reply to a request that failed on the device. */
-  NbdRequestResult failed(Request request, IOException e) {
+  NbdRequestResult failureResult(Request request, IOException e) {
     return new NbdRequestResult.Failed(request, RequestError.of(e, request, client));
   }
 
@@ -109,21 +110,21 @@ final class NbdCommandExecutor {
     if (length == 0) {
       return new NbdRequestResult.Done(request);
     }
-    ByteBuffer payload = memory.acquire(length);
+    ByteBuffer payload = buffers.acquire(length);
     boolean done = false;
     try {
       fill(request.offset(), payload);
       done = true;
-      return data(request, payload);
+      return readResult(request, payload);
     } finally {
       if (!done) {
-        memory.release(payload);
+        buffers.release(payload);
       }
     }
   }
 
   /** Returns the reply to a successful read. */
-  NbdRequestResult data(Request request, ByteBuffer payload) {
+  NbdRequestResult readResult(Request request, ByteBuffer payload) {
     List<NbdRequestResult.Run> runs =
         structured && !request.has(NbdProtocolConstants.CMD_FLAG_DF)
             ? ZeroRangeScanner.of(payload)
@@ -138,7 +139,7 @@ final class NbdCommandExecutor {
     for (int at = 0; at < length; at = into.limit()) {
       into.limit(at + Math.min(step, length - at));
       device.read(offset + at, into);
-      checkAllUsed(into);
+      checkFullyTransferred(into);
     }
     into.flip();
   }
@@ -154,12 +155,12 @@ final class NbdCommandExecutor {
     for (int at = 0; at < length; at = data.limit()) {
       data.limit(at + Math.min(step, length - at));
       device.write(request.offset() + at, data, options);
-      checkAllUsed(data);
+      checkFullyTransferred(data);
     }
     return new NbdRequestResult.Done(request);
   }
 
-  private void checkAllUsed(ByteBuffer data) throws DeviceException {
+  private void checkFullyTransferred(ByteBuffer data) throws DeviceException {
     if (data.hasRemaining()) {
       throw new DeviceException(
           IoFailure.OTHER,
@@ -194,28 +195,29 @@ final class NbdCommandExecutor {
 
   /** Reads the range, up to a limit, so that the underlying caches are populated. */
   private NbdRequestResult cache(Request request) throws IOException {
-    long end = request.offset() + Math.min(request.length(), CACHE_LIMIT);
+    long end = request.offset() + Math.min(request.length(), MAX_CACHE_BYTES);
     if (end == request.offset()) {
       return new NbdRequestResult.Done(request);
     }
-    ByteBuffer scratch = memory.acquire((int) Math.min(end - request.offset(), CACHE_STEP));
+    ByteBuffer scratch = buffers.acquire((int) Math.min(end - request.offset(), CACHE_STEP_BYTES));
     try {
-      for (long at = request.offset(); at < end; at += CACHE_STEP) {
-        scratch.clear().limit((int) Math.min(CACHE_STEP, end - at));
+      for (long at = request.offset(); at < end; at += CACHE_STEP_BYTES) {
+        scratch.clear().limit((int) Math.min(CACHE_STEP_BYTES, end - at));
         fill(at, scratch);
       }
     } finally {
-      memory.release(scratch);
+      buffers.release(scratch);
     }
     return new NbdRequestResult.Done(request);
   }
 
   private NbdRequestResult blockStatus(Request request) throws IOException {
     List<BlockDevice.Extent> extents = device.extents(request.offset(), request.length());
-    int most = request.has(NbdProtocolConstants.CMD_FLAG_REQ_ONE) ? 1 : MAX_DESCRIPTORS;
-    return new NbdRequestResult.Status(
+    int maxDescriptors = request.has(NbdProtocolConstants.CMD_FLAG_REQ_ONE) ? 1 : MAX_DESCRIPTORS;
+    return new NbdRequestResult.BlockStatus(
         request,
-        BlockStatusDescriptors.of(extents, request.length(), device.blockSizes().minimum(), most));
+        BlockStatusDescriptors.of(
+            extents, request.length(), device.blockSizes().minimum(), maxDescriptors));
   }
 
   private static Set<WriteOption> options(Request request) {

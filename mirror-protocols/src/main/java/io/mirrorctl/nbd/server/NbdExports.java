@@ -20,7 +20,7 @@ import java.util.concurrent.ConcurrentSkipListMap;
  * <p>Threading: thread-safe, even while servers are running.
  */
 public final class NbdExports {
-  private static final Duration DRAIN = Duration.ofSeconds(30);
+  private static final Duration DEFAULT_DRAIN_TIMEOUT = Duration.ofSeconds(30);
 
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
 
@@ -47,28 +47,29 @@ public final class NbdExports {
         device,
         description,
         readOnly,
-        ExclusiveClientAttachLock.ofThisProcess(),
-        ExportWriteAccessLock.OPEN);
+        ExclusiveClientAttachLock.processLocal(),
+        ExportWriteAccessLock.ALLOW_ALL);
   }
 
   /**
    * Exports a device like {@link #add(String, BlockDevice, String, boolean)}, with the given locks.
    *
-   * @param lock ensures that only one client at a time has the export attached exclusively
-   * @param writers decides which clients may write
+   * @param attachLock ensures that only one client at a time has the export attached exclusively
+   * @param writerLock decides which clients may write
    */
   public void add(
       String name,
       BlockDevice device,
       String description,
       boolean readOnly,
-      ExclusiveClientAttachLock lock,
-      ExportWriteAccessLock writers) {
+      ExclusiveClientAttachLock attachLock,
+      ExportWriteAccessLock writerLock) {
     checkString("name", name);
     checkString("description", description);
     if (byName.putIfAbsent(
             name,
-            new Export(name, device, description, readOnly, new AttachedClient(lock), writers))
+            new Export(
+                name, device, description, readOnly, new AttachedClient(attachLock), writerLock))
         != null) {
       throw new IllegalArgumentException("an NBD export named \"" + name + "\" already exists");
     }
@@ -101,11 +102,11 @@ public final class NbdExports {
    * leftover session could cause the server to refuse an operation on the export. This method waits
    * at most one second for a busy session.
    */
-  public void awaitLeaving(String name) {
+  public void awaitDisconnectedSessions(String name) {
     Export export = byName.get(name);
     if (export != null) {
       try {
-        export.awaitLeaving(Export.DISCONNECT_TIMEOUT);
+        export.awaitDisconnectedSessions(Export.DISCONNECT_TIMEOUT);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       }
@@ -119,7 +120,7 @@ public final class NbdExports {
    */
   public Optional<String> attachedBy(String name) throws IOException {
     Export export = byName.get(name);
-    return export == null ? Optional.empty() : export.attached().name();
+    return export == null ? Optional.empty() : export.attachedClient().name();
   }
 
   /**
@@ -128,7 +129,7 @@ public final class NbdExports {
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);
-    return export == null ? Optional.empty() : export.attached().connected(env);
+    return export == null ? Optional.empty() : export.attachedClient().probeConnectedHost(env);
   }
 
   /**
@@ -136,24 +137,25 @@ public final class NbdExports {
    * flight.
    */
   public boolean remove(String name) throws InterruptedException {
-    return remove(name, DRAIN);
+    return remove(name, DEFAULT_DRAIN_TIMEOUT);
   }
 
   /**
    * Removes an export. Requests in flight are completed, new requests fail with ESHUTDOWN, and the
    * connections are then closed. When this method returns, the device is no longer in use.
    *
-   * @param drain the time after which requests that have not reached the device are abandoned
+   * @param drainTimeout the time after which requests that have not reached the device are
+   *     abandoned
    * @return false if there is no such export
    * @throws InterruptedException if interrupted while waiting; the export has been removed, and the
    *     caller can wait for remaining requests only through the device itself
    */
-  public boolean remove(String name, Duration drain) throws InterruptedException {
+  public boolean remove(String name, Duration drainTimeout) throws InterruptedException {
     Export export = byName.remove(name);
     if (export == null) {
       return false;
     }
-    export.close(drain);
+    export.close(drainTimeout);
     return true;
   }
 

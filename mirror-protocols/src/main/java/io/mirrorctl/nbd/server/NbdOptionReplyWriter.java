@@ -23,13 +23,13 @@ final class NbdOptionReplyWriter {
   }
 
   NbdOptionReplyWriter ack() {
-    header(NbdProtocolConstants.REP_ACK, 0);
+    writeHeader(NbdProtocolConstants.REP_ACK, 0);
     return this;
   }
 
   NbdOptionReplyWriter error(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
-    header(type, bytes.length);
+    writeHeader(type, bytes.length);
     out.write(bytes);
     return this;
   }
@@ -37,7 +37,7 @@ final class NbdOptionReplyWriter {
   NbdOptionReplyWriter server(Export export) {
     byte[] name = export.name().getBytes(StandardCharsets.UTF_8);
     byte[] description = export.description().getBytes(StandardCharsets.UTF_8);
-    header(NbdProtocolConstants.REP_SERVER, Integer.BYTES + name.length + description.length);
+    writeHeader(NbdProtocolConstants.REP_SERVER, Integer.BYTES + name.length + description.length);
     out.writeInt(name.length);
     out.write(name);
     out.write(description);
@@ -46,14 +46,14 @@ final class NbdOptionReplyWriter {
 
   NbdOptionReplyWriter context(int id, String name) {
     byte[] bytes = name.getBytes(StandardCharsets.UTF_8);
-    header(NbdProtocolConstants.REP_META_CONTEXT, Integer.BYTES + bytes.length);
+    writeHeader(NbdProtocolConstants.REP_META_CONTEXT, Integer.BYTES + bytes.length);
     out.writeInt(id);
     out.write(bytes);
     return this;
   }
 
   NbdOptionReplyWriter exportInfo(long size, int flags) {
-    header(NbdProtocolConstants.REP_INFO, Short.BYTES + Long.BYTES + Short.BYTES);
+    writeHeader(NbdProtocolConstants.REP_INFO, Short.BYTES + Long.BYTES + Short.BYTES);
     out.writeShort(NbdProtocolConstants.INFO_EXPORT);
     out.writeLong(size);
     out.writeShort(flags);
@@ -61,7 +61,7 @@ final class NbdOptionReplyWriter {
   }
 
   NbdOptionReplyWriter blockSizes(BlockSizes sizes) {
-    header(NbdProtocolConstants.REP_INFO, Short.BYTES + 3 * Integer.BYTES);
+    writeHeader(NbdProtocolConstants.REP_INFO, Short.BYTES + 3 * Integer.BYTES);
     out.writeShort(NbdProtocolConstants.INFO_BLOCK_SIZE);
     out.writeInt(sizes.minimum());
     out.writeInt(sizes.preferred());
@@ -69,38 +69,38 @@ final class NbdOptionReplyWriter {
     return this;
   }
 
-  NbdOptionReplyWriter storage(UUID id) {
-    header(NbdProtocolConstants.REP_STORAGE, 2 * Long.BYTES);
+  NbdOptionReplyWriter storageId(UUID id) {
+    writeHeader(NbdProtocolConstants.REP_STORAGE, 2 * Long.BYTES);
     out.writeLong(id.getMostSignificantBits());
     out.writeLong(id.getLeastSignificantBits());
     return this;
   }
 
   void pathFault(String text) {
-    string(NbdProtocolConstants.REP_PATH_FAULT, text);
+    writeStringReply(NbdProtocolConstants.REP_PATH_FAULT, text);
   }
 
   void hostReport(String text) {
-    string(NbdProtocolConstants.REP_HOST_REPORT, text);
+    writeStringReply(NbdProtocolConstants.REP_HOST_REPORT, text);
   }
 
-  private void string(int type, String text) {
+  private void writeStringReply(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);
-    header(type, length);
+    writeHeader(type, length);
     out.write(bytes, 0, length);
   }
 
   /** Adds an information reply that contains the export's name or description. */
-  NbdOptionReplyWriter text(int info, String text) {
+  NbdOptionReplyWriter textInfo(int info, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
-    header(NbdProtocolConstants.REP_INFO, Short.BYTES + bytes.length);
+    writeHeader(NbdProtocolConstants.REP_INFO, Short.BYTES + bytes.length);
     out.writeShort(info);
     out.write(bytes);
     return this;
   }
 
-  private void header(int type, int length) {
+  private void writeHeader(int type, int length) {
     out.writeLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
     out.writeInt(option);
     out.writeInt(type);

@@ -27,7 +27,7 @@ sealed interface NbdRequestResult {
    *
    * @param descriptors pairs of length in bytes and status flags
    */
-  record Status(Request request, ImmutableLongArray descriptors) implements NbdRequestResult {}
+  record BlockStatus(Request request, ImmutableLongArray descriptors) implements NbdRequestResult {}
 
   /**
    * A contiguous part of a read.

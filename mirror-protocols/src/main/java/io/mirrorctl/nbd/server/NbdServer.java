@@ -38,14 +38,15 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of excess connections that the server keeps open only to report that its connection limit is reached. Any further connection is closed without a message.
+   * The maximum number of excess connections that the server keeps open only to report that its
+   * connection limit is reached. Any further connection is closed without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
   private final NbdServerContext server;
   private final ServerTls tls;
   private final List<ListeningSocket> listeners;
-  private final Set<Connection> connections = ConcurrentHashMap.newKeySet();
+  private final Set<NbdServerConnection> connections = ConcurrentHashMap.newKeySet();
   private final ResourceUsageLimiter connectionQuota;
   private final ResourceUsageLimiter refusalQuota =
       new ResourceUsageLimiter(MAX_CONCURRENT_REFUSALS);
@@ -90,25 +91,26 @@ public final class NbdServer implements Closeable {
    * caller choose when connections share a reader thread. When enough connections are busy, one
    * thread reads from all of them.
    *
-   * @param many the number of busy connections at which the shared thread takes over
+   * @param sharedReaderThreshold the number of busy connections at which the shared thread takes
+   *     over
    */
   static NbdServer start(
       NbdServerConfig config,
       NbdExports exports,
       Optional<DiskFencingEnforcer> fences,
       Env env,
-      int many)
+      int sharedReaderThreshold)
       throws IOException {
     ServerTls tls = new ServerTls(config.tls());
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.addresses(), config.allowed());
     try {
-      return start(config, exports, fences, env, many, tls, listeners);
+      return start(config, exports, fences, env, sharedReaderThreshold, tls, listeners);
     } catch (IOException | RuntimeException | Error e) {
       for (ListeningSocket listener : listeners) {
         try {
           listener.close();
-        } catch (IOException inVain) {
-          e.addSuppressed(inVain);
+        } catch (IOException closeFailure) {
+          e.addSuppressed(closeFailure);
         }
       }
       throw e;
@@ -120,11 +122,11 @@ public final class NbdServer implements Closeable {
       NbdExports exports,
       Optional<DiskFencingEnforcer> fences,
       Env env,
-      int many,
+      int sharedReaderThreshold,
       ServerTls tls,
       List<ListeningSocket> listeners)
       throws IOException {
-    var watch = new ConnectionWatchdog(env);
+    var watchdog = new ConnectionWatchdog(env);
     var resources =
         new NbdServerContext(
             env,
@@ -133,13 +135,13 @@ public final class NbdServer implements Closeable {
             AlignedBuffers.shared(),
             new PayloadMemoryLimiter(config.inFlightBytes(), config.inFlightBytes() / 4),
             new ResourceUsageLimiter(config.threads()),
-            watch,
-            new MultiConnectionReader(env, watch, config.connections(), many),
+            watchdog,
+            new MultiConnectionReader(env, watchdog, config.connections(), sharedReaderThreshold),
             fences,
             new ShutdownAnnouncer(env.ticker()));
     var server = new NbdServer(resources, tls, listeners);
-    env.io().execute(resources.watch());
-    env.io().execute(resources.reader()::run);
+    env.io().execute(resources.watchdog());
+    env.io().execute(resources.sharedReader()::run);
     for (ListeningSocket listener : listeners) {
       env.io()
           .execute(() -> listener.acceptAll("nbd", env, socket -> server.admit(listener, socket)));
@@ -157,45 +159,52 @@ public final class NbdServer implements Closeable {
    * handshake, and excludes connections that only poll for a shutdown announcement.
    */
   public int connections() {
-    return Math.max(0, connectionQuota.used() - server.shutdown().connections());
+    return Math.max(0, connectionQuota.used() - server.shutdownAnnouncer().connections());
   }
 
   /** Returns the number of connections that the shared reader thread is currently reading. */
   int sharedReaderConnections() {
-    return server.reader().guests();
+    return server.sharedReader().servedCount();
   }
 
   /** Returns the number of payload bytes currently in memory. */
   public long bytesInFlight() {
-    return server.budget().used();
+    return server.memoryLimiter().used();
   }
 
   private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     Optional<String> refusal = Optional.empty();
     ResourceUsageLimiter quota = connectionQuota;
-    if (!connectionQuota.tryTake()) {
+    if (!connectionQuota.tryAcquire()) {
       String full =
           "the server has reached its limit of %d connections"
               .formatted(server.config().connections());
       LOG.log(Level.WARNING, "nbd {0}: connection refused: {1}", peer, full);
-      if (!refusalQuota.tryTake()) {
+      if (!refusalQuota.tryAcquire()) {
         socket.close();
         return;
       }
       quota = refusalQuota;
       refusal = Optional.of(full);
     }
-    PeerSocket line;
+    PeerSocket peerSocket;
     try {
-      line = new PeerSocket(socket, server.env().ticker());
+      peerSocket = new PeerSocket(socket, server.env().ticker());
     } catch (IOException e) {
-      quota.give();
+      quota.release();
       throw e;
     }
-    var self = new Connection[1];
-    ResourceUsageLimiter taken = quota;
-    self[0] = new Connection(line, peer, tls, server, refusal, () -> ended(self[0], taken));
+    var self = new NbdServerConnection[1];
+    ResourceUsageLimiter acquiredQuota = quota;
+    self[0] =
+        new NbdServerConnection(
+            peerSocket,
+            peer,
+            tls,
+            server,
+            refusal,
+            () -> onConnectionClosed(self[0], acquiredQuota));
     connections.add(self[0]);
     try {
       server.env().io().execute(self[0]);
@@ -212,9 +221,9 @@ public final class NbdServer implements Closeable {
     }
   }
 
-  private void ended(Connection connection, ResourceUsageLimiter place) {
-    server.shutdown().disconnected(connection);
-    place.give();
+  private void onConnectionClosed(NbdServerConnection connection, ResourceUsageLimiter quota) {
+    server.shutdownAnnouncer().onDisconnected(connection);
+    quota.release();
     synchronized (connections) {
       connections.remove(connection);
       connections.notifyAll();
@@ -228,13 +237,13 @@ public final class NbdServer implements Closeable {
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */
   public void announceShutdown(Duration rebuildTimeout) throws InterruptedException {
-    server.shutdown().announce(rebuildTimeout);
+    server.shutdownAnnouncer().announce(rebuildTimeout);
   }
 
   /**
    * Shuts the server down. It stops accepting connections, waits up to {@link
-   * NbdServerConfig#drainLimit} for requests in flight, and then closes every connection. When this
-   * method returns, the devices are no longer in use. The exports are not changed.
+   * NbdServerConfig#drainTimeout} for requests in flight, and then closes every connection. When
+   * this method returns, the devices are no longer in use. The exports are not changed.
    */
   @Override
   public void close() throws IOException {
@@ -242,13 +251,13 @@ public final class NbdServer implements Closeable {
     for (ListeningSocket listener : listeners) {
       listener.close();
     }
-    List<Connection> all = List.copyOf(connections);
-    all.stream().filter(c -> c.session() == null).forEach(Connection::abort);
-    server.shutdown().close();
+    List<NbdServerConnection> all = List.copyOf(connections);
+    all.stream().filter(c -> c.session() == null).forEach(NbdServerConnection::abort);
+    server.shutdownAnnouncer().close();
     List<NbdTransmissionSession> sessions =
-        all.stream().map(Connection::session).filter(Objects::nonNull).toList();
+        all.stream().map(NbdServerConnection::session).filter(Objects::nonNull).toList();
     try {
-      Export.endAll(sessions, server.config().drainLimit());
+      Export.closeSessions(sessions, server.config().drainTimeout());
       synchronized (connections) {
         while (!connections.isEmpty()) {
           connections.wait();
@@ -257,8 +266,8 @@ public final class NbdServer implements Closeable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      server.reader().close();
-      server.watch().stop();
+      server.sharedReader().close();
+      server.watchdog().stop();
     }
   }
 }

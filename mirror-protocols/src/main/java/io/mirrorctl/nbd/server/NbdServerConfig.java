@@ -29,10 +29,11 @@ import java.util.function.Consumer;
  *     above this limit, the server stops reading. One connection may use a quarter of the total
  *     payload memory, or the memory for one request
  * @param maxRequestBytes the maximum length of a read or write, from 1 MiB to 32 MiB
- * @param handshakeLimit the time that a client has to send its first option after connecting, and
+ * @param handshakeTimeout the time that a client has to send its first option after connecting, and
  *     the time limit of each option, including TLS; a client may pause between options
- * @param stallLimit how long a client may pause in the middle of a request, or leave a reply unread
- * @param drainLimit the time allowed for requests in flight when the server closes
+ * @param stallTimeout how long a client may pause in the middle of a request, or leave a reply
+ *     unread
+ * @param drainTimeout the time allowed for requests in flight when the server closes
  */
 public record NbdServerConfig(
     List<Endpoint> addresses,
@@ -43,9 +44,9 @@ public record NbdServerConfig(
     int threads,
     long inFlightBytes,
     int maxRequestBytes,
-    Duration handshakeLimit,
-    Duration stallLimit,
-    Duration drainLimit) {
+    Duration handshakeTimeout,
+    Duration stallTimeout,
+    Duration drainTimeout) {
 
   public NbdServerConfig {
     addresses = List.copyOf(addresses);
@@ -58,7 +59,7 @@ public record NbdServerConfig(
         requestsPerConnection);
     checkArgument(threads >= 0, "invalid limit of %s threads", threads);
     checkArgument(
-        maxRequestBytes >= 1 << 20 && maxRequestBytes <= AlignedBuffers.LARGEST,
+        maxRequestBytes >= 1 << 20 && maxRequestBytes <= AlignedBuffers.MAX_BUFFER_BYTES,
         "a maximum request size of %s bytes is not in 1 MiB..32 MiB",
         maxRequestBytes);
     checkArgument(
@@ -67,9 +68,9 @@ public record NbdServerConfig(
         inFlightBytes,
         maxRequestBytes);
     checkArgument(
-        handshakeLimit.isPositive(), "handshake limit %s is not positive", handshakeLimit);
-    checkArgument(stallLimit.isPositive(), "stall limit %s is not positive", stallLimit);
-    checkArgument(!drainLimit.isNegative(), "drain limit %s is negative", drainLimit);
+        handshakeTimeout.isPositive(), "handshake limit %s is not positive", handshakeTimeout);
+    checkArgument(stallTimeout.isPositive(), "stall limit %s is not positive", stallTimeout);
+    checkArgument(!drainTimeout.isNegative(), "drain limit %s is negative", drainTimeout);
   }
 
   /**
@@ -77,7 +78,7 @@ public record NbdServerConfig(
    * busy. While the member disks process the requests, the array needs an equal amount of
    * additional memory.
    */
-  private static final long IN_FLIGHT_BYTES = 32L << 20;
+  private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 
   /** Returns the default configuration, without TLS, for the given addresses. */
   public static NbdServerConfig on(Endpoint... addresses) {
@@ -88,7 +89,7 @@ public record NbdServerConfig(
         256,
         128,
         512,
-        IN_FLIGHT_BYTES,
+        DEFAULT_IN_FLIGHT_BYTES,
         NbdProtocolConstants.DEFAULT_MAX_PAYLOAD,
         Duration.ofSeconds(10),
         Duration.ofSeconds(60),
@@ -96,7 +97,7 @@ public record NbdServerConfig(
   }
 
   public NbdServerConfig withTls(NbdTls value) {
-    return changed(draft -> draft.tls = value);
+    return copyWith(draft -> draft.tls = value);
   }
 
   /**
@@ -104,13 +105,13 @@ public record NbdServerConfig(
    * sockets.
    */
   public NbdServerConfig withAllowed(List<AddressRange> ranges) {
-    return changed(draft -> draft.allowed = ranges);
+    return copyWith(draft -> draft.allowed = ranges);
   }
 
   /** Returns a copy with different resource limits. */
   public NbdServerConfig withLimits(
       int connections, int requestsPerConnection, int threads, long inFlightBytes) {
-    return changed(draft -> {
+    return copyWith(draft -> {
       draft.connections = connections;
       draft.requestsPerConnection = requestsPerConnection;
       draft.threads = threads;
@@ -119,15 +120,15 @@ public record NbdServerConfig(
   }
 
   /** Returns a copy with different time limits. */
-  public NbdServerConfig withTimes(Duration handshake, Duration stall, Duration drain) {
-    return changed(draft -> {
-      draft.handshakeLimit = handshake;
-      draft.stallLimit = stall;
-      draft.drainLimit = drain;
+  public NbdServerConfig withTimeouts(Duration handshake, Duration stall, Duration drain) {
+    return copyWith(draft -> {
+      draft.handshakeTimeout = handshake;
+      draft.stallTimeout = stall;
+      draft.drainTimeout = drain;
     });
   }
 
-  private NbdServerConfig changed(Consumer<Draft> change) {
+  private NbdServerConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
     return new NbdServerConfig(
@@ -139,9 +140,9 @@ public record NbdServerConfig(
         draft.threads,
         draft.inFlightBytes,
         maxRequestBytes,
-        draft.handshakeLimit,
-        draft.stallLimit,
-        draft.drainLimit);
+        draft.handshakeTimeout,
+        draft.stallTimeout,
+        draft.drainTimeout);
   }
 
   /** The values that a copy can change, initialized from this configuration. */
@@ -152,8 +153,8 @@ public record NbdServerConfig(
     int requestsPerConnection = requestsPerConnection();
     int threads = threads();
     long inFlightBytes = inFlightBytes();
-    Duration handshakeLimit = handshakeLimit();
-    Duration stallLimit = stallLimit();
-    Duration drainLimit = drainLimit();
+    Duration handshakeTimeout = handshakeTimeout();
+    Duration stallTimeout = stallTimeout();
+    Duration drainTimeout = drainTimeout();
   }
 }

@@ -19,22 +19,22 @@ record NbdServerContext(
     Env env,
     NbdServerConfig config,
     NbdExports exports,
-    AlignedBuffers memory,
-    PayloadMemoryLimiter budget,
+    AlignedBuffers buffers,
+    PayloadMemoryLimiter memoryLimiter,
     ResourceUsageLimiter extraThreads,
-    ConnectionWatchdog watch,
-    MultiConnectionReader reader,
+    ConnectionWatchdog watchdog,
+    MultiConnectionReader sharedReader,
     Optional<DiskFencingEnforcer> fences,
-    ShutdownAnnouncer shutdown) {
+    ShutdownAnnouncer shutdownAnnouncer) {
 
   /** Returns the resources and limits of a connection to the given device. */
-  ServerConnectionSettings connectionResources(BlockDevice device) {
+  ServerConnectionSettings connectionSettings(BlockDevice device) {
     return new ServerConnectionSettings(
         env,
-        watch,
-        Optional.of(reader.of(device)),
+        watchdog,
+        Optional.of(sharedReader.groupFor(device)),
         extraThreads,
         config.requestsPerConnection(),
-        config.stallLimit());
+        config.stallTimeout());
   }
 }

@@ -8,8 +8,8 @@ import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.ShutdownVoteCodec;
-import io.mirrorctl.nbd.server.HandshakeResult.Headers;
-import io.mirrorctl.nbd.server.OptionDataReader.Malformed;
+import io.mirrorctl.nbd.server.HandshakeResult.HeaderFormat;
+import io.mirrorctl.nbd.server.OptionDataReader.MalformedOptionException;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ProtocolViolation;
@@ -39,68 +39,68 @@ final class NbdServerHandshake {
   private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
-   * The maximum number of bytes that the server discards to skip an oversized option. If an option is even longer, the server treats it as an attack or as invalid data and
-   * closes the connection.
+   * The maximum number of bytes that the server discards to skip an oversized option. If an option
+   * is even longer, the server treats it as an attack or as invalid data and closes the connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
 
   /** The admission control that decides whether a client may enter the transmission phase. */
-  interface Gate {
+  interface AdmissionControl {
     /**
      * Admits the client. May block.
      *
      * @return the reason for refusing the client, or null if it is admitted
      */
     @Nullable String admit(
-        HandshakeResult agreed, BlockingByteStream transport, ConnectionInputBuffer input)
+        HandshakeResult negotiated, BlockingByteStream transport, ConnectionInputBuffer input)
         throws InterruptedException;
 
     /**
      * Returns whether the client has read-only access.
      *
-     * @param going true if the client is entering the transmission phase now; the call may block if
-     *     this is true
+     * @param opening true if the client is entering the transmission phase now; the call may block
+     *     if this is true
      */
-    boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean going)
+    boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean opening)
         throws InterruptedException;
 
     /**
      * Marks the start or end of a period in which the server waits for the client's next option.
      * The wait may be long, because a person may be typing the options interactively.
      *
-     * @param over true if the pause ends because the next option has begun to arrive
+     * @param pauseEnded true if the pause ends because the next option has begun to arrive
      */
-    void pause(boolean over);
+    void resetDeadline(boolean pauseEnded);
   }
 
   private final NbdServerContext server;
   private final ServerTls tls;
-  private final Gate gate;
+  private final AdmissionControl admission;
 
   private BlockingByteStream transport;
   private ConnectionInputBuffer input;
-  private boolean fixed;
-  private boolean zeroes;
-  private Headers headers = Headers.SIMPLE;
+  private boolean fixedNewstyle;
+  private boolean padWithZeroes;
+  private HeaderFormat headers = HeaderFormat.SIMPLE;
 
   /** The export name that the client sent when it selected the base:allocation context. */
-  private Optional<String> allocationOf = Optional.empty();
+  private Optional<String> allocationExportName = Optional.empty();
 
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
   /** Whether the client has sent an option that nodes of earlier releases never send. */
-  private boolean unlikeReleasedNode;
+  private boolean sentNonLegacyOption;
 
   NbdServerHandshake(
       NbdServerContext server,
       ServerTls tls,
-      Gate gate,
+      AdmissionControl admission,
       BlockingByteStream transport,
       ConnectionInputBuffer input) {
     this.server = server;
     this.tls = tls;
-    this.gate = gate;
+    this.admission = admission;
     this.transport = transport;
     this.input = input;
   }
@@ -117,7 +117,7 @@ final class NbdServerHandshake {
       if (!input.await(1)) {
         return false;
       }
-      gate.pause(true);
+      admission.resetDeadline(true);
       input.require(NbdProtocolConstants.OPTION_HEADER_BYTES);
       ByteBuffer header = input.bytes();
       long magic = header.getLong();
@@ -131,18 +131,18 @@ final class NbdServerHandshake {
             "option %d with %d bytes of data exceeds the size limit"
                 .formatted(option, Integer.toUnsignedLong(length)));
       }
-      if (!fixed && option != NbdProtocolConstants.OPT_EXPORT_NAME) {
+      if (!fixedNewstyle && option != NbdProtocolConstants.OPT_EXPORT_NAME) {
         throw new ProtocolViolation(
             "option " + option + " was sent without fixed newstyle negotiation");
       }
       Step step =
           option == NbdProtocolConstants.OPT_EXPORT_NAME
-              ? exportName(length)
-              : option(option, length);
+              ? handleExportName(length)
+              : handleOption(option, length);
       if (step != Step.NEXT_OPTION) {
         return step == Step.TRANSMISSION;
       }
-      gate.pause(false);
+      admission.resetDeadline(false);
     }
   }
 
@@ -168,110 +168,112 @@ final class NbdServerHandshake {
         != 0) {
       throw new ProtocolViolation("unknown client flags 0x%08x".formatted(flags));
     }
-    fixed = (flags & NbdProtocolConstants.FLAG_C_FIXED_NEWSTYLE) != 0;
-    zeroes = (flags & NbdProtocolConstants.FLAG_C_NO_ZEROES) == 0;
+    fixedNewstyle = (flags & NbdProtocolConstants.FLAG_C_FIXED_NEWSTYLE) != 0;
+    padWithZeroes = (flags & NbdProtocolConstants.FLAG_C_NO_ZEROES) == 0;
   }
 
   private boolean mustEncrypt() {
-    return tls.required() && !transport.isTls();
+    return tls.isRequired() && !transport.isTls();
   }
 
   /** Handles a handshake option for which the protocol allows an error reply. */
-  private Step option(int option, int length) throws IOException, InterruptedException {
+  private Step handleOption(int option, int length) throws IOException, InterruptedException {
     var replies = new NbdOptionReplyWriter(option);
     if (length > MAX_OPTION_BYTES) {
       input.skip(length);
       replies.error(
           NbdProtocolConstants.REP_ERR_TOO_BIG,
           "%d bytes of option data exceed the limit".formatted(length));
-      return answer(replies);
+      return sendReplies(replies);
     }
     ByteBuffer bytes = ByteBuffer.allocate(length);
     input.readFully(bytes);
     var data = new OptionDataReader(bytes.flip());
     if (option == NbdProtocolConstants.OPT_ABORT) {
-      answer(replies.ack());
+      sendReplies(replies.ack());
       return Step.END;
     }
     if (mustEncrypt() && option != NbdProtocolConstants.OPT_STARTTLS) {
-      return answer(
+      return sendReplies(
           replies.error(
               NbdProtocolConstants.REP_ERR_TLS_REQD, "this server accepts only TLS connections"));
     }
     try {
       switch (option) {
-        case NbdProtocolConstants.OPT_LIST -> list(data, replies);
+        case NbdProtocolConstants.OPT_LIST -> handleList(data, replies);
         case NbdProtocolConstants.OPT_STARTTLS -> {
           return startTls(data, replies);
         }
         case NbdProtocolConstants.OPT_INFO, NbdProtocolConstants.OPT_GO -> {
-          return infoOrGo(option, data, replies);
+          return handleInfoOrGo(option, data, replies);
         }
         case NbdProtocolConstants.OPT_STRUCTURED_REPLY -> {
-          data.end();
-          if (headers == Headers.EXTENDED) {
+          data.requireEnd();
+          if (headers == HeaderFormat.EXTENDED) {
             replies.error(
                 NbdProtocolConstants.REP_ERR_EXT_HEADER_REQD,
                 "extended headers were already negotiated");
           } else {
-            headers = Headers.STRUCTURED;
+            headers = HeaderFormat.STRUCTURED;
             replies.ack();
           }
         }
         case NbdProtocolConstants.OPT_EXTENDED_HEADERS -> {
-          unlikeReleasedNode = true;
-          data.end();
-          headers = Headers.EXTENDED;
+          sentNonLegacyOption = true;
+          data.requireEnd();
+          headers = HeaderFormat.EXTENDED;
           replies.ack();
         }
-        case NbdProtocolConstants.OPT_LIST_META_CONTEXT -> metaContext(false, data, replies);
+        case NbdProtocolConstants.OPT_LIST_META_CONTEXT -> handleMetaContext(false, data, replies);
         case NbdProtocolConstants.OPT_SET_META_CONTEXT -> {
-          allocationOf = Optional.empty();
-          metaContext(true, data, replies);
+          allocationExportName = Optional.empty();
+          handleMetaContext(true, data, replies);
         }
         case NbdProtocolConstants.OPT_IDENTIFY,
             NbdProtocolConstants.OPT_FENCE,
             NbdProtocolConstants.OPT_CLAIM,
             NbdProtocolConstants.OPT_CUT ->
             handleDiskServerOption(option, data, replies);
-        case NbdProtocolConstants.OPT_SESSION -> session(data, replies);
-        case NbdProtocolConstants.OPT_CHECK_PATH -> checkPath(data, replies);
-        case NbdProtocolConstants.OPT_HOST_REPORT -> hostReport(data, replies);
-        case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> pollShutdown(data, replies);
-        case NbdProtocolConstants.OPT_ATTACH -> attach(data, replies);
+        case NbdProtocolConstants.OPT_SESSION -> handleSession(data, replies);
+        case NbdProtocolConstants.OPT_CHECK_PATH -> handleCheckPath(data, replies);
+        case NbdProtocolConstants.OPT_HOST_REPORT -> handleHostReport(data, replies);
+        case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> handlePollShutdown(data, replies);
+        case NbdProtocolConstants.OPT_ATTACH -> handleAttach(data, replies);
         default -> {
-          unlikeReleasedNode = true;
+          sentNonLegacyOption = true;
           replies.error(
               NbdProtocolConstants.REP_ERR_UNSUP, "option %d is not known".formatted(option));
         }
       }
-      return answer(replies);
-    } catch (Malformed e) {
-      return answer(
+      return sendReplies(replies);
+    } catch (MalformedOptionException e) {
+      return sendReplies(
           new NbdOptionReplyWriter(option)
               .error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
     }
   }
 
-  private Step answer(NbdOptionReplyWriter replies) throws IOException {
+  private Step sendReplies(NbdOptionReplyWriter replies) throws IOException {
     transport.write(replies.toBytes());
     return Step.NEXT_OPTION;
   }
 
-  private void list(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
-    data.end();
+  private void handleList(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
+    data.requireEnd();
     server.exports().all().forEach(replies::server);
     replies.ack();
   }
 
   private Step startTls(OptionDataReader data, NbdOptionReplyWriter replies)
-      throws IOException, Malformed {
-    data.end();
+      throws IOException, MalformedOptionException {
+    data.requireEnd();
     if (transport.isTls()) {
-      return answer(replies.error(NbdProtocolConstants.REP_ERR_INVALID, "TLS is in use already"));
+      return sendReplies(
+          replies.error(NbdProtocolConstants.REP_ERR_INVALID, "TLS is in use already"));
     }
-    if (!tls.offered()) {
-      return answer(
+    if (!tls.isOffered()) {
+      return sendReplies(
           replies.error(NbdProtocolConstants.REP_ERR_POLICY, "this server does not offer TLS"));
     }
     if (input.buffered() > 0) {
@@ -279,58 +281,57 @@ final class NbdServerHandshake {
       // by TLS.
       throw new ProtocolViolation("plain text follows the request for TLS");
     }
-    answer(replies.ack());
-    transport = tls.accept(transport.line());
+    sendReplies(replies.ack());
+    transport = tls.accept(transport.socket());
     input = new ConnectionInputBuffer(transport, input.bytes());
-    headers = Headers.SIMPLE;
-    allocationOf = Optional.empty();
+    headers = HeaderFormat.SIMPLE;
+    allocationExportName = Optional.empty();
     client = new DiskClientIdentity.Unknown();
     session = Optional.empty();
     return Step.NEXT_OPTION;
   }
 
-  private Step infoOrGo(int option, OptionDataReader data, NbdOptionReplyWriter replies)
-      throws IOException, InterruptedException, Malformed {
+  private Step handleInfoOrGo(int option, OptionDataReader data, NbdOptionReplyWriter replies)
+      throws IOException, InterruptedException, MalformedOptionException {
     String name = data.string();
     int count = data.u16();
     Set<Integer> wanted = new HashSet<>();
     for (int i = 0; i < count; i++) {
       wanted.add(data.u16());
     }
-    data.end();
+    data.requireEnd();
     Optional<Export> found = server.exports().find(name);
     if (found.isEmpty()) {
-      return answer(
+      return sendReplies(
           replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name)));
     }
     Export export = found.get();
     if (wanted.contains(NbdProtocolConstants.INFO_NAME)) {
-      replies.text(NbdProtocolConstants.INFO_NAME, export.name());
+      replies.textInfo(NbdProtocolConstants.INFO_NAME, export.name());
     }
     if (wanted.contains(NbdProtocolConstants.INFO_DESCRIPTION) && !export.description().isEmpty()) {
-      replies.text(NbdProtocolConstants.INFO_DESCRIPTION, export.description());
+      replies.textInfo(NbdProtocolConstants.INFO_DESCRIPTION, export.description());
     }
     // The block sizes are sent even if the client did not request them, because a client such as
     // nbd-client may have obtained the block size from another source.
     replies.blockSizes(export.advertisedSizes(server.config().maxRequestBytes()));
-    HandshakeResult agreed = resultFor(export, name, option == NbdProtocolConstants.OPT_GO);
-    replies.exportInfo(export.device().sizeBytes(), agreed.rules().flags());
+    HandshakeResult negotiated = resultFor(export, name, option == NbdProtocolConstants.OPT_GO);
+    replies.exportInfo(export.device().sizeBytes(), negotiated.validator().flags());
     if (option == NbdProtocolConstants.OPT_INFO) {
-      return answer(replies.ack());
+      return sendReplies(replies.ack());
     }
-    String obstacle = gate.admit(agreed, transport, input);
-    if (obstacle != null) {
-      return answer(
+    String refusal = admission.admit(negotiated, transport, input);
+    if (refusal != null) {
+      return sendReplies(
           new NbdOptionReplyWriter(option)
               .error(
-                  NbdProtocolConstants.REP_ERR_POLICY,
-                  "%s: %s".formatted(export.name(), obstacle)));
+                  NbdProtocolConstants.REP_ERR_POLICY, "%s: %s".formatted(export.name(), refusal)));
     }
-    answer(replies.ack());
+    sendReplies(replies.ack());
     return Step.TRANSMISSION;
   }
 
-  private Step exportName(int length) throws IOException, InterruptedException {
+  private Step handleExportName(int length) throws IOException, InterruptedException {
     if (length > NbdProtocolConstants.MAX_STRING) {
       throw new ProtocolViolation("an export name of %d bytes is too long".formatted(length));
     }
@@ -340,7 +341,7 @@ final class NbdServerHandshake {
       throw new ProtocolViolation(
           "the client selected an export without TLS, but this server requires TLS");
     }
-    if (headers == Headers.EXTENDED) {
+    if (headers == HeaderFormat.EXTENDED) {
       throw new ProtocolViolation(
           "the client selected an export with EXPORT_NAME after extended headers were"
               + " negotiated");
@@ -348,7 +349,7 @@ final class NbdServerHandshake {
     String name;
     try {
       name = new OptionDataReader(bytes.flip()).string(length);
-    } catch (Malformed e) {
+    } catch (MalformedOptionException e) {
       throw new ProtocolViolation("invalid export name: " + e.getMessage());
     }
     Export export =
@@ -357,55 +358,58 @@ final class NbdServerHandshake {
             .find(name)
             .orElseThrow(
                 () -> new ProtocolViolation("no export \"%s\"".formatted(printable(name))));
-    HandshakeResult agreed = resultFor(export, name, true);
-    String obstacle = gate.admit(agreed, transport, input);
-    if (obstacle != null) {
-      throw new ProtocolViolation("%s: %s".formatted(export.name(), obstacle));
+    HandshakeResult negotiated = resultFor(export, name, true);
+    String refusal = admission.admit(negotiated, transport, input);
+    if (refusal != null) {
+      throw new ProtocolViolation("%s: %s".formatted(export.name(), refusal));
     }
     ByteBuffer reply =
-        ByteBuffer.allocate(10 + (zeroes ? NbdProtocolConstants.EXPORT_NAME_PADDING : 0));
-    reply.putLong(export.device().sizeBytes()).putShort((short) agreed.rules().flags());
+        ByteBuffer.allocate(10 + (padWithZeroes ? NbdProtocolConstants.EXPORT_NAME_PADDING : 0));
+    reply.putLong(export.device().sizeBytes()).putShort((short) negotiated.validator().flags());
     transport.write(reply.clear());
     return Step.TRANSMISSION;
   }
 
-  private HandshakeResult resultFor(Export export, String name, boolean going)
+  private HandshakeResult resultFor(Export export, String name, boolean opening)
       throws InterruptedException {
-    boolean allocation = allocationOf.equals(Optional.of(name));
-    boolean readOnly = gate.isReadOnlyFor(export, client, going);
-    int flags = export.transmissionFlags(headers.haveChunks(), readOnly);
+    boolean allocation = allocationExportName.equals(Optional.of(name));
+    boolean readOnly = admission.isReadOnlyFor(export, client, opening);
+    int flags = export.transmissionFlags(headers.supportsChunks(), readOnly);
     if (!readOnly && !mayOfferMultiConn(allocation)) {
       flags &= ~NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     }
-    var rules =
+    var validator =
         new RequestValidator(export.device(), flags, allocation, server.config().maxRequestBytes());
-    return new HandshakeResult(export, rules, headers, client, session);
+    return new HandshakeResult(export, validator, headers, client, session);
   }
 
   /**
    * Returns whether the server may offer multiple connections to a client with write access. A disk
    * server does not offer multiple connections to an anonymous client, because it cannot tell which
    * connections belong to that client. Nodes of earlier releases are an exception: they are
-   * anonymous, but never open more than one connection. Those nodes would refuse to reconnect if the server stopped offering multiple connections.
+   * anonymous, but never open more than one connection. Those nodes would refuse to reconnect if
+   * the server stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
-    boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;
+    boolean mayBeLegacyNode = headers.supportsChunks() && allocation && !sentNonLegacyOption;
     return server.fences().isEmpty()
         || !(client instanceof DiskClientIdentity.Unknown)
-        || likeReleasedNode;
+        || mayBeLegacyNode;
   }
 
-  private void metaContext(boolean select, OptionDataReader data, NbdOptionReplyWriter replies)
-      throws Malformed {
+  private void handleMetaContext(
+      boolean select, OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
     String name = data.string();
     int count = data.u32();
     List<String> queries = new ArrayList<>();
     for (int i = 0; i < count; i++) {
       queries.add(data.string());
     }
-    data.end();
-    if (!headers.haveChunks()) {
-      throw new Malformed("metadata contexts need structured replies; request those first");
+    data.requireEnd();
+    if (!headers.supportsChunks()) {
+      throw new MalformedOptionException(
+          "metadata contexts need structured replies; request those first");
     }
     if (server.exports().find(name).isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
@@ -415,7 +419,7 @@ final class NbdServerHandshake {
     if (listAll || queries.contains(NbdProtocolConstants.CONTEXT_BASE_ALLOCATION)) {
       replies.context(select ? CONTEXT_ID : 0, NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
       if (select) {
-        allocationOf = Optional.of(name);
+        allocationExportName = Optional.of(name);
       }
     }
     replies.ack();
@@ -423,7 +427,7 @@ final class NbdServerHandshake {
 
   private void handleDiskServerOption(
       int option, OptionDataReader data, NbdOptionReplyWriter replies)
-      throws InterruptedException, Malformed {
+      throws InterruptedException, MalformedOptionException {
     if (server.fences().isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is not a disk server");
       return;
@@ -431,26 +435,26 @@ final class NbdServerHandshake {
     DiskFencingEnforcer fences = server.fences().get();
     try {
       if (option == NbdProtocolConstants.OPT_IDENTIFY) {
-        var who = new DiskClientIdentity.Member(data.identity());
-        data.end();
-        checkSameIdentity(who);
-        fences.identify(who.node());
-        client = who;
-        replies.storage(fences.storage()).ack();
+        var identity = new DiskClientIdentity.Member(data.identity());
+        data.requireEnd();
+        checkSameIdentity(identity);
+        fences.identify(identity.node());
+        client = identity;
+        replies.storageId(fences.storageId()).ack();
       } else if (option == NbdProtocolConstants.OPT_CLAIM) {
-        DiskClientIdentity.Single who = data.single();
-        data.end();
-        checkSameIdentity(who);
-        client = who;
+        DiskClientIdentity.Standalone identity = data.singleClient();
+        data.requireEnd();
+        checkSameIdentity(identity);
+        client = identity;
         replies.ack();
       } else if (option == NbdProtocolConstants.OPT_CUT) {
-        SessionId last = data.session();
-        data.end();
-        fences.cut(node("a cut"), last);
+        SessionId last = data.sessionId();
+        data.requireEnd();
+        fences.terminateSessions(requireNodeIdentity("a cut"), last);
         replies.ack();
       } else {
         List<NodeIdentity> victims = data.identities();
-        fences.fence(node("a fence"), victims);
+        fences.fence(requireNodeIdentity("a fence"), victims);
         replies.ack();
       }
     } catch (DiskFencingEnforcer.RefusedException e) {
@@ -460,20 +464,22 @@ final class NbdServerHandshake {
     }
   }
 
-  private void session(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
-    SessionId next = data.session();
-    data.end();
+  private void handleSession(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
+    SessionId next = data.sessionId();
+    data.requireEnd();
     if (client instanceof DiskClientIdentity.Unknown) {
-      throw new Malformed("a session was requested by a client that has not identified itself");
+      throw new MalformedOptionException(
+          "a session was requested by a client that has not identified itself");
     }
     session = Optional.of(next);
     replies.ack();
   }
 
-  private void checkPath(OptionDataReader data, NbdOptionReplyWriter replies)
-      throws IOException, Malformed {
+  private void handleCheckPath(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws IOException, MalformedOptionException {
     String name = data.string();
-    data.end();
+    data.requireEnd();
     Optional<Export> export = server.exports().find(name);
     if (export.isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
@@ -483,9 +489,10 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void hostReport(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
+  private void handleHostReport(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
     String name = data.string();
-    data.end();
+    data.requireEnd();
     if (server.exports().find(name).map(Export::device).orElse(null)
         instanceof DiskServerHealthSource disk) {
       replies.hostReport(disk.hostReport());
@@ -493,35 +500,36 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void attach(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
+  private void handleAttach(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
       return;
     }
-    DiskClientIdentity.Attached who = data.attached();
-    data.end();
-    checkSameIdentity(who);
-    client = who;
+    DiskClientIdentity.Attached identity = data.attachedClient();
+    data.requireEnd();
+    checkSameIdentity(identity);
+    client = identity;
     replies.ack();
   }
 
-  private void pollShutdown(OptionDataReader data, NbdOptionReplyWriter replies)
-      throws InterruptedException, Malformed {
+  private void handlePollShutdown(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws InterruptedException, MalformedOptionException {
     Vote vote = ShutdownVoteCodec.decode(data.u32());
-    data.end();
+    data.requireEnd();
     if (server.fences().isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is not a disk server");
-    } else if (server.shutdown().poll(gate, vote)) {
+    } else if (server.shutdownAnnouncer().poll(admission, vote)) {
       replies.error(NbdProtocolConstants.REP_ERR_SHUTDOWN, "the server is shutting down");
     } else {
       replies.ack();
     }
   }
 
-  private void checkSameIdentity(DiskClientIdentity who) throws Malformed {
-    if (!(client instanceof DiskClientIdentity.Unknown) && !client.equals(who)) {
-      throw new Malformed(
-          "the client identified itself as %s, but previously as %s".formatted(who, client));
+  private void checkSameIdentity(DiskClientIdentity identity) throws MalformedOptionException {
+    if (!(client instanceof DiskClientIdentity.Unknown) && !client.equals(identity)) {
+      throw new MalformedOptionException(
+          "the client identified itself as %s, but previously as %s".formatted(identity, client));
     }
   }
 
@@ -531,9 +539,9 @@ final class NbdServerHandshake {
    *
    * @param request the name of the request that needs the identity, for the error message
    */
-  private NodeIdentity node(String request) throws Malformed {
+  private NodeIdentity requireNodeIdentity(String request) throws MalformedOptionException {
     if (!(client instanceof DiskClientIdentity.Member(NodeIdentity node))) {
-      throw new Malformed(
+      throw new MalformedOptionException(
           request + " was requested by a client that has not identified itself as a node");
     }
     return node;

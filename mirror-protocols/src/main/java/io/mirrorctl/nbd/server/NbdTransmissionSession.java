@@ -31,12 +31,12 @@ final class NbdTransmissionSession
     implements RequestDispatcher.Protocol<Request, NbdRequestResult> {
   private final String peer;
   private final RequestReader reader;
-  private final MessageTransferTimeout arriving;
+  private final MessageTransferTimeout receiveTimeout;
   private final NbdCommandExecutor commands;
-  private final AsyncReadWriteSubmitter started;
-  private final RequestDispatcher<Request, NbdRequestResult> exchange;
-  private final AlignedBuffers memory;
-  private final PayloadMemoryLimiter.Share share;
+  private final AsyncReadWriteSubmitter asyncSubmitter;
+  private final RequestDispatcher<Request, NbdRequestResult> dispatcher;
+  private final AlignedBuffers buffers;
+  private final PayloadMemoryLimiter.Share memoryShare;
   private final DiskClientIdentity client;
   private final Optional<SessionId> id;
   private final boolean mayWrite;
@@ -47,59 +47,68 @@ final class NbdTransmissionSession
    * The number of modifying requests that have been received and have not yet completed on the
    * device.
    */
-  private final AtomicInteger changes = new AtomicInteger();
+  private final AtomicInteger writesInFlight = new AtomicInteger();
 
   /**
    * Creates a session.
    *
    * @param peer a human-readable name of the client
    * @param input the part of the stream that has already been read
-   * @param whenOver runs when the last thread has finished and the socket is closed
+   * @param onClosed runs when the last thread has finished and the socket is closed
    */
   NbdTransmissionSession(
       String peer,
       BlockingByteStream transport,
       ConnectionInputBuffer input,
-      HandshakeResult agreed,
+      HandshakeResult handshake,
       NbdServerContext server,
-      Runnable whenOver) {
+      Runnable onClosed) {
     this.peer = peer;
-    this.memory = server.memory();
-    this.share = server.budget().share();
-    this.client = agreed.client();
-    this.id = agreed.session();
-    this.mayWrite = !agreed.rules().isReadOnly();
-    this.arriving = new MessageTransferTimeout(server.env().ticker(), server.config().stallLimit());
+    this.buffers = server.buffers();
+    this.memoryShare = server.memoryLimiter().newShare();
+    this.client = handshake.client();
+    this.id = handshake.session();
+    this.mayWrite = !handshake.validator().isReadOnly();
+    this.receiveTimeout =
+        new MessageTransferTimeout(server.env().ticker(), server.config().stallTimeout());
     this.reader =
-        new RequestReader(input, agreed.headers(), agreed.rules(), memory, share, arriving, client);
-    BlockDevice device = agreed.rules().device();
-    this.commands = new NbdCommandExecutor(device, memory, agreed.headers().haveChunks(), client);
-    this.exchange =
+        new RequestReader(
+            input,
+            handshake.headers(),
+            handshake.validator(),
+            buffers,
+            memoryShare,
+            receiveTimeout,
+            client);
+    BlockDevice device = handshake.validator().device();
+    this.commands =
+        new NbdCommandExecutor(device, buffers, handshake.headers().supportsChunks(), client);
+    this.dispatcher =
         new RequestDispatcher<>(
-            peer + " " + agreed.export().name(),
+            peer + " " + handshake.export().name(),
             transport,
             this,
-            new ReplyBatch(agreed.headers(), NbdServerHandshake.CONTEXT_ID, memory),
-            server.connectionResources(device),
-            whenOver);
-    this.started =
+            new ReplyBatch(handshake.headers(), NbdServerHandshake.CONTEXT_ID, buffers),
+            server.connectionSettings(device),
+            onClosed);
+    this.asyncSubmitter =
         new AsyncReadWriteSubmitter(
             device,
             commands,
-            memory,
-            () -> !exchange.isCut(),
-            exchange::executeOnThread,
-            this::answered);
+            buffers,
+            () -> !dispatcher.isAborted(),
+            dispatcher::executeOnThread,
+            this::onAsyncResult);
   }
 
   @Override
   public String toString() {
-    return exchange.toString();
+    return dispatcher.toString();
   }
 
   /** Serves requests on the calling thread; see {@link RequestDispatcher#serve}. */
   void serve() {
-    exchange.serve();
+    dispatcher.serve();
   }
 
   /**
@@ -107,25 +116,25 @@ final class NbdTransmissionSession
    * RequestDispatcher#abandon}.
    */
   void abandon() {
-    exchange.abandon();
+    dispatcher.abandon();
   }
 
   /** Returns whether this session accepts no further requests. */
   boolean isEnding() {
-    return exchange.isEnding();
+    return dispatcher.isEnding();
   }
 
   /** Returns whether a modifying request is in flight or about to be executed. */
-  boolean isChanging() {
-    return changes.get() > 0;
+  boolean hasWritesInFlight() {
+    return writesInFlight.get() > 0;
   }
 
-  PeerSocket line() {
-    return exchange.line();
+  PeerSocket socket() {
+    return dispatcher.socket();
   }
 
   Ticker ticker() {
-    return exchange.ticker();
+    return dispatcher.ticker();
   }
 
   /** Returns the client's address in human-readable form. */
@@ -165,27 +174,27 @@ final class NbdTransmissionSession
 
   /** Rejects new requests. Requests that have already been received continue. */
   void drain() {
-    exchange.drain();
+    dispatcher.drain();
   }
 
   /** Ends the session immediately. No further request is started, and the socket is closed. */
-  void cut(String why, Level level) {
-    exchange.cut(why, level);
+  void abort(String reason, Level level) {
+    dispatcher.abort(reason, level);
   }
 
   /** Waits until every request received so far has been answered. Returns false on timeout. */
   boolean awaitAnswered(long nanos) throws InterruptedException {
-    return exchange.awaitAnswered(nanos);
+    return dispatcher.awaitAnswered(nanos);
   }
 
   /** Waits until the session's last thread has finished. */
-  void awaitOver() throws InterruptedException {
-    exchange.awaitOver();
+  void awaitTermination() throws InterruptedException {
+    dispatcher.awaitTermination();
   }
 
   /** Waits until the session's last thread has finished. Returns false on timeout. */
-  boolean awaitOver(long nanos) throws InterruptedException {
-    return exchange.awaitOver(nanos);
+  boolean awaitTermination(long nanos) throws InterruptedException {
+    return dispatcher.awaitTermination(nanos);
   }
 
   @Override
@@ -204,99 +213,99 @@ final class NbdTransmissionSession
   }
 
   @Override
-  public boolean moreArrived() {
-    return reader.moreArrived();
+  public boolean hasBufferedInput() {
+    return reader.hasBufferedInput();
   }
 
   @Override
-  public boolean awaitsRest() {
-    return reader.awaitsRest();
+  public boolean awaitsRemainder() {
+    return reader.awaitsRemainder();
   }
 
   @Override
   public boolean isStalled(long now) {
-    return arriving.isExpired(now);
+    return receiveTimeout.isExpired(now);
   }
 
   @Override
   public boolean isDisconnect(Request request) {
-    boolean goodbye = request.type() == NbdProtocolConstants.CMD_DISC;
-    if (goodbye && request.cookie() == NbdProtocolConstants.DETACH_COOKIE) {
+    boolean disconnect = request.type() == NbdProtocolConstants.CMD_DISC;
+    if (disconnect && request.cookie() == NbdProtocolConstants.DETACH_COOKIE) {
       detached = true;
     }
-    return goodbye;
+    return disconnect;
   }
 
   @Override
-  public void taken(Request request) {
+  public void onReceived(Request request) {
     if (request.modifies()) {
-      changes.incrementAndGet();
+      writesInFlight.incrementAndGet();
     }
   }
 
   @Override
   public void discard(Request request) {
     if (request.modifies()) {
-      changes.decrementAndGet();
+      writesInFlight.decrementAndGet();
     }
     if (request.payload() != null) {
-      memory.release(request.payload());
+      buffers.release(request.payload());
     }
-    share.give(request.reserved());
+    memoryShare.release(request.reservedBytes());
   }
 
   @Override
-  public Request refused(Request request) {
+  public Request rejectForShutdown(Request request) {
     discard(request);
-    return request.refused(RequestError.SHUTDOWN);
+    return request.withFault(RequestError.SHUTDOWN);
   }
 
   @Override
   public boolean start(Request request, Batch batch) {
-    return started.start(request, batch);
+    return asyncSubmitter.start(request, batch);
   }
 
   /**
    * Handles the completion of an asynchronous request. Runs on a thread that must not be blocked.
    */
-  private void answered(NbdRequestResult reply) {
-    endedAtDevice(reply);
-    exchange.ended(reply);
+  private void onAsyncResult(NbdRequestResult reply) {
+    onDeviceCompleted(reply);
+    dispatcher.complete(reply);
   }
 
   @Override
-  public NbdRequestResult reply(Request request) {
+  public NbdRequestResult executeRequest(Request request) {
     if (request.fault() != null) {
-      share.give(request.reserved());
+      memoryShare.release(request.reservedBytes());
       return new NbdRequestResult.Failed(request, request.fault());
     }
-    if (exchange.isCut()) {
+    if (dispatcher.isAborted()) {
       discard(request);
       return new NbdRequestResult.Failed(request, RequestError.SHUTDOWN);
     }
     NbdRequestResult reply = commands.execute(request);
-    endedAtDevice(reply);
+    onDeviceCompleted(reply);
     return reply;
   }
 
-  private void endedAtDevice(NbdRequestResult reply) {
+  private void onDeviceCompleted(NbdRequestResult reply) {
     Request request = reply.request();
     if (request.modifies()) {
-      changes.decrementAndGet();
+      writesInFlight.decrementAndGet();
     }
     if (!(reply instanceof NbdRequestResult.Data)) {
-      share.give(request.reserved());
+      memoryShare.release(request.reservedBytes());
     }
   }
 
   @Override
-  public RequestDispatcher.Ended gone(NbdRequestResult reply) {
+  public RequestDispatcher.ReplyTarget releaseReply(NbdRequestResult reply) {
     if (reply instanceof NbdRequestResult.Data data) {
-      memory.release(data.payload());
-      share.give(data.request().reserved());
+      buffers.release(data.payload());
+      memoryShare.release(data.request().reservedBytes());
     }
     return RequestError.SHUTDOWN.equals(reply.request().fault())
-        ? RequestDispatcher.Ended.REFUSED
-        : RequestDispatcher.Ended.REQUEST;
+        ? RequestDispatcher.ReplyTarget.REFUSED
+        : RequestDispatcher.ReplyTarget.REQUEST;
   }
 }

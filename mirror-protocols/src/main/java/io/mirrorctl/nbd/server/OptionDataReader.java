@@ -14,7 +14,8 @@ import java.util.UUID;
 /**
  * A reader for the data of an option, which validates every length.
  *
- * <p>Every method throws {@link Malformed} if the data does not contain the requested value.
+ * <p>Every method throws {@link MalformedOptionException} if the data does not contain the
+ * requested value.
  */
 final class OptionDataReader {
   private final ByteBuffer data;
@@ -23,30 +24,31 @@ final class OptionDataReader {
     this.data = data;
   }
 
-  int u16() throws Malformed {
+  int u16() throws MalformedOptionException {
     require(Short.BYTES, "a 16-bit number");
     return Short.toUnsignedInt(data.getShort());
   }
 
   /** Reads a count or length. A value that does not fit into an int is rejected as too large. */
-  int u32() throws Malformed {
+  int u32() throws MalformedOptionException {
     require(Integer.BYTES, "a 32-bit number");
     int value = data.getInt();
     if (value < 0) {
-      throw new Malformed("length %d is beyond the option's data".formatted(value & 0xffffffffL));
+      throw new MalformedOptionException(
+          "length %d is beyond the option's data".formatted(value & 0xffffffffL));
     }
     return value;
   }
 
   /** Reads a string that is preceded by its 32-bit length. */
-  String string() throws Malformed {
+  String string() throws MalformedOptionException {
     return string(u32());
   }
 
   /** Reads a string of the given length in bytes. */
-  String string(int bytes) throws Malformed {
+  String string(int bytes) throws MalformedOptionException {
     if (bytes > NbdProtocolConstants.MAX_STRING) {
-      throw new Malformed("a string of %d bytes is too long".formatted(bytes));
+      throw new MalformedOptionException("a string of %d bytes is too long".formatted(bytes));
     }
     require(bytes, "a string");
     ByteBuffer text = data.slice(data.position(), bytes);
@@ -54,16 +56,16 @@ final class OptionDataReader {
     try {
       String string = StandardCharsets.UTF_8.newDecoder().decode(text).toString();
       if (string.indexOf('\0') >= 0) {
-        throw new Malformed("a string contains a NUL character");
+        throw new MalformedOptionException("a string contains a NUL character");
       }
       return string;
     } catch (CharacterCodingException e) {
-      throw new Malformed("a string is not valid UTF-8");
+      throw new MalformedOptionException("a string is not valid UTF-8");
     }
   }
 
   /** Reads one or more node identities, up to the end of the data. */
-  List<NodeIdentity> identities() throws Malformed {
+  List<NodeIdentity> identities() throws MalformedOptionException {
     List<NodeIdentity> all = new ArrayList<>();
     do {
       all.add(identity());
@@ -72,7 +74,7 @@ final class OptionDataReader {
   }
 
   /** Reads a node identity. */
-  NodeIdentity identity() throws Malformed {
+  NodeIdentity identity() throws MalformedOptionException {
     require(NodeIdentity.BYTES, "a node");
     var cluster = new UUID(data.getLong(), data.getLong());
     int node = data.getInt();
@@ -80,56 +82,59 @@ final class OptionDataReader {
     try {
       return new NodeIdentity(cluster, node, incarnation);
     } catch (IllegalArgumentException e) {
-      throw new Malformed(e.getMessage());
+      throw new MalformedOptionException(e.getMessage());
     }
   }
 
   /** Reads the identity of a client that is not a node. */
-  DiskClientIdentity.Single single() throws Malformed {
+  DiskClientIdentity.Standalone singleClient() throws MalformedOptionException {
     require(2 * Long.BYTES, "a client ID");
     var id = new UUID(data.getLong(), data.getLong());
-    int writes = u32();
-    if (writes > 2) {
-      throw new Malformed("access mode %d is not 0, 1 or 2".formatted(writes));
+    int accessMode = u32();
+    if (accessMode > 2) {
+      throw new MalformedOptionException("access mode %d is not 0, 1 or 2".formatted(accessMode));
     }
-    return new DiskClientIdentity.Single(id, writes > 0, writes == 2, string());
+    return new DiskClientIdentity.Standalone(id, accessMode > 0, accessMode == 2, string());
   }
 
-  /** Reads a session ID, which consists of the UUID of the client's device and a sequence number. */
-  SessionId session() throws Malformed {
+  /**
+   * Reads a session ID, which consists of the UUID of the client's device and a sequence number.
+   */
+  SessionId sessionId() throws MalformedOptionException {
     require(SessionId.BYTES, "a session");
     return new SessionId(new UUID(data.getLong(), data.getLong()), data.getLong());
   }
 
   /** Reads the identity of a host that attaches an array. */
-  DiskClientIdentity.Attached attached() throws Malformed {
-    DiskClientIdentity.Single client = single();
+  DiskClientIdentity.Attached attachedClient() throws MalformedOptionException {
+    DiskClientIdentity.Standalone client = singleClient();
     if (!client.writes()) {
-      throw new Malformed("an array can be attached only for writing");
+      throw new MalformedOptionException("an array can be attached only for writing");
     }
-    return new DiskClientIdentity.Attached(client.id(), client.returns(), client.name());
+    return new DiskClientIdentity.Attached(client.id(), client.reconnecting(), client.name());
   }
 
   /** Checks that all data has been consumed. */
-  void end() throws Malformed {
+  void requireEnd() throws MalformedOptionException {
     if (data.hasRemaining()) {
-      throw new Malformed("the option data has %d bytes too many".formatted(data.remaining()));
+      throw new MalformedOptionException(
+          "the option data has %d bytes too many".formatted(data.remaining()));
     }
   }
 
-  private void require(int bytes, String what) throws Malformed {
+  private void require(int bytes, String what) throws MalformedOptionException {
     if (data.remaining() < bytes) {
-      throw new Malformed(
+      throw new MalformedOptionException(
           "the option data has only %d bytes left, but %s needs %d"
               .formatted(data.remaining(), what, bytes));
     }
   }
 
   /** Signals that the data does not have the format that the option requires. */
-  static final class Malformed extends Exception {
+  static final class MalformedOptionException extends Exception {
     private static final long serialVersionUID = 1L;
 
-    Malformed(String message) {
+    MalformedOptionException(String message) {
       super(message);
     }
   }

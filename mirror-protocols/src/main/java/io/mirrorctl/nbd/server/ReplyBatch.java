@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import com.google.common.primitives.ImmutableLongArray;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.NbdProtocolConstants;
-import io.mirrorctl.nbd.server.HandshakeResult.Headers;
+import io.mirrorctl.nbd.server.HandshakeResult.HeaderFormat;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.OutgoingMessageQueue;
@@ -23,11 +23,11 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
    * The maximum space that one reply needs in the staging buffer. The worst case is a sparse read,
    * which has many chunk headers.
    */
-  private static final int SHORT_BYTES = 4096;
+  private static final int MAX_STAGED_BYTES = 4096;
 
   private static final int MAX_TEXT_BYTES = 512;
 
-  private final Headers headers;
+  private final HeaderFormat headers;
   private final int contextId;
   private final GatheringWriteBuffer out;
 
@@ -40,7 +40,7 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
    * @param headers the negotiated header format
    * @param contextId the ID of base:allocation
    */
-  ReplyBatch(Headers headers, int contextId, AlignedBuffers memory) {
+  ReplyBatch(HeaderFormat headers, int contextId, AlignedBuffers memory) {
     this.out = new GatheringWriteBuffer(memory);
     this.staging = out.staging();
     this.headers = headers;
@@ -49,16 +49,16 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
 
   @Override
   public boolean hasRoom() {
-    return out.hasRoom(SHORT_BYTES, ZeroRangeScanner.MAX_RUNS);
+    return out.hasRoom(MAX_STAGED_BYTES, ZeroRangeScanner.MAX_RUNS);
   }
 
   @Override
   public void add(NbdRequestResult reply) {
     switch (reply) {
-      case NbdRequestResult.Done done -> done(done.request());
-      case NbdRequestResult.Failed failed -> failed(failed);
-      case NbdRequestResult.Data data -> data(data);
-      case NbdRequestResult.Status status -> status(status);
+      case NbdRequestResult.Done done -> encodeSuccess(done.request());
+      case NbdRequestResult.Failed failed -> encodeError(failed);
+      case NbdRequestResult.Data data -> encodeData(data);
+      case NbdRequestResult.BlockStatus status -> encodeBlockStatus(status);
     }
   }
 
@@ -82,28 +82,29 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     out.close();
   }
 
-  private void done(Request request) {
-    if (headers == Headers.EXTENDED
-        || (headers == Headers.STRUCTURED && request.type() == NbdProtocolConstants.CMD_READ)) {
-      chunk(
+  private void encodeSuccess(Request request) {
+    if (headers == HeaderFormat.EXTENDED
+        || (headers == HeaderFormat.STRUCTURED
+            && request.type() == NbdProtocolConstants.CMD_READ)) {
+      putChunkHeader(
           staging,
           request,
           NbdProtocolConstants.REPLY_FLAG_DONE,
           NbdProtocolConstants.REPLY_TYPE_NONE,
           0);
     } else {
-      simple(staging, request, 0);
+      putSimpleHeader(staging, request, 0);
     }
   }
 
-  private void failed(NbdRequestResult.Failed failed) {
+  private void encodeError(NbdRequestResult.Failed failed) {
     RequestError fault = failed.fault();
-    if (!headers.haveChunks()) {
-      simple(staging, failed.request(), fault.error());
+    if (!headers.supportsChunks()) {
+      putSimpleHeader(staging, failed.request(), fault.error());
       return;
     }
-    byte[] text = shortened(fault.text());
-    chunk(
+    byte[] text = truncateUtf8(fault.text());
+    putChunkHeader(
         staging,
         failed.request(),
         NbdProtocolConstants.REPLY_FLAG_DONE,
@@ -112,11 +113,11 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     staging.putInt(fault.error()).putShort((short) text.length).put(text);
   }
 
-  private void data(NbdRequestResult.Data data) {
+  private void encodeData(NbdRequestResult.Data data) {
     Request request = data.request();
     ByteBuffer payload = data.payload();
-    if (!headers.haveChunks()) {
-      simple(staging, request, 0);
+    if (!headers.supportsChunks()) {
+      putSimpleHeader(staging, request, 0);
       out.addData(payload);
       return;
     }
@@ -126,9 +127,9 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
       int flags = i == runs.size() - 1 ? NbdProtocolConstants.REPLY_FLAG_DONE : 0;
       long offset = request.offset() + run.start();
       if (run.zero()) {
-        hole(request, flags, offset, run.length());
+        encodeHole(request, flags, offset, run.length());
       } else {
-        chunk(
+        putChunkHeader(
             staging,
             request,
             flags,
@@ -140,8 +141,8 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     }
   }
 
-  private void hole(Request request, int flags, long offset, int length) {
-    chunk(
+  private void encodeHole(Request request, int flags, long offset, int length) {
+    putChunkHeader(
         staging,
         request,
         flags,
@@ -150,21 +151,21 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     staging.putLong(offset).putInt(length);
   }
 
-  private void status(NbdRequestResult.Status status) {
+  private void encodeBlockStatus(NbdRequestResult.BlockStatus status) {
     ImmutableLongArray descriptors = status.descriptors();
-    boolean extended = headers == Headers.EXTENDED;
+    boolean extended = headers == HeaderFormat.EXTENDED;
     int payload =
         extended
             ? 2 * Integer.BYTES + descriptors.length() * Long.BYTES
             : Integer.BYTES + descriptors.length() * Integer.BYTES;
     int bytes = payload + NbdProtocolConstants.EXTENDED_REPLY_BYTES;
-    boolean isShort = bytes <= SHORT_BYTES;
+    boolean isShort = bytes <= MAX_STAGED_BYTES;
     ByteBuffer part = isShort ? staging : ByteBuffer.allocate(bytes);
     int type =
         extended
             ? NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS_EXT
             : NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS;
-    chunk(part, status.request(), NbdProtocolConstants.REPLY_FLAG_DONE, type, payload);
+    putChunkHeader(part, status.request(), NbdProtocolConstants.REPLY_FLAG_DONE, type, payload);
     part.putInt(contextId);
     if (extended) {
       part.putInt(descriptors.length() / 2);
@@ -177,12 +178,12 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     }
   }
 
-  private static void simple(ByteBuffer into, Request request, int error) {
+  private static void putSimpleHeader(ByteBuffer into, Request request, int error) {
     into.putInt(NbdProtocolConstants.SIMPLE_REPLY_MAGIC).putInt(error).putLong(request.cookie());
   }
 
-  private void chunk(ByteBuffer into, Request request, int flags, int type, int length) {
-    boolean extended = headers == Headers.EXTENDED;
+  private void putChunkHeader(ByteBuffer into, Request request, int flags, int type, int length) {
+    boolean extended = headers == HeaderFormat.EXTENDED;
     into.putInt(
             extended
                 ? NbdProtocolConstants.EXTENDED_REPLY_MAGIC
@@ -197,7 +198,7 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestRe
     }
   }
 
-  private static byte[] shortened(String text) {
+  private static byte[] truncateUtf8(String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     if (bytes.length <= MAX_TEXT_BYTES) {
       return bytes;

@@ -15,7 +15,7 @@ import org.jspecify.annotations.Nullable;
  * @param length the length in bytes, also unsigned on the wire
  * @param payload the data of a write that will be executed, from position 0 to the limit; null for
  *     all other requests and for an empty write
- * @param reserved the number of bytes of the connection's memory quota that the payload uses
+ * @param reservedBytes the number of bytes of the connection's memory quota that the payload uses
  * @param fault the reason why the request is rejected, or null if it will be executed
  */
 record Request(
@@ -25,7 +25,7 @@ record Request(
     long offset,
     long length,
     @Nullable ByteBuffer payload,
-    int reserved,
+    int reservedBytes,
     @Nullable RequestError fault) {
 
   /** Creates a request from its header, without a payload. */
@@ -37,7 +37,7 @@ record Request(
    * Returns a copy of this request with its payload and reserved memory attached. The copy is ready
    * to be executed.
    */
-  Request holding(@Nullable ByteBuffer data, int bytes) {
+  Request withPayload(@Nullable ByteBuffer data, int bytes) {
     return new Request(flags, type, cookie, offset, length, data, bytes, null);
   }
 
@@ -46,8 +46,8 @@ record Request(
   }
 
   /** Returns a copy that is marked as rejected and holds no memory. */
-  Request refused(RequestError why) {
-    return new Request(flags, type, cookie, offset, length, null, 0, why);
+  Request withFault(RequestError error) {
+    return new Request(flags, type, cookie, offset, length, null, 0, error);
   }
 
   /** Returns whether the request modifies the device's contents. */

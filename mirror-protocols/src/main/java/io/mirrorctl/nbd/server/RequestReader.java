@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
-import io.mirrorctl.nbd.server.HandshakeResult.Headers;
+import io.mirrorctl.nbd.server.HandshakeResult.HeaderFormat;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.MessageTransferTimeout;
 import io.mirrorctl.net.PayloadMemoryLimiter;
@@ -14,56 +14,57 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that decodes requests from a client's stream. If a request is rejected because of its
- * header, the reader allocates no memory for it and skips its payload, so
- * that the stream stays synchronized.
+ * header, the reader allocates no memory for it and skips its payload, so that the stream stays
+ * synchronized.
  *
  * <p>Threading: used by one thread at a time. The reader blocks as long as the connection or the
  * whole server is at its memory limit for payloads.
  */
 final class RequestReader {
   /**
-   * The largest payload that the server skips when it rejects a write, as a multiple of the maximum request size.
+   * The largest payload that the server skips when it rejects a write, as a multiple of the maximum
+   * request size.
    */
   private static final int MAX_SKIP_FACTOR = 4;
 
   private final ConnectionInputBuffer input;
-  private final Headers headers;
-  private final RequestValidator rules;
-  private final AlignedBuffers memory;
+  private final HeaderFormat headers;
+  private final RequestValidator validator;
+  private final AlignedBuffers buffers;
   private final PayloadMemoryLimiter.Share share;
-  private final MessageTransferTimeout patience;
+  private final MessageTransferTimeout receiveTimeout;
   private final DiskClientIdentity client;
 
   /**
-   * Whether {@link #awaitsRest} has started the timer that limits how long the client may take to
-   * send the rest of a request.
+   * Whether {@link #awaitsRemainder} has started the timer that limits how long the client may take
+   * to send the rest of a request.
    */
-  private boolean awaited;
+  private boolean timerStarted;
 
   /**
    * Creates a reader.
    *
-   * @param patience the stall timer for a request that has begun to arrive
+   * @param receiveTimeout the stall timer for a request that has begun to arrive
    */
   RequestReader(
       ConnectionInputBuffer input,
-      Headers headers,
-      RequestValidator rules,
-      AlignedBuffers memory,
+      HeaderFormat headers,
+      RequestValidator validator,
+      AlignedBuffers buffers,
       PayloadMemoryLimiter.Share share,
-      MessageTransferTimeout patience,
+      MessageTransferTimeout receiveTimeout,
       DiskClientIdentity client) {
     this.input = input;
     this.headers = headers;
-    this.rules = rules;
-    this.memory = memory;
+    this.validator = validator;
+    this.buffers = buffers;
     this.share = share;
-    this.patience = patience;
+    this.receiveTimeout = receiveTimeout;
     this.client = client;
   }
 
   /** Returns whether at least the beginning of another request has arrived. */
-  boolean moreArrived() {
+  boolean hasBufferedInput() {
     return input.buffered() > 0;
   }
 
@@ -76,7 +77,7 @@ final class RequestReader {
     if (input.buffered() < headers.requestBytes() && !awaitHeader()) {
       return null;
     }
-    return take(true);
+    return readRequest(true);
   }
 
   /**
@@ -84,26 +85,27 @@ final class RequestReader {
    * otherwise.
    */
   @Nullable Request tryNext() throws IOException, InterruptedException {
-    if (!input.has(headers.requestBytes())) {
+    if (!input.tryFill(headers.requestBytes())) {
       return null;
     }
-    int whole = bytes();
-    return whole > 0 && input.has(whole) ? take(false) : null;
+    int totalBytes = requestLength();
+    return totalBytes > 0 && input.tryFill(totalBytes) ? readRequest(false) : null;
   }
 
   /**
    * Returns whether the buffer holds the beginning of a request and has room for the rest, so that
-   * {@link #tryNext} can read the request later. If the result is true, this method starts the stall timer, which limits how long the client may take to send the rest of the
-   * request.
+   * {@link #tryNext} can read the request later. If the result is true, this method starts the
+   * stall timer, which limits how long the client may take to send the rest of the request.
    */
-  boolean awaitsRest() {
+  boolean awaitsRemainder() {
     int arrived = input.buffered();
     boolean awaits =
         arrived > 0
-            && arrived < (arrived < headers.requestBytes() ? headers.requestBytes() : bytes());
-    if (awaits && !awaited) {
-      awaited = true;
-      patience.begin(0);
+            && arrived
+                < (arrived < headers.requestBytes() ? headers.requestBytes() : requestLength());
+    if (awaits && !timerStarted) {
+      timerStarted = true;
+      receiveTimeout.start(0);
     }
     return awaits;
   }
@@ -112,10 +114,10 @@ final class RequestReader {
    * Returns the total length of the request whose header is in the buffer, or 0 if the header is
    * invalid or the request does not fit into the buffer.
    */
-  private int bytes() {
+  private int requestLength() {
     ByteBuffer header = input.bytes();
     int begin = header.position();
-    long payload = payload(header, begin);
+    long payload = payloadLength(header, begin);
     int headerBytes = headers.requestBytes();
     return header.getInt(begin) == magic()
             && payload >= 0
@@ -130,19 +132,19 @@ final class RequestReader {
    * @param mayWait whether to wait for memory; if false and no memory is available, the request
    *     stays in the buffer
    */
-  private @Nullable Request take(boolean mayWait) throws IOException, InterruptedException {
-    if (awaited) {
-      awaited = false;
-      patience.end();
+  private @Nullable Request readRequest(boolean mayWait) throws IOException, InterruptedException {
+    if (timerStarted) {
+      timerStarted = false;
+      receiveTimeout.stop();
     }
     ByteBuffer header = input.bytes();
     int begin = header.position();
     int magic = header.getInt();
-    boolean extended = headers == Headers.EXTENDED;
+    boolean extended = headers == HeaderFormat.EXTENDED;
     if (magic != magic()) {
       throw new ProtocolViolation("invalid request magic 0x%08x".formatted(magic));
     }
-    long payload = payload(header, begin);
+    long payload = payloadLength(header, begin);
     int flags = Short.toUnsignedInt(header.getShort());
     int type = Short.toUnsignedInt(header.getShort());
     var request =
@@ -158,32 +160,32 @@ final class RequestReader {
     if (type == NbdProtocolConstants.CMD_DISC) {
       return request;
     }
-    RequestError fault = rules.check(request);
+    RequestError fault = validator.check(request);
     if (fault != null) {
       if (payload != 0) {
         skip(payload);
       }
-      return request.refused(fault);
+      return request.withFault(fault);
     }
-    int bytes = memoryOf(request);
+    int bytes = bufferBytesFor(request);
     if (bytes == 0) {
       return request;
     }
     int reserved = AlignedBuffers.sizeFor(bytes);
-    if (!share.tryTake(reserved)) {
+    if (!share.tryAcquire(reserved)) {
       if (!mayWait) {
         header.position(begin);
         return null;
       }
-      share.take(reserved);
+      share.acquire(reserved);
     }
     return request.type() == NbdProtocolConstants.CMD_WRITE
-        ? write(request, reserved)
-        : request.holding(null, reserved);
+        ? readWritePayload(request, reserved)
+        : request.withPayload(null, reserved);
   }
 
   private int magic() {
-    return headers == Headers.EXTENDED
+    return headers == HeaderFormat.EXTENDED
         ? NbdProtocolConstants.EXTENDED_REQUEST_MAGIC
         : NbdProtocolConstants.REQUEST_MAGIC;
   }
@@ -193,25 +195,25 @@ final class RequestReader {
    * Extended headers require a flag on requests with a payload, but QEMU omits the flag on writes.
    * A write is therefore always assumed to have a payload.
    */
-  private long payload(ByteBuffer header, int at) {
+  private long payloadLength(ByteBuffer header, int at) {
     boolean hasPayload =
         header.getShort(at + 6) == NbdProtocolConstants.CMD_WRITE
-            || (headers == Headers.EXTENDED
+            || (headers == HeaderFormat.EXTENDED
                 && (header.getShort(at + 4) & NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN) != 0);
     return hasPayload ? length(header, at + 24) : 0;
   }
 
   private long length(ByteBuffer header, int at) {
-    return headers == Headers.EXTENDED
+    return headers == HeaderFormat.EXTENDED
         ? header.getLong(at)
         : Integer.toUnsignedLong(header.getInt(at));
   }
 
-  private static int memoryOf(Request request) {
+  private static int bufferBytesFor(Request request) {
     return switch (request.type()) {
       case NbdProtocolConstants.CMD_WRITE, NbdProtocolConstants.CMD_READ -> (int) request.length();
       case NbdProtocolConstants.CMD_CACHE ->
-          (int) Math.min(request.length(), NbdCommandExecutor.CACHE_STEP);
+          (int) Math.min(request.length(), NbdCommandExecutor.CACHE_STEP_BYTES);
       default -> 0;
     };
   }
@@ -221,57 +223,57 @@ final class RequestReader {
       return false;
     }
     if (input.buffered() < headers.requestBytes()) {
-      patience.begin(0);
+      receiveTimeout.start(0);
       input.require(headers.requestBytes());
-      patience.end();
+      receiveTimeout.stop();
     }
     return true;
   }
 
-  private Request write(Request request, int reserved) throws IOException {
+  private Request readWritePayload(Request request, int reserved) throws IOException {
     int length = (int) request.length();
     ByteBuffer payload = null;
     boolean complete = false;
     try {
-      payload = memoryFor(length);
+      payload = tryAllocate(length);
       if (payload == null) {
         skip(length);
-        return request.refused(RequestError.outOfMemory(client));
+        return request.withFault(RequestError.outOfMemory(client));
       }
       if (input.buffered() < length) {
-        patience.begin(length);
+        receiveTimeout.start(length);
         input.readFully(payload);
-        patience.end();
+        receiveTimeout.stop();
       } else {
         input.readFully(payload);
       }
       complete = true;
-      return request.holding(payload.flip(), reserved);
+      return request.withPayload(payload.flip(), reserved);
     } finally {
       if (!complete) {
-        share.give(reserved);
+        share.release(reserved);
         if (payload != null) {
-          memory.release(payload);
+          buffers.release(payload);
         }
       }
     }
   }
 
-  private @Nullable ByteBuffer memoryFor(int length) {
+  private @Nullable ByteBuffer tryAllocate(int length) {
     try {
-      return memory.acquire(length);
+      return buffers.acquire(length);
     } catch (OutOfMemoryError e) {
       return null;
     }
   }
 
   private void skip(long length) throws IOException {
-    if (Long.compareUnsigned(length, (long) MAX_SKIP_FACTOR * rules.maxRequest()) > 0) {
+    if (Long.compareUnsigned(length, (long) MAX_SKIP_FACTOR * validator.maxRequestBytes()) > 0) {
       throw new ProtocolViolation(
           "a request with %s bytes of data is too large".formatted(Long.toUnsignedString(length)));
     }
-    patience.begin(length);
+    receiveTimeout.start(length);
     input.skip(length);
-    patience.end();
+    receiveTimeout.stop();
   }
 }

@@ -10,10 +10,11 @@ import org.jspecify.annotations.Nullable;
  *
  * @param device the device; each request is checked against the device's current size
  * @param flags the transmission flags that were sent to the client
- * @param allocation whether the client selected base:allocation
- * @param maxRequest the maximum payload in bytes, in either direction
+ * @param allocationSelected whether the client selected base:allocation
+ * @param maxRequestBytes the maximum payload in bytes, in either direction
  */
-record RequestValidator(BlockDevice device, int flags, boolean allocation, int maxRequest) {
+record RequestValidator(
+    BlockDevice device, int flags, boolean allocationSelected, int maxRequestBytes) {
 
   /**
    * Returns the error for an invalid request, or null if the request may be passed to the device.
@@ -25,7 +26,7 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
     int allowed =
         switch (type) {
           case NbdProtocolConstants.CMD_READ ->
-              offered(NbdProtocolConstants.FLAG_SEND_DF) ? NbdProtocolConstants.CMD_FLAG_DF : 0;
+              isOffered(NbdProtocolConstants.FLAG_SEND_DF) ? NbdProtocolConstants.CMD_FLAG_DF : 0;
           case NbdProtocolConstants.CMD_WRITE,
               NbdProtocolConstants.CMD_FLUSH,
               NbdProtocolConstants.CMD_TRIM,
@@ -33,7 +34,7 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
               0;
           case NbdProtocolConstants.CMD_WRITE_ZEROES ->
               NbdProtocolConstants.CMD_FLAG_NO_HOLE
-                  | (offered(NbdProtocolConstants.FLAG_SEND_FAST_ZERO)
+                  | (isOffered(NbdProtocolConstants.FLAG_SEND_FAST_ZERO)
                       ? NbdProtocolConstants.CMD_FLAG_FAST_ZERO
                       : 0);
           case NbdProtocolConstants.CMD_BLOCK_STATUS -> NbdProtocolConstants.CMD_FLAG_REQ_ONE;
@@ -52,42 +53,44 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
               ? null
               : RequestError.invalid(
                   "a flush covers the whole export; offset and length must be 0");
-      case NbdProtocolConstants.CMD_WRITE -> change(type, offset, length, true);
-      case NbdProtocolConstants.CMD_WRITE_ZEROES -> change(type, offset, length, true);
+      case NbdProtocolConstants.CMD_WRITE -> checkModification(type, offset, length, true);
+      case NbdProtocolConstants.CMD_WRITE_ZEROES -> checkModification(type, offset, length, true);
       case NbdProtocolConstants.CMD_TRIM ->
-          change(type, offset, length, offered(NbdProtocolConstants.FLAG_SEND_TRIM));
+          checkModification(type, offset, length, isOffered(NbdProtocolConstants.FLAG_SEND_TRIM));
       case NbdProtocolConstants.CMD_BLOCK_STATUS -> {
-        if (!allocation) {
+        if (!allocationSelected) {
           yield RequestError.invalid("block status was requested without a selected context");
         }
         yield length == 0
             ? RequestError.invalid("block status was requested for an empty range")
-            : range(type, offset, length);
+            : checkRange(type, offset, length);
       }
-      default -> range(type, offset, length, request.has(NbdProtocolConstants.CMD_FLAG_DF));
+      default -> checkRange(type, offset, length, request.has(NbdProtocolConstants.CMD_FLAG_DF));
     };
   }
 
-  private @Nullable RequestError change(int type, long offset, long length, boolean offered) {
-    if (offered(NbdProtocolConstants.FLAG_READ_ONLY)) {
+  private @Nullable RequestError checkModification(
+      int type, long offset, long length, boolean offered) {
+    if (isOffered(NbdProtocolConstants.FLAG_READ_ONLY)) {
       return new RequestError(NbdProtocolConstants.EPERM, "the export is read-only");
     }
     return offered
-        ? range(type, offset, length)
+        ? checkRange(type, offset, length)
         : RequestError.invalid("command %d was not offered for this export".formatted(type));
   }
 
-  private @Nullable RequestError range(int type, long offset, long length) {
-    return range(type, offset, length, false);
+  private @Nullable RequestError checkRange(int type, long offset, long length) {
+    return checkRange(type, offset, length, false);
   }
 
-  private @Nullable RequestError range(int type, long offset, long length, boolean dontFragment) {
+  private @Nullable RequestError checkRange(
+      int type, long offset, long length, boolean dontFragment) {
     if ((type == NbdProtocolConstants.CMD_READ || type == NbdProtocolConstants.CMD_WRITE)
-        && Long.compareUnsigned(length, maxRequest) > 0) {
+        && Long.compareUnsigned(length, maxRequestBytes) > 0) {
       return new RequestError(
           dontFragment ? NbdProtocolConstants.EOVERFLOW : NbdProtocolConstants.EINVAL,
           "the request is for %s bytes; at most %d are allowed"
-              .formatted(Long.toUnsignedString(length), maxRequest));
+              .formatted(Long.toUnsignedString(length), maxRequestBytes));
     }
     long size = device.sizeBytes();
     if (offset < 0 || length < 0 || offset > size || length > size - offset) {
@@ -109,10 +112,10 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
 
   /** Returns whether the client has read-only access. */
   boolean isReadOnly() {
-    return offered(NbdProtocolConstants.FLAG_READ_ONLY);
+    return isOffered(NbdProtocolConstants.FLAG_READ_ONLY);
   }
 
-  private boolean offered(int flag) {
+  private boolean isOffered(int flag) {
     return (flags & flag) != 0;
   }
 }

@@ -41,18 +41,18 @@ final class ServerTls {
    */
   ServerTls(NbdTls settings) throws IOException {
     this.settings = settings;
-    if (offered()) {
+    if (isOffered()) {
       stamps = currentStamps();
-      context = read();
+      context = loadContext();
     }
   }
 
-  boolean offered() {
+  boolean isOffered() {
     return settings.mode() != NbdTls.Mode.OFF;
   }
 
   /** Returns whether clients must use TLS. */
-  boolean required() {
+  boolean isRequired() {
     return settings.mode() == NbdTls.Mode.REQUIRE;
   }
 
@@ -62,14 +62,14 @@ final class ServerTls {
    *
    * @throws ProtocolViolation if the handshake fails
    */
-  BlockingByteStream accept(PeerSocket line) throws IOException {
-    SSLContext from = context();
-    SSLEngine engine = from.createSSLEngine();
+  BlockingByteStream accept(PeerSocket socket) throws IOException {
+    SSLContext sslContext = context();
+    SSLEngine engine = sslContext.createSSLEngine();
     engine.setUseClientMode(false);
     engine.setEnabledProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
     engine.setNeedClientAuth(settings.clientAuthority().isPresent());
     try {
-      return TlsStream.accept(line, from, engine);
+      return TlsStream.accept(socket, sslContext, engine);
     } catch (SSLException e) {
       throw new ProtocolViolation("TLS: " + e.getMessage());
     }
@@ -81,7 +81,7 @@ final class ServerTls {
     if (!now.equals(stamps)) {
       stamps = now;
       try {
-        context = read();
+        context = loadContext();
         LOG.log(
             Level.INFO,
             "{0} and its key have changed and were reloaded",
@@ -96,7 +96,7 @@ final class ServerTls {
     return context;
   }
 
-  private SSLContext read() throws IOException {
+  private SSLContext loadContext() throws IOException {
     return TlsContexts.server(
         settings.certificates().orElseThrow(),
         settings.key().orElseThrow(),

@@ -23,13 +23,13 @@ final class ShutdownAnnouncer {
   private static final System.Logger LOG = System.getLogger(ShutdownAnnouncer.class.getName());
 
   /** How long the server delays its reply to a poll while there is no shutdown to announce. */
-  private static final Duration POLL = Duration.ofSeconds(2);
+  private static final Duration LONG_POLL_TIMEOUT = Duration.ofSeconds(2);
 
   /**
    * How long a client's vote on a shutdown remains valid. Votes expire because a client may have
    * stopped polling after its host died.
    */
-  private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
+  private static final Duration VOTE_LIFETIME = LONG_POLL_TIMEOUT.plus(Timeouts.RECONNECT);
 
   private static final long RECHECK_MILLIS = 100;
 
@@ -45,21 +45,21 @@ final class ShutdownAnnouncer {
   }
 
   /**
-   * Records a connection's vote, waits up to {@link #POLL} for a shutdown announcement, and returns
-   * whether a shutdown was announced.
+   * Records a connection's vote, waits up to {@link #LONG_POLL_TIMEOUT} for a shutdown
+   * announcement, and returns whether a shutdown was announced.
    */
   boolean poll(Object connection, Vote vote) throws InterruptedException {
-    cast(connection, vote);
-    return stopping.await(POLL.toMillis(), TimeUnit.MILLISECONDS) && announced;
+    recordVote(connection, vote);
+    return stopping.await(LONG_POLL_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS) && announced;
   }
 
-  private synchronized void cast(Object connection, Vote vote) {
+  private synchronized void recordVote(Object connection, Vote vote) {
     ballots.put(connection, new Ballot(vote, ticker.read()));
     notifyAll();
   }
 
   /** Discards the vote of a closed connection. */
-  void disconnected(Object connection) {
+  void onDisconnected(Object connection) {
     ballots.remove(connection);
   }
 

@@ -1,5 +1,5 @@
 /**
- * The NBD server. {@link NbdServer} accepts a {@link Connection}. After the {@link
+ * The NBD server. {@link NbdServer} accepts a {@link NbdServerConnection}. After the {@link
  * NbdServerHandshake}, a {@link NbdTransmissionSession} reads requests, executes them on the device
  * of an {@link Export}, and sends the replies. {@link DiskFencingEnforcer} decides which clients
  * may use the disk of a disk server, and {@link AttachedClient} decides which host may have an

@@ -6,7 +6,7 @@ public final class BlockLimits {
    * The largest transfer, in bytes, that is executed without being split. See {@code
    * OversizedCommandSplitter} for larger commands.
    */
-  public static final int TRANSFER_BYTES = 16 << 20;
+  public static final int MAX_TRANSFER_BYTES = 16 << 20;
 
   /** The maximum number of blocks of a COMPARE AND WRITE. */
   public static final int MAX_COMPARE_BLOCKS = 255;
@@ -21,7 +21,7 @@ public final class BlockLimits {
   public static final int MAX_UNMAP_BLOCKS = 1 << 20;
 
   /** The maximum number of descriptors in one UNMAP command. */
-  public static final int UNMAP_DESCRIPTORS = 1024;
+  public static final int MAX_UNMAP_DESCRIPTORS = 1024;
 
   private BlockLimits() {}
 }

@@ -26,16 +26,16 @@ public final class Cdb {
    * and similar commands of ten bytes or more.
    */
   public Cdb withRange(long first, long blocks) {
-    byte longest = (byte) (0x80 | (opcode() & 0x1f));
-    ByteBuffer other = ByteBuffer.allocate(MIN_BYTES).put(longest).put((byte) u8(1));
+    byte opcode16 = (byte) (0x80 | (opcode() & 0x1f));
+    ByteBuffer other = ByteBuffer.allocate(MIN_BYTES).put(opcode16).put((byte) u8(1));
     return new Cdb(other.putLong(first).putInt((int) blocks).array());
   }
 
   /** Returns the given number of leading bytes. */
   public byte[] bytes(int length) {
-    byte[] some = new byte[length];
-    bytes.get(0, some);
-    return some;
+    byte[] prefix = new byte[length];
+    bytes.get(0, prefix);
+    return prefix;
   }
 
   /** Returns the service action, for the opcodes that have one. */
@@ -43,41 +43,41 @@ public final class Cdb {
     return u8(1) & 0x1f;
   }
 
-  public int u8(int at) {
-    return Byte.toUnsignedInt(bytes.get(at));
+  public int u8(int offset) {
+    return Byte.toUnsignedInt(bytes.get(offset));
   }
 
-  public int u16(int at) {
-    return Short.toUnsignedInt(bytes.getShort(at));
+  public int u16(int offset) {
+    return Short.toUnsignedInt(bytes.getShort(offset));
   }
 
-  public int u24(int at) {
-    return bytes.getInt(at - 1) & 0xffffff;
+  public int u24(int offset) {
+    return bytes.getInt(offset - 1) & 0xffffff;
   }
 
-  public long u32(int at) {
-    return Integer.toUnsignedLong(bytes.getInt(at));
+  public long u32(int offset) {
+    return Integer.toUnsignedLong(bytes.getInt(offset));
   }
 
   /** Returns an unsigned 64-bit field. Values that are too large for a long are negative. */
-  public long u64(int at) {
-    return bytes.getLong(at);
+  public long u64(int offset) {
+    return bytes.getLong(offset);
   }
 
   /**
    * Returns an unsigned field of up to eight bytes. As with {@link #u64}, an eight-byte value that
    * is too large for a long is negative.
    */
-  long number(int at, int length) {
+  long number(int offset, int length) {
     long number = 0;
-    for (int i = at; i < at + length; i++) {
+    for (int i = offset; i < offset + length; i++) {
       number = number << 8 | u8(i);
     }
     return number;
   }
 
   /** Returns whether any bit of a mask is set in the given byte. */
-  public boolean has(int at, int mask) {
-    return (u8(at) & mask) != 0;
+  public boolean has(int offset, int mask) {
+    return (u8(offset) & mask) != 0;
   }
 }

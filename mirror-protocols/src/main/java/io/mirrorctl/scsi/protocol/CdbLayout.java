@@ -8,37 +8,37 @@ public enum CdbLayout {
   TWELVE(2, 4, 6, 4),
   SIXTEEN(2, 8, 10, 4),
   /** The layout of COMPARE AND WRITE. */
-  SIXTEEN_BYTE(2, 8, 13, 1),
+  COMPARE_AND_WRITE(2, 8, 13, 1),
   /** The layout of WRITE ATOMIC. */
-  SIXTEEN_SHORT(2, 8, 12, 2),
+  WRITE_ATOMIC(2, 8, 12, 2),
   /** A block address without a block count. */
-  SIXTEEN_FROM(2, 8, 0, 0);
+  ADDRESS_ONLY(2, 8, 0, 0);
 
-  private final int firstAt;
-  private final int firstBytes;
-  private final int blocksAt;
-  private final int blocksBytes;
+  private final int lbaOffset;
+  private final int lbaBytes;
+  private final int countOffset;
+  private final int countBytes;
 
-  CdbLayout(int firstAt, int firstBytes, int blocksAt, int blocksBytes) {
-    this.firstAt = firstAt;
-    this.firstBytes = firstBytes;
-    this.blocksAt = blocksAt;
-    this.blocksBytes = blocksBytes;
+  CdbLayout(int lbaOffset, int lbaBytes, int countOffset, int countBytes) {
+    this.lbaOffset = lbaOffset;
+    this.lbaBytes = lbaBytes;
+    this.countOffset = countOffset;
+    this.countBytes = countBytes;
   }
 
   /** Returns the address of the first block, unsigned. */
-  public long first(Cdb cdb) {
-    return this == SIX ? cdb.u24(1) & 0x1fffff : cdb.number(firstAt, firstBytes);
+  public long firstBlock(Cdb cdb) {
+    return this == SIX ? cdb.u24(1) & 0x1fffff : cdb.number(lbaOffset, lbaBytes);
   }
 
   /** Returns the number of blocks that the CDB specifies. */
   public long blocks(Cdb cdb) {
-    long blocks = cdb.number(blocksAt, blocksBytes);
+    long blocks = cdb.number(countOffset, countBytes);
     return this == SIX && blocks == 0 ? 256 : blocks;
   }
 
   /** Returns the offset of the block count field. */
-  public int blocksAt() {
-    return blocksAt;
+  public int countOffset() {
+    return countOffset;
   }
 }

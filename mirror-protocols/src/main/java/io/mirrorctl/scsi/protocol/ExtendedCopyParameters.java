@@ -8,11 +8,11 @@ import java.util.List;
  * The parameter list of an EXTENDED COPY (LID1).
  *
  * @param id the list identifier with which the initiator queries the result
- * @param asked whether the initiator may query the result
+ * @param keepsResult whether the initiator may query the result
  * @param units the NAA designators of the units
  */
 public record ExtendedCopyParameters(
-    int id, boolean asked, List<Long> units, List<Segment> segments) {
+    int id, boolean keepsResult, List<Long> units, List<Segment> segments) {
   public static final int MAX_UNITS = 16;
   public static final int MAX_SEGMENTS = 16;
 
@@ -24,12 +24,13 @@ public record ExtendedCopyParameters(
 
   public static final int BLOCK_TO_BLOCK = 0x02;
 
-  private static final int HEADER = 16;
+  private static final int HEADER_BYTES = 16;
   private static final int UNIT_BYTES = 32;
   private static final int SEGMENT_BYTES = 28;
 
   /**
-   * The placeholder for a logical unit that the parameter list identifies with an unsupported type of designator.
+   * The placeholder for a logical unit that the parameter list identifies with an unsupported type
+   * of designator.
    */
   private static final long NO_UNIT = 0;
 
@@ -41,10 +42,15 @@ public record ExtendedCopyParameters(
    * @param from the index of the source unit
    * @param to the index of the destination unit; either index may be out of range
    * @param blocks the number of blocks; the count uses the destination's block size if {@code
-   *     ofDestination} is set, and the source's block size otherwise
+   *     countsDestinationBlocks} is set, and the source's block size otherwise
    */
   public record Segment(
-      int from, int to, boolean ofDestination, int blocks, long firstFrom, long firstTo) {}
+      int from,
+      int to,
+      boolean countsDestinationBlocks,
+      int blocks,
+      long sourceLba,
+      long destinationLba) {}
 
   public ExtendedCopyParameters {
     units = List.copyOf(units);
@@ -57,19 +63,19 @@ public record ExtendedCopyParameters(
    * @param list a non-empty list, from position 0 to the limit
    */
   public static ExtendedCopyParameters read(ByteBuffer list) throws CheckCondition {
-    if (list.limit() < HEADER) {
+    if (list.limit() < HEADER_BYTES) {
       throw lengthError();
     }
     int unitBytes = Short.toUnsignedInt(list.getShort(2));
     long segmentBytes = Integer.toUnsignedLong(list.getInt(8));
     long bytes = unitBytes + segmentBytes;
-    if (bytes > MAX_BYTES || HEADER + bytes > list.limit()) {
+    if (bytes > MAX_BYTES || HEADER_BYTES + bytes > list.limit()) {
       throw lengthError();
     }
     if (list.getInt(12) != 0) { // Inline data is not supported.
-      throw new CheckCondition(Sense.inParameters(12));
+      throw new CheckCondition(Sense.invalidParameterField(12));
     }
-    int end = HEADER + unitBytes;
+    int end = HEADER_BYTES + unitBytes;
     List<Long> units = units(list, end);
     return new ExtendedCopyParameters(
         Byte.toUnsignedInt(list.get(0)),
@@ -83,11 +89,11 @@ public record ExtendedCopyParameters(
   }
 
   private static List<Long> units(ByteBuffer list, int end) throws CheckCondition {
-    if (end - HEADER > MAX_UNITS * UNIT_BYTES) {
+    if (end - HEADER_BYTES > MAX_UNITS * UNIT_BYTES) {
       throw new CheckCondition(new Sense(0x5, 0x2606));
     }
     List<Long> units = new ArrayList<>();
-    for (int at = HEADER; at < end; at += UNIT_BYTES) {
+    for (int at = HEADER_BYTES; at < end; at += UNIT_BYTES) {
       if (Byte.toUnsignedInt(list.get(at)) != IDENTIFICATION) {
         throw new CheckCondition(new Sense(0x5, 0x2607));
       }

@@ -34,12 +34,12 @@ public final class ExtendedCopyResults {
     private final AtomicInteger segments = new AtomicInteger();
     private final AtomicLong bytes = new AtomicLong();
 
-    public void copied(int length) {
+    public void addCopiedBytes(int length) {
       bytes.addAndGet(length);
     }
 
     /** Returns whether any data has been copied. */
-    public boolean hasBegun() {
+    public boolean hasCopiedData() {
       return bytes.get() > 0;
     }
 
@@ -47,8 +47,8 @@ public final class ExtendedCopyResults {
       segments.incrementAndGet();
     }
 
-    public void ended(boolean well) {
-      state = well ? DONE : FAILED;
+    public void finish(boolean succeeded) {
+      state = succeeded ? DONE : FAILED;
     }
 
     /** Encodes the result as parameter data. */
@@ -66,7 +66,7 @@ public final class ExtendedCopyResults {
    */
   public synchronized Result begin(ExtendedCopyParameters list) throws CheckCondition {
     var result = new Result();
-    if (list.asked()) {
+    if (list.keepsResult()) {
       Result before = results.remove(list.id());
       if (before != null && before.state == Result.IN_PROGRESS) {
         results.put(list.id(), before);

@@ -3,7 +3,7 @@ package io.mirrorctl.scsi.protocol;
 /** The encoding of logical unit numbers as eight bytes on the wire (SAM-5, 4.7). */
 public final class LunNumberCodec {
   /** The highest logical unit number. */
-  public static final int HIGHEST = 0x3fff;
+  public static final int MAX_LUN = 0x3fff;
 
   private static final int ONE_BYTE = 256;
   private static final int FLAT = 1;
@@ -21,7 +21,7 @@ public final class LunNumberCodec {
     }
     return switch (first >> 14) {
       case 0 -> first < ONE_BYTE ? first : -1;
-      case FLAT -> first & HIGHEST;
+      case FLAT -> first & MAX_LUN;
       default -> -1;
     };
   }

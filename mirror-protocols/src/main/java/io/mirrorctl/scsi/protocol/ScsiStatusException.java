@@ -13,10 +13,10 @@ public class ScsiStatusException extends Exception {
   /**
    * Creates a refusal.
    *
-   * @param why a human-readable reason; initiators receive only the status
+   * @param reason a human-readable reason; initiators receive only the status
    */
-  public ScsiStatusException(ScsiStatus status, String why) {
-    super(why, null, false, false);
+  public ScsiStatusException(ScsiStatus status, String reason) {
+    super(reason, null, false, false);
     this.status = status;
   }
 

@@ -8,8 +8,8 @@ import java.nio.ByteBuffer;
  * @param key the sense key
  * @param code the additional sense code and its qualifier, as 0xCCQQ
  * @param information a block number or an offset, or -1 for none
- * @param field the invalid field of the CDB or the parameter list (see {@link #inCdb}), or a
- *     {@linkplain #withProgress progress indication}; -1 if unknown
+ * @param field the invalid field of the CDB or the parameter list (see {@link #invalidCdbField}),
+ *     or a {@linkplain #withProgress progress indication}; -1 if unknown
  */
 public record Sense(int key, int code, long information, int field) {
   public static final Sense NOT_READY = new Sense(0x2, 0x0400);
@@ -40,8 +40,8 @@ public record Sense(int key, int code, long information, int field) {
   }
 
   /** Returns ILLEGAL REQUEST, invalid field in CDB. */
-  public static Sense inCdb(int at) {
-    return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | at);
+  public static Sense invalidCdbField(int offset) {
+    return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | offset);
   }
 
   /**
@@ -49,22 +49,22 @@ public record Sense(int key, int code, long information, int field) {
    *
    * @param bit the highest bit of the field
    */
-  public static Sense inCdb(int at, int bit) {
-    return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | BIT | bit << 16 | at);
+  public static Sense invalidCdbField(int offset, int bit) {
+    return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | BIT | bit << 16 | offset);
   }
 
   /** Returns ILLEGAL REQUEST, invalid field in parameter list. */
-  public static Sense inParameters(int at) {
-    return new Sense(0x5, 0x2600, -1, FIELD | at);
+  public static Sense invalidParameterField(int offset) {
+    return new Sense(0x5, 0x2600, -1, FIELD | offset);
   }
 
   /**
    * Returns a copy with a progress indication for an operation in progress.
    *
-   * @param share the completed fraction, in units of 1/65536
+   * @param fraction the completed fraction, in units of 1/65536
    */
-  public Sense withProgress(int share) {
-    return new Sense(key, code, information, FIELD | Math.min(share, 0xffff));
+  public Sense withProgress(int fraction) {
+    return new Sense(key, code, information, FIELD | Math.min(fraction, 0xffff));
   }
 
   /** Returns a copy with the given value in the INFORMATION field. */
@@ -78,10 +78,10 @@ public record Sense(int key, int code, long information, int field) {
    * @param descriptors whether to use the descriptor format instead of the fixed format
    */
   public ByteBuffer encode(boolean descriptors) {
-    return descriptors ? descriptors() : fixed();
+    return descriptors ? encodeDescriptors() : encodeFixed();
   }
 
-  private ByteBuffer fixed() {
+  private ByteBuffer encodeFixed() {
     boolean valid = information >= 0 && information <= 0xffffffffL;
     ByteBuffer sense = ByteBuffer.allocate(FIXED_BYTES);
     sense.put(0, (byte) (valid ? 0xf0 : 0x70)).put(2, (byte) key);
@@ -95,7 +95,7 @@ public record Sense(int key, int code, long information, int field) {
     return sense;
   }
 
-  private ByteBuffer descriptors() {
+  private ByteBuffer encodeDescriptors() {
     ByteBuffer sense = ByteBuffer.allocate(8 + 12 + 8);
     sense.put((byte) 0x72).put((byte) key).putShort((short) code).position(8);
     if (information >= 0) {

@@ -9,8 +9,8 @@ import java.util.List;
  * The parameter list of an UNMAP command: block ranges that lie within the unit and may overlap.
  */
 public record UnmapList(List<Range> ranges) {
-  private static final int HEADER = 8;
-  private static final int DESCRIPTOR = 16;
+  private static final int HEADER_BYTES = 8;
+  private static final int DESCRIPTOR_BYTES = 16;
 
   /** A range of at least one block. */
   public record Range(long first, long count) {}
@@ -29,27 +29,29 @@ public record UnmapList(List<Range> ranges) {
     if (list.limit() == 0) {
       return new UnmapList(List.of());
     }
-    if (list.limit() < HEADER) {
+    if (list.limit() < HEADER_BYTES) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    int descriptors = Short.toUnsignedInt(list.getShort(2)) / DESCRIPTOR;
-    if (HEADER + descriptors * DESCRIPTOR > list.limit()) {
+    int descriptors = Short.toUnsignedInt(list.getShort(2)) / DESCRIPTOR_BYTES;
+    if (HEADER_BYTES + descriptors * DESCRIPTOR_BYTES > list.limit()) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
-    if (descriptors > BlockLimits.UNMAP_DESCRIPTORS) {
-      throw new CheckCondition(Sense.inParameters(2));
+    if (descriptors > BlockLimits.MAX_UNMAP_DESCRIPTORS) {
+      throw new CheckCondition(Sense.invalidParameterField(2));
     }
     List<Range> ranges = new ArrayList<>();
-    long all = 0;
-    for (int at = HEADER; at < HEADER + descriptors * DESCRIPTOR; at += DESCRIPTOR) {
+    long totalBlocks = 0;
+    for (int at = HEADER_BYTES;
+        at < HEADER_BYTES + descriptors * DESCRIPTOR_BYTES;
+        at += DESCRIPTOR_BYTES) {
       long first = list.getLong(at);
       long count = Integer.toUnsignedLong(list.getInt(at + 8));
       if (first < 0 || first > blocks || count > blocks - first) {
         throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
       }
-      all += count;
-      if (all > BlockLimits.MAX_UNMAP_BLOCKS) {
-        throw new CheckCondition(Sense.inParameters(at + 8));
+      totalBlocks += count;
+      if (totalBlocks > BlockLimits.MAX_UNMAP_BLOCKS) {
+        throw new CheckCondition(Sense.invalidParameterField(at + 8));
       }
       if (count > 0) {
         ranges.add(new Range(first, count));
@@ -86,20 +88,20 @@ public record UnmapList(List<Range> ranges) {
   /** An action on a range of blocks. */
   @FunctionalInterface
   public interface Action {
-    void on(long first, long count) throws IOException;
+    void apply(long first, long count) throws IOException;
   }
 
   /**
    * Applies an action to {@code count} of the listed blocks, starting at position {@code from}. The
    * blocks are numbered consecutively across all ranges, in list order.
    */
-  public void part(long from, long count, Action action) throws IOException {
+  public void forEachInSlice(long from, long count, Action action) throws IOException {
     long start = 0;
     for (Range range : ranges) {
       long first = Math.max(from, start);
       long end = Math.min(from + count, start + range.count());
       if (first < end) {
-        action.on(range.first() + first - start, end - first);
+        action.apply(range.first() + first - start, end - first);
       }
       start += range.count();
     }

@@ -8,7 +8,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A barrier that counts the running SCSI commands of a logical unit and blocks new ones during a change to the unit's {@link LunRecord}.
+ * A barrier that counts the running SCSI commands of a logical unit and blocks new ones during a
+ * change to the unit's {@link LunRecord}.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may close the barrier.
  */
@@ -34,7 +35,7 @@ final class CommandQuiesceGate {
    * The number of admitted commands that are still running. A command that is refused admission is
    * also counted for a moment.
    */
-  private final AtomicInteger inside = new AtomicInteger();
+  private final AtomicInteger running = new AtomicInteger();
 
   private volatile boolean closed;
 
@@ -46,7 +47,7 @@ final class CommandQuiesceGate {
    * Admits a command unless new commands are blocked, and returns whether the command was admitted.
    */
   boolean tryEnter() {
-    inside.incrementAndGet();
+    running.incrementAndGet();
     if (closed) { // Check after counting, because the closing thread reads the count after closing.
       leave();
       return false;
@@ -56,7 +57,7 @@ final class CommandQuiesceGate {
 
   /** Records the end of an admitted command. */
   void leave() {
-    if (inside.decrementAndGet() == 0 && closed) {
+    if (running.decrementAndGet() == 0 && closed) {
       lock.lock();
       try {
         drained.signalAll();
@@ -102,14 +103,15 @@ final class CommandQuiesceGate {
 
   /**
    * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. After {@link #close} has timed out, this pause gives the commands that it held up time to run before the next attempt.
+   * during the wait. After {@link #close} has timed out, this pause gives the commands that it held
+   * up time to run before the next attempt.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();
   }
 
   private boolean awaitEmpty() throws InterruptedException {
-    return await(drained, () -> inside.get() == 0, env.ticker().read() + DRAIN_TIMEOUT_NANOS);
+    return await(drained, () -> running.get() == 0, env.ticker().read() + DRAIN_TIMEOUT_NANOS);
   }
 
   void open() {
@@ -123,11 +125,11 @@ final class CommandQuiesceGate {
   }
 
   /** Waits for a condition. Returns false if the deadline passes before the condition holds. */
-  private boolean await(Condition condition, BooleanSupplier reached, long deadline)
+  private boolean await(Condition condition, BooleanSupplier satisfied, long deadline)
       throws InterruptedException {
     lock.lock();
     try {
-      while (!reached.getAsBoolean()) {
+      while (!satisfied.getAsBoolean()) {
         long left = deadline - env.ticker().read();
         if (left <= 0) {
           return false;

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.ReentrantLock;
 public final class FairTimedMutex {
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition ended = lock.newCondition();
+  private final Condition released = lock.newCondition();
 
   /** The queued threads. The first thread holds the mutex. */
   private final Queue<Thread> queue = new ArrayDeque<>();
@@ -23,13 +23,13 @@ public final class FairTimedMutex {
   }
 
   /** Waits uninterruptibly until the calling thread holds the mutex. */
-  public void take() {
+  public void acquire() {
     lock.lock();
     try {
       Thread self = Thread.currentThread();
       queue.add(self);
       while (!self.equals(queue.peek())) {
-        ended.awaitUninterruptibly();
+        released.awaitUninterruptibly();
       }
     } finally {
       lock.unlock();
@@ -41,9 +41,9 @@ public final class FairTimedMutex {
    *
    * @return false if other threads held the mutex until the deadline
    */
-  public boolean take(long deadline) throws InterruptedException {
+  public boolean acquire(long deadline) throws InterruptedException {
     lock.lock();
-    boolean taken = false;
+    boolean acquired = false;
     Thread self = Thread.currentThread();
     queue.add(self);
     try {
@@ -52,30 +52,30 @@ public final class FairTimedMutex {
         if (left <= 0) {
           return false;
         }
-        env.await(lock, ended, left);
+        env.await(lock, released, left);
       }
-      taken = true;
+      acquired = true;
       return true;
     } finally {
-      if (!taken) {
-        leave(self);
+      if (!acquired) {
+        dequeue(self);
       }
       lock.unlock();
     }
   }
 
   /** Releases the mutex that the calling thread holds. */
-  public void end() {
+  public void release() {
     lock.lock();
     try {
-      leave(Thread.currentThread());
+      dequeue(Thread.currentThread());
     } finally {
       lock.unlock();
     }
   }
 
-  private void leave(Thread thread) {
+  private void dequeue(Thread thread) {
     queue.remove(thread);
-    ended.signalAll();
+    released.signalAll();
   }
 }

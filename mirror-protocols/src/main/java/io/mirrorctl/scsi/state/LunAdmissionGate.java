@@ -6,12 +6,12 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The lock that coordinates the nodes (heads) that serve a LUN; see docs/protocols/heads.md. The gate
- * decides when a head may check commands against its {@link LunRecordReplica}, and when the head
- * may change the LUN record. Deadlines refer to the environment's ticker.
+ * The lock that coordinates the nodes (heads) that serve a LUN; see docs/protocols/heads.md. The
+ * gate decides when a head may check commands against its {@link LunRecordReplica}, and when the
+ * head may change the LUN record. Deadlines refer to the environment's ticker.
  *
- * <p>Threading: only one thread at a time may be between {@link #takeTurn} and {@link #endTurn}.
- * Any thread may call the other methods.
+ * <p>Threading: only one thread at a time may be between {@link #acquireChangeLock} and {@link
+ * #releaseChangeLock}. Any thread may call the other methods.
  */
 public interface LunAdmissionGate {
   /**
@@ -19,15 +19,15 @@ public interface LunAdmissionGate {
    * if the record is lost, or if another head keeps the LUN's cluster lock (the gate) for a long
    * time.
    *
-   * @param onDeaths called whenever the record may still contain state of a departed head. The
-   *     argument is a predicate that matches the incarnations of departed heads. The callback must
-   *     not block
+   * @param onHeadsDeparted called whenever the record may still contain state of a departed head.
+   *     The argument is a predicate that matches the incarnations of departed heads. The callback
+   *     must not block
    * @throws IOException if the record cannot be used, or this node is out of its cluster
    */
-  void begin(Consumer<LongPredicate> onDeaths) throws IOException;
+  void start(Consumer<LongPredicate> onHeadsDeparted) throws IOException;
 
   /** Returns whether the LUN can be served by only one head at a time. */
-  boolean isAlone();
+  boolean isSingleHead();
 
   /**
    * Returns whether this head's lease is valid, which means that the other heads cannot proceed
@@ -39,20 +39,20 @@ public interface LunAdmissionGate {
    * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes
    * while another head still holds it.
    */
-  boolean takeTurn(long deadline) throws IOException, InterruptedException;
+  boolean acquireChangeLock(long deadline) throws IOException, InterruptedException;
 
   /**
    * Waits until no other head has a command in progress. Returns false if another head still has a
-   * command in progress at the deadline. The caller must have called {@link #takeTurn}.
+   * command in progress at the deadline. The caller must have called {@link #acquireChangeLock}.
    */
-  boolean takeExclusive(long deadline) throws IOException;
+  boolean acquireExclusive(long deadline) throws IOException;
 
   /** Returns whether it is certain that no I/O from a dead head can still reach the medium. */
-  boolean isSettled() throws IOException;
+  boolean isTakeoverComplete() throws IOException;
 
   /**
-   * Undoes {@link #takeExclusive}. The caller keeps the right to change the LUN record, which it
-   * obtained from {@link #takeTurn}.
+   * Undoes {@link #acquireExclusive}. The caller keeps the right to change the LUN record, which it
+   * obtained from {@link #acquireChangeLock}.
    */
   void releaseExclusive() throws IOException;
 
@@ -60,18 +60,18 @@ public interface LunAdmissionGate {
    * Releases the right to change the LUN record. All heads then resume work with this head's
    * version of the record.
    *
-   * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
+   * @param exclusive whether exclusive access from {@link #acquireExclusive} is still held
    */
-  void endTurn(boolean exclusive) throws IOException;
+  void releaseChangeLock(boolean exclusive) throws IOException;
 
   /**
    * Handles a failed change of the LUN record. Returns the SCSI error to send to the initiator that
    * requested the change.
    */
-  ScsiStatusException failed(IOException why);
+  ScsiStatusException onChangeFailed(IOException cause);
 
-  /** Replaces a lost record; see {@link LunRecordAccessor#renew}. */
-  void renew() throws IOException;
+  /** Replaces a lost record; see {@link LunRecordAccessor#replaceLostRecord}. */
+  void replaceLostRecord() throws IOException;
 
   /**
    * Closes this head's copy of the LUN record, so that the other heads no longer wait for this

@@ -40,7 +40,7 @@ public record LunMasterAssignment(Optional<Integer> preferred, Optional<Master> 
     return new LunMasterAssignment(Optional.of(group), master);
   }
 
-  public LunMasterAssignment withMaster(Optional<Master> now) {
-    return new LunMasterAssignment(preferred, now);
+  public LunMasterAssignment withMaster(Optional<Master> newMaster) {
+    return new LunMasterAssignment(preferred, newMaster);
   }
 }

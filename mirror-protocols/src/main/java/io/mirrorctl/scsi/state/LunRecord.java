@@ -11,8 +11,8 @@ import java.util.function.LongPredicate;
  * @param identity the unit's NAA designator, which never changes
  * @param modes the current mode settings
  * @param savedModes the mode settings that apply after a reset
- * @param holds the non-persistent state, such as a RESERVE(6) reservation, which is released when
- *     its session or head ends
+ * @param volatileState the non-persistent state, such as a RESERVE(6) reservation, which is
+ *     released when its session or head ends
  * @param roles the roles of the heads; meaningless if there is only one head
  * @param change the change that produced this version from the previous one
  */
@@ -23,7 +23,7 @@ public record LunRecord(
     ModePageSettings savedModes,
     Optional<SanitizeState> sanitizing,
     Reservations reservations,
-    VolatileLunState holds,
+    VolatileLunState volatileState,
     LunMasterAssignment roles,
     Change change) {
 
@@ -60,20 +60,20 @@ public record LunRecord(
   /**
    * A change of the record.
    *
-   * @param by the session whose command caused the change; empty if no command did
+   * @param originator the session whose command caused the change; empty if no command did
    */
-  public record Change(Cause cause, Optional<NexusSession> by) {
+  public record Change(Cause cause, Optional<NexusSession> originator) {
 
     /**
      * Returns whether the change was made by the given session or by a session with the same ports.
      */
     public boolean isBy(NexusSession session) {
-      return by.isPresent() && by.get().registrant().equals(session.registrant());
+      return originator.isPresent() && originator.get().registrant().equals(session.registrant());
     }
   }
 
   /** Returns the initial record of a new unit. */
-  public static LunRecord first(long identity) {
+  public static LunRecord initial(long identity) {
     return new LunRecord(
         1,
         identity,
@@ -91,11 +91,11 @@ public record LunRecord(
    * has no non-persistent state ({@link VolatileLunState}) and no master, and uses the saved mode
    * settings.
    */
-  public LunRecord started() {
+  public LunRecord afterRestart() {
     return with(VolatileLunState.NONE)
         .with(savedModes, savedModes)
         .with(roles.withMaster(Optional.empty()))
-        .next(START);
+        .nextVersion(START);
   }
 
   /**
@@ -103,7 +103,7 @@ public record LunRecord(
    * non-persistent state, this method returns equal results for them.
    */
   LunRecord persistentState() {
-    LunMasterAssignment unled = roles.withMaster(Optional.empty());
+    LunMasterAssignment withoutMaster = roles.withMaster(Optional.empty());
     return new LunRecord(
         0,
         identity,
@@ -112,7 +112,7 @@ public record LunRecord(
         sanitizing,
         reservations,
         VolatileLunState.NONE,
-        unled,
+        withoutMaster,
         START);
   }
 
@@ -121,7 +121,7 @@ public record LunRecord(
    * nor prevents medium removal.
    */
   public LunRecord without(NexusSession session) {
-    return with(holds.without(session));
+    return with(volatileState.without(session));
   }
 
   /**
@@ -129,48 +129,67 @@ public record LunRecord(
    * their {@link VolatileLunState} and can no longer be the master. The predicate receives a head's
    * incarnation and returns whether that head has left.
    */
-  public LunRecord withoutHeads(LongPredicate gone) {
-    return with(holds.withoutHeads(gone))
-        .with(roles.withMaster(roles.master().filter(one -> !gone.test(one.head()))));
+  public LunRecord withoutHeads(LongPredicate departed) {
+    return with(volatileState.withoutHeads(departed))
+        .with(roles.withMaster(roles.master().filter(one -> !departed.test(one.head()))));
   }
 
-  public LunRecord with(ModePageSettings now, ModePageSettings saved) {
+  public LunRecord with(ModePageSettings updated, ModePageSettings saved) {
     return new LunRecord(
-        version, identity, now, saved, sanitizing, reservations, holds, roles, change);
+        version, identity, updated, saved, sanitizing, reservations, volatileState, roles, change);
   }
 
-  public LunRecord with(Optional<SanitizeState> now) {
+  public LunRecord with(Optional<SanitizeState> updated) {
     return new LunRecord(
-        version, identity, modes, savedModes, now, reservations, holds, roles, change);
+        version, identity, modes, savedModes, updated, reservations, volatileState, roles, change);
   }
 
-  public LunRecord with(Reservations now) {
+  public LunRecord with(Reservations updated) {
     return new LunRecord(
-        version, identity, modes, savedModes, sanitizing, now, holds, roles, change);
+        version, identity, modes, savedModes, sanitizing, updated, volatileState, roles, change);
   }
 
-  public LunRecord with(VolatileLunState now) {
+  public LunRecord with(VolatileLunState updated) {
     return new LunRecord(
-        version, identity, modes, savedModes, sanitizing, reservations, now, roles, change);
+        version, identity, modes, savedModes, sanitizing, reservations, updated, roles, change);
   }
 
-  public LunRecord with(LunMasterAssignment now) {
+  public LunRecord with(LunMasterAssignment updated) {
     return new LunRecord(
-        version, identity, modes, savedModes, sanitizing, reservations, holds, now, change);
+        version,
+        identity,
+        modes,
+        savedModes,
+        sanitizing,
+        reservations,
+        volatileState,
+        updated,
+        change);
   }
 
   /**
    * Applies a change to this record. Returns the next version of the record, or this record if
    * nothing changed. A SCSI reset always produces a new version, even if nothing else changed.
    */
-  LunRecord changed(Change why, LunRecordAccessor.Transition to) throws ScsiStatusException {
-    LunRecord now = to.of(this);
-    return why.cause() != Cause.RESET && now.equals(this) ? this : now.next(why);
+  LunRecord apply(Change reason, LunRecordAccessor.Transition transition)
+      throws ScsiStatusException {
+    LunRecord updated = transition.apply(this);
+    return reason.cause() != Cause.RESET && updated.equals(this)
+        ? this
+        : updated.nextVersion(reason);
   }
 
   /** Returns the next version of this record. */
-  public LunRecord next(Change made) {
+  public LunRecord nextVersion(Change newChange) {
     return new LunRecord(
-        version + 1, identity, modes, savedModes, sanitizing, reservations, holds, roles, made);
+        version + 1,
+        identity,
+        modes,
+        savedModes,
+        sanitizing,
+        reservations,
+        volatileState,
+        roles,
+        newChange);
   }
 }

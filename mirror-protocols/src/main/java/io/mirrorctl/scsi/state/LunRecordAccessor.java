@@ -27,7 +27,7 @@ import org.jspecify.annotations.Nullable;
  */
 public class LunRecordAccessor implements Closeable {
   /** The refusal reason for a logical unit whose LUN record is lost; see {@link #isLost}. */
-  public static final String LOST =
+  public static final String RECORD_LOST =
       "its record is lost, including the reservations of the initiators";
 
   private static final System.Logger LOG = System.getLogger(LunRecordAccessor.class.getName());
@@ -44,28 +44,28 @@ public class LunRecordAccessor implements Closeable {
   private static final String HELD_ELSEWHERE =
       "another node has not released it, because a disk on that node is not responding or the"
           + " node's death is not confirmed";
-  private static final String OTHER_CHANGE = "another change to it is still in progress";
-  private static final String OVER = "this node no longer serves it";
+  private static final String CHANGE_IN_PROGRESS = "another change to it is still in progress";
+  private static final String NO_LONGER_SERVED = "this node no longer serves it";
 
-  private final LunRecordReplica copy;
-  private final CommandQuiesceGate commands;
+  private final LunRecordReplica replica;
+  private final CommandQuiesceGate commandGate;
   private final LunAdmissionGate gate;
-  private final boolean isAlone;
+  private final boolean singleHead;
   private final Env env;
 
   /** A pure function that computes the new record from the current one. */
   @FunctionalInterface
   public interface Transition {
-    LunRecord of(LunRecord record) throws ScsiStatusException;
+    LunRecord apply(LunRecord record) throws ScsiStatusException;
   }
 
   /** Creates an accessor. The given admission gate must not have been started yet. */
-  protected LunRecordAccessor(LunRecordReplica copy, LunAdmissionGate gate) {
-    this.copy = copy;
-    this.commands = copy.commands();
+  protected LunRecordAccessor(LunRecordReplica replica, LunAdmissionGate gate) {
+    this.replica = replica;
+    this.commandGate = replica.commandGate();
     this.gate = gate;
-    this.isAlone = gate.isAlone();
-    this.env = copy.env();
+    this.singleHead = gate.isSingleHead();
+    this.env = replica.env();
   }
 
   /**
@@ -76,21 +76,21 @@ public class LunRecordAccessor implements Closeable {
    */
   public static LunRecordAccessor open(LunRecordStore store, long identity, Env env)
       throws IOException {
-    var copy = new LunRecordReplica(store, identity, env);
-    return open(copy, new SingleHeadLunAdmissionGate(copy));
+    var replica = new LunRecordReplica(store, identity, env);
+    return open(replica, new SingleHeadLunAdmissionGate(replica));
   }
 
   /**
    * Opens the state of a logical unit, so that this head starts serving the unit. If no other head
    * is serving the unit, this head loads the stored LUN record and discards any non-persistent
-   * state that an earlier head left in it. See {@link LunAdmissionGate#begin}.
+   * state that an earlier head left in it. See {@link LunAdmissionGate#start}.
    */
-  public static LunRecordAccessor open(LunRecordReplica copy, LunAdmissionGate gate)
+  public static LunRecordAccessor open(LunRecordReplica replica, LunAdmissionGate gate)
       throws IOException {
-    var state = new LunRecordAccessor(copy, gate);
+    var state = new LunRecordAccessor(replica, gate);
     boolean open = false;
     try {
-      gate.begin(state::freeForHeads);
+      gate.start(state::releaseDepartedHeads);
       open = true;
       return state;
     } finally {
@@ -102,7 +102,7 @@ public class LunRecordAccessor implements Closeable {
 
   /** Returns a recent snapshot of the record. Do not base any decision on the snapshot. */
   public LunRecord record() {
-    return copy.record();
+    return replica.record();
   }
 
   /**
@@ -110,7 +110,7 @@ public class LunRecordAccessor implements Closeable {
    * has finished. The result says nothing about the other heads.
    */
   public boolean isServed() {
-    return copy.isKnown() && !copy.isStopped();
+    return replica.isKnown() && !replica.isStopped();
   }
 
   /**
@@ -118,20 +118,20 @@ public class LunRecordAccessor implements Closeable {
    * initiator can read or write while the record is lost.
    */
   public boolean isLost() {
-    return copy.isLost();
+    return replica.isLost();
   }
 
   /** Returns the maximum size of the record in its store, in bytes. */
   public int maxBytes() {
-    return copy.store().maxBytes();
+    return replica.store().maxBytes();
   }
 
   /**
    * Registers a listener that receives the old and the new record of each change. The listener runs
    * before any command is checked against the new record.
    */
-  public void listen(BiConsumer<LunRecord, LunRecord> listener) {
-    copy.listen(listener);
+  public void addListener(BiConsumer<LunRecord, LunRecord> listener) {
+    replica.addListener(listener);
   }
 
   /**
@@ -141,7 +141,7 @@ public class LunRecordAccessor implements Closeable {
    *     command must wait; to wait, call {@link #enter}
    */
   public @Nullable LunRecord tryEnter() {
-    return commands.tryEnter() ? recordOrLeave() : null;
+    return commandGate.tryEnter() ? recordOrLeave() : null;
   }
 
   /**
@@ -151,11 +151,11 @@ public class LunRecordAccessor implements Closeable {
    * closed.
    */
   private @Nullable LunRecord recordOrLeave() {
-    if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
-      commands.leave();
+    if (!singleHead && (replica.isStopped() || !gate.hasLease())) {
+      commandGate.leave();
       return null;
     }
-    return copy.record();
+    return replica.record();
   }
 
   /**
@@ -164,22 +164,22 @@ public class LunRecordAccessor implements Closeable {
    * @throws ScsiStatusException BUSY if the wait takes too long
    */
   public LunRecord enter() throws ScsiStatusException, InterruptedException {
-    LunRecord now = tryEnter();
-    return now == null ? enter(env.ticker().read() + BUSY_TIMEOUT_NANOS) : now;
+    LunRecord current = tryEnter();
+    return current == null ? enter(env.ticker().read() + BUSY_TIMEOUT_NANOS) : current;
   }
 
   private LunRecord enter(long deadline) throws ScsiStatusException, InterruptedException {
-    while (!copy.isStopped() && commands.enter(deadline)) {
-      LunRecord now = recordOrLeave();
-      if (now != null) {
-        return now;
+    while (!replica.isStopped() && commandGate.enter(deadline)) {
+      LunRecord current = recordOrLeave();
+      if (current != null) {
+        return current;
       }
       if (isPast(deadline)) {
         break;
       }
       env.sleep(POLL_INTERVAL);
     }
-    throw busy(copy.isStopped() ? OVER : "this node does not serve it now");
+    throw busy(replica.isStopped() ? NO_LONGER_SERVED : "this node does not serve it now");
   }
 
   /**
@@ -187,7 +187,7 @@ public class LunRecordAccessor implements Closeable {
    * this method.
    */
   public void leave() {
-    commands.leave();
+    commandGate.leave();
   }
 
   /**
@@ -196,82 +196,82 @@ public class LunRecordAccessor implements Closeable {
    * version of the record. The listeners for the change run before any later command is admitted,
    * so that later commands see their effects.
    *
-   * @param to computes the next version from the current record; nothing else runs during the
-   *     computation. If the result equals the current record, nothing changes, unless the change is
-   *     a reset
+   * @param transition computes the next version from the current record; nothing else runs during
+   *     the computation. If the result equals the current record, nothing changes, unless the
+   *     change is a reset
    * @return the current record
    * @throws ScsiStatusException if the transition throws this exception, or with BUSY if the device
    *     does not complete its commands; in both cases the record is unchanged. The exception may
-   *     also come from {@link LunAdmissionGate#failed}.
+   *     also come from {@link LunAdmissionGate#onChangeFailed}.
    */
-  public LunRecord change(Change why, Transition to)
+  public LunRecord change(Change reason, Transition transition)
       throws ScsiStatusException, InterruptedException {
     long deadline = env.ticker().read() + BUSY_TIMEOUT_NANOS;
-    LunRecord seen = enter();
+    LunRecord snapshot = enter();
     try {
-      if (seen.changed(why, to).equals(seen)) {
-        return seen; // A command that changes nothing must not block other commands.
+      if (snapshot.apply(reason, transition).equals(snapshot)) {
+        return snapshot; // A command that changes nothing must not block other commands.
       }
       // Check for a lost record while this command is still admitted. If the record were recovered
       // first, the snapshot above would be out of date.
       if (isLost()) {
-        throw busy(LOST);
+        throw busy(RECORD_LOST);
       }
     } finally {
       leave();
     }
-    if (!copy.changes().take(deadline)) {
-      throw busy(OTHER_CHANGE);
+    if (!replica.changeMutex().acquire(deadline)) {
+      throw busy(CHANGE_IN_PROGRESS);
     }
     try {
-      return changeInTurn(why, to, deadline);
+      return changeUnderLock(reason, transition, deadline);
     } catch (IOException e) {
-      throw gate.failed(e);
+      throw gate.onChangeFailed(e);
     } finally {
-      copy.changes().end();
+      replica.changeMutex().release();
     }
   }
 
-  private LunRecord changeInTurn(Change why, Transition to, long deadline)
+  private LunRecord changeUnderLock(Change reason, Transition transition, long deadline)
       throws ScsiStatusException, InterruptedException, IOException {
-    if (!gate.takeTurn(deadline)) {
-      throw busy(OTHER_CHANGE);
+    if (!gate.acquireChangeLock(deadline)) {
+      throw busy(CHANGE_IN_PROGRESS);
     }
-    String obstacle = HELD_ELSEWHERE;
+    String busyReason = HELD_ELSEWHERE;
     boolean exclusive = false;
     try {
       if (!isServed()) { // The unit stopped being served after this change began.
-        throw busy(copy.isStopped() ? OVER : LOST);
+        throw busy(replica.isStopped() ? NO_LONGER_SERVED : RECORD_LOST);
       }
-      while (gate.takeExclusive(deadline)) {
+      while (gate.acquireExclusive(deadline)) {
         exclusive = true;
         // Check this first, because commands may be waiting for resources of a dead node, and the
         // change must not wait for those commands.
-        boolean settled = gate.isSettled();
-        if (settled && commands.close()) {
+        boolean takeoverComplete = gate.isTakeoverComplete();
+        if (takeoverComplete && commandGate.close()) {
           try {
-            return copy.change(why, to);
+            return replica.change(reason, transition);
           } finally {
-            commands.open();
+            commandGate.open();
           }
         }
         gate.releaseExclusive();
         exclusive = false;
-        if (settled) {
-          obstacle = "a disk is not responding to requests from this node";
+        if (takeoverComplete) {
+          busyReason = "a disk is not responding to requests from this node";
           if (!isPast(deadline)) {
-            commands.pauseBeforeRetry();
+            commandGate.pauseBeforeRetry();
           }
         } else {
-          obstacle = "the takeover from a dead node is not complete yet";
+          busyReason = "the takeover from a dead node is not complete yet";
         }
         if (!awaitTakeover(deadline)) {
           break;
         }
       }
-      throw busy(obstacle);
+      throw busy(busyReason);
     } finally {
-      gate.endTurn(exclusive);
+      gate.releaseChangeLock(exclusive);
     }
   }
 
@@ -280,7 +280,7 @@ public class LunRecordAccessor implements Closeable {
    * passed.
    */
   private boolean awaitTakeover(long deadline) throws InterruptedException, IOException {
-    while (!gate.isSettled() && !isPast(deadline)) {
+    while (!gate.isTakeoverComplete() && !isPast(deadline)) {
       env.sleep(POLL_INTERVAL);
     }
     return !isPast(deadline);
@@ -290,8 +290,8 @@ public class LunRecordAccessor implements Closeable {
     return env.ticker().read() - deadline >= 0;
   }
 
-  private static ScsiStatusException busy(String why) {
-    return new ScsiStatusException(ScsiStatus.BUSY, why);
+  private static ScsiStatusException busy(String reason) {
+    return new ScsiStatusException(ScsiStatus.BUSY, reason);
   }
 
   /**
@@ -302,37 +302,37 @@ public class LunRecordAccessor implements Closeable {
    * @return a future that completes when the session's state is released or the unit is no longer
    *     served
    */
-  public CompletableFuture<Void> ended(NexusSession session) {
-    var why = new Change(Cause.HOLD, Optional.of(session));
-    LunRecord seen = record();
+  public CompletableFuture<Void> onSessionEnded(NexusSession session) {
+    var reason = new Change(Cause.HOLD, Optional.of(session));
+    LunRecord snapshot = record();
     // This change only releases non-persistent state, which a restart would also release, so
     // running commands need not be drained.
-    if (isAlone) {
-      copy.free(why, session);
-    } else if (!seen.without(session).equals(seen)) {
+    if (singleHead) {
+      replica.releaseSession(reason, session);
+    } else if (!snapshot.without(session).equals(snapshot)) {
       return CompletableFuture.runAsync(
-          () -> free(why, now -> now.without(session)), env::ioWhenPossible);
+          () -> changeWithRetry(reason, current -> current.without(session)), env::ioWhenPossible);
     }
     return CompletableFuture.completedFuture(null);
   }
 
   /** Releases the {@link VolatileLunState} that belongs to sessions whose head has left or died. */
-  private void freeForHeads(LongPredicate gone) {
-    LunRecord seen = record();
-    if (!seen.withoutHeads(gone).equals(seen)) {
-      var why = new Change(Cause.HOLD, Optional.empty());
-      env.ioWhenPossible(() -> free(why, now -> now.withoutHeads(gone)));
+  private void releaseDepartedHeads(LongPredicate departed) {
+    LunRecord snapshot = record();
+    if (!snapshot.withoutHeads(departed).equals(snapshot)) {
+      var reason = new Change(Cause.HOLD, Optional.empty());
+      env.ioWhenPossible(() -> changeWithRetry(reason, current -> current.withoutHeads(departed)));
     }
   }
 
   /** Changes the record, retrying until the change succeeds or the unit is no longer served. */
-  private void free(Change why, Transition to) {
-    while (!copy.isStopped()) {
+  private void changeWithRetry(Change reason, Transition transition) {
+    while (!replica.isStopped()) {
       try {
-        var _ = change(why, to);
+        var _ = change(reason, transition);
         return;
       } catch (ScsiStatusException e) {
-        LOG.log(Level.DEBUG, "{0} will be retried: {1}", why, e.getMessage());
+        LOG.log(Level.DEBUG, "{0} will be retried: {1}", reason, e.getMessage());
       } catch (InterruptedException e) {
         return; // The process is exiting.
       }
@@ -344,13 +344,13 @@ public class LunRecordAccessor implements Closeable {
    *
    * @throws IOException if the record cannot be replaced now; the message gives the reason
    */
-  public void renew() throws IOException {
-    gate.renew();
+  public void replaceLostRecord() throws IOException {
+    gate.replaceLostRecord();
   }
 
   /** Rewrites the record if the store has lost it; see {@link LunRecordReplica#restore}. */
   public boolean restore() throws IOException {
-    return copy.restore();
+    return replica.restore();
   }
 
   /**
@@ -359,7 +359,7 @@ public class LunRecordAccessor implements Closeable {
    * unavailable until now, so no initiator has read or written any data.
    */
   public void adoptNewer(LunRecord newer) throws IOException {
-    copy.continueWith(newer);
+    replica.adoptNewer(newer);
   }
 
   /**

@@ -7,7 +7,7 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.io.IOException;
 import java.util.HexFormat;
 import java.util.List;
@@ -57,7 +57,7 @@ public final class LunRecordCodec {
                 RESERVATION,
                 held.type().code(),
                 held.holder().map(LunRecordCodec::words).orElse(ALL)));
-    VolatileLunState holds = record.holds();
+    VolatileLunState holds = record.volatileState();
     holds.reserved().ifPresent(who -> text.line(RESERVED, words(who)));
     holds.preventing().forEach(who -> text.line(PREVENTING, words(who)));
     holds.ejected().ifPresent(who -> text.line(EJECTED, words(who)));
@@ -65,7 +65,8 @@ public final class LunRecordCodec {
     roles.preferred().ifPresent(group -> text.line(PREFERRED, group));
     roles.master().ifPresent(who -> text.line(MASTER, who.group(), hex(who.head())));
     Change change = record.change();
-    text.line(CHANGE, change.cause(), change.by().map(LunRecordCodec::words).orElse(NOBODY));
+    text.line(
+        CHANGE, change.cause(), change.originator().map(LunRecordCodec::words).orElse(NOBODY));
     return text.toString();
   }
 
@@ -82,16 +83,16 @@ public final class LunRecordCodec {
             one.passes(),
             one.pattern(),
             one.blocks(),
-            one.done(),
+            one.wipedBlocks(),
             one.failed());
   }
 
   private static String words(Registrant who) {
     return "%s %s %s %d"
         .formatted(
-            escaped(who.initiator().name()),
+            escape(who.initiator().name()),
             hex(who.initiator().isid()),
-            escaped(who.port().target()),
+            escape(who.port().target()),
             who.port().group());
   }
 
@@ -107,7 +108,7 @@ public final class LunRecordCodec {
    * Encodes a name as a single word. Characters that could be mistaken for a word boundary are
    * written as %XXXX.
    */
-  private static String escaped(String name) {
+  private static String escape(String name) {
     var word = new StringBuilder();
     for (int i = 0; i < name.length(); i++) {
       char c = name.charAt(i);
@@ -183,20 +184,20 @@ public final class LunRecordCodec {
     return new Reservations(
         generation,
         keys.buildOrThrow(),
-        lines.at(RESERVATION) ? Optional.of(held(lines)) : Optional.empty());
+        lines.nextKeyIs(RESERVATION) ? Optional.of(held(lines)) : Optional.empty());
   }
 
-  private static Held held(TextRecordReader lines) {
+  private static Reservation held(TextRecordReader lines) {
     List<String> words = lines.words(RESERVATION);
     ReservationType type = ReservationType.of(Integer.parseInt(words.getFirst()));
     if (type == null) {
       throw new IllegalArgumentException("reservation of unknown type " + words.getFirst());
     }
-    return new Held(
+    return new Reservation(
         type,
         words.size() == 2 && words.get(1).equals(ALL)
             ? Optional.empty()
-            : Optional.of(registrant(lines.exactly(5, words).subList(1, 5))));
+            : Optional.of(registrant(lines.requireCount(5, words).subList(1, 5))));
   }
 
   private static LunMasterAssignment.Master master(List<String> words) {
@@ -209,7 +210,7 @@ public final class LunRecordCodec {
         Cause.valueOf(words.getFirst()),
         words.size() == 2 && words.get(1).equals(NOBODY)
             ? Optional.empty()
-            : Optional.of(session(lines.exactly(7, words).subList(1, 7))));
+            : Optional.of(session(lines.requireCount(7, words).subList(1, 7))));
   }
 
   private static NexusSession session(List<String> words) {
@@ -219,11 +220,11 @@ public final class LunRecordCodec {
 
   private static Registrant registrant(List<String> words) {
     return new Registrant(
-        new InitiatorPort(name(words.get(0)), hex(words.get(1))),
-        new TargetPort(name(words.get(2)), Integer.parseInt(words.get(3))));
+        new InitiatorPort(unescape(words.get(0)), hex(words.get(1))),
+        new TargetPort(unescape(words.get(2)), Integer.parseInt(words.get(3))));
   }
 
-  private static String name(String word) {
+  private static String unescape(String word) {
     var name = new StringBuilder();
     for (int i = 0; i < word.length(); i++) {
       char c = word.charAt(i);

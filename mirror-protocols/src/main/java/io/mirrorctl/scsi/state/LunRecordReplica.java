@@ -30,8 +30,8 @@ public final class LunRecordReplica {
 
   private final LunRecordStore store;
   private final Env env;
-  private final CommandQuiesceGate commands;
-  private final FairTimedMutex changes;
+  private final CommandQuiesceGate commandGate;
+  private final FairTimedMutex changeMutex;
   private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
 
   /**
@@ -48,7 +48,7 @@ public final class LunRecordReplica {
 
   private volatile LunRecord record;
   private volatile Phase phase = Phase.WAITING;
-  private volatile boolean over;
+  private volatile boolean stopped;
 
   /**
    * Creates a copy whose record is not known yet.
@@ -58,9 +58,9 @@ public final class LunRecordReplica {
   public LunRecordReplica(LunRecordStore store, long identity, Env env) {
     this.store = store;
     this.env = env;
-    this.record = LunRecord.first(identity);
-    this.commands = new CommandQuiesceGate(env);
-    this.changes = new FairTimedMutex(env);
+    this.record = LunRecord.initial(identity);
+    this.commandGate = new CommandQuiesceGate(env);
+    this.changeMutex = new FairTimedMutex(env);
   }
 
   public LunRecord record() {
@@ -77,15 +77,15 @@ public final class LunRecordReplica {
 
   /** Returns whether this head has stopped serving the unit. */
   public boolean isStopped() {
-    return over;
+    return stopped;
   }
 
   /**
    * Returns the lock that serializes this head's changes of the record. This lock is acquired
    * before any lock of the {@link LunAdmissionGate}.
    */
-  public FairTimedMutex changes() {
-    return changes;
+  public FairTimedMutex changeMutex() {
+    return changeMutex;
   }
 
   LunRecordStore store() {
@@ -96,11 +96,11 @@ public final class LunRecordReplica {
     return env;
   }
 
-  CommandQuiesceGate commands() {
-    return commands;
+  CommandQuiesceGate commandGate() {
+    return commandGate;
   }
 
-  void listen(BiConsumer<LunRecord, LunRecord> listener) {
+  void addListener(BiConsumer<LunRecord, LunRecord> listener) {
     listeners.add(listener);
   }
 
@@ -112,10 +112,10 @@ public final class LunRecordReplica {
     boolean interrupted = false;
     while (true) {
       try {
-        if (commands.close()) {
+        if (commandGate.close()) {
           break;
         }
-        commands.pauseBeforeRetry();
+        commandGate.pauseBeforeRetry();
       } catch (InterruptedException e) {
         interrupted = true; // The interrupt status is restored afterwards.
       }
@@ -127,7 +127,7 @@ public final class LunRecordReplica {
 
   /** Admits commands again and wakes those that are waiting. */
   public void open() {
-    commands.open();
+    commandGate.open();
   }
 
   /** Installs the newest record and admits commands, without notifying the listeners. */
@@ -153,11 +153,11 @@ public final class LunRecordReplica {
    * Resets the copy to its initial state, and notifies the listeners if the record was known. The
    * caller must have called {@link #drain}.
    */
-  public void forget() {
+  public void reset() {
     boolean known = isKnown();
     phase = Phase.WAITING;
     if (known) {
-      publish(LunRecord.first(record.identity()));
+      publish(LunRecord.initial(record.identity()));
     }
   }
 
@@ -175,8 +175,8 @@ public final class LunRecordReplica {
   }
 
   /** Records that this head has stopped serving the unit. */
-  public void end() {
-    over = true;
+  public void markStopped() {
+    stopped = true;
   }
 
   /** Switches to another version of the record and notifies the listeners. */
@@ -190,11 +190,11 @@ public final class LunRecordReplica {
    * Stores and publishes the next version, unless the transition changes nothing. Returns the
    * resulting record.
    */
-  LunRecord change(Change why, LunRecordAccessor.Transition to)
+  LunRecord change(Change reason, LunRecordAccessor.Transition transition)
       throws ScsiStatusException, IOException {
     recordLock.lock();
     try {
-      LunRecord next = record.changed(why, to);
+      LunRecord next = record.apply(reason, transition);
       if (!next.equals(record)) {
         store.replace(record, next);
         publish(next);
@@ -209,12 +209,12 @@ public final class LunRecordReplica {
    * Releases a session's {@link VolatileLunState} in this head's copy only, without writing to the
    * store.
    */
-  void free(Change why, NexusSession session) {
+  void releaseSession(Change reason, NexusSession session) {
     recordLock.lock();
     try {
-      LunRecord left = record.without(session);
-      if (!left.equals(record)) {
-        publish(left.next(why));
+      LunRecord remaining = record.without(session);
+      if (!remaining.equals(record)) {
+        publish(remaining.nextVersion(reason));
       }
     } finally {
       recordLock.unlock();
@@ -225,11 +225,11 @@ public final class LunRecordReplica {
    * Adopts a newer record that was found on the array's disks; see {@link
    * LunRecordAccessor#adoptNewer}.
    */
-  void continueWith(LunRecord newer) throws IOException {
+  void adoptNewer(LunRecord newer) throws IOException {
     recordLock.lock();
     try {
       store.save(newer);
-      publish(newer.started());
+      publish(newer.afterRestart());
     } finally {
       recordLock.unlock();
     }

@@ -18,24 +18,28 @@ public final class LunRecordSizeLimit {
    * are a SANITIZE and its pattern, a persistent reservation, a RESERVE(6) reservation, the session
    * that ejected the medium, the roles of the heads, and the session that made the last change.
    */
-  private static final int RESERVE = 12 << 10;
+  private static final int HEADROOM_BYTES = 12 << 10;
 
   /** The sense data for "insufficient registration resources". */
-  static final Sense FOR_REGISTRATION = new Sense(0x5, 0x5504);
+  static final Sense INSUFFICIENT_REGISTRATION_RESOURCES = new Sense(0x5, 0x5504);
 
   /** The sense data for "insufficient resources". */
-  private static final Sense FOR_HOLD = new Sense(0x5, 0x5503);
+  private static final Sense INSUFFICIENT_RESOURCES = new Sense(0x5, 0x5503);
 
   private LunRecordSizeLimit() {}
 
   /** Checks that a command's resulting record fits within the size limit. */
-  public static void check(LunRecord old, LunRecord now, Cause cause, int mostBytes)
+  public static void check(LunRecord old, LunRecord updated, Cause cause, int maxBytes)
       throws CheckCondition {
-    boolean addsOneOfMany = cause == Cause.REGISTER || now.holds().preventing().size() > old.holds().preventing().size();
-    if (addsOneOfMany
-        && mostBytes < Integer.MAX_VALUE
-        && length(now) > Math.max(mostBytes - RESERVE, length(old))) {
-      throw new CheckCondition(cause == Cause.REGISTER ? FOR_REGISTRATION : FOR_HOLD);
+    boolean mayGrowUnbounded =
+        cause == Cause.REGISTER
+            || updated.volatileState().preventing().size()
+                > old.volatileState().preventing().size();
+    if (mayGrowUnbounded
+        && maxBytes < Integer.MAX_VALUE
+        && length(updated) > Math.max(maxBytes - HEADROOM_BYTES, length(old))) {
+      throw new CheckCondition(
+          cause == Cause.REGISTER ? INSUFFICIENT_REGISTRATION_RESOURCES : INSUFFICIENT_RESOURCES);
     }
   }
 

@@ -21,7 +21,7 @@ public interface LunRecordStore {
    * has removed the record. An operator who removes the record accepts the loss of all
    * reservations.
    */
-  default boolean canLose() {
+  default boolean canLoseRecord() {
     return false;
   }
 
@@ -51,8 +51,8 @@ public interface LunRecordStore {
       boolean interrupted = Thread.interrupted();
       try {
         save(old);
-      } catch (IOException again) {
-        e.addSuppressed(again);
+      } catch (IOException rollbackFailure) {
+        e.addSuppressed(rollbackFailure);
       } finally {
         if (interrupted) {
           Thread.currentThread().interrupt();

@@ -9,7 +9,7 @@ import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.lang.System.Logger.Level;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -21,24 +21,30 @@ import org.jspecify.annotations.Nullable;
 /**
  * A PERSISTENT RESERVE OUT request, which computes a unit's new reservations from its current ones.
  *
- * @param who the requesting registrant
- * @param others the same initiator at the other target ports, if it registers with all ports
+ * @param requester the requesting registrant
+ * @param otherPortRegistrants the same initiator at the other target ports, if it registers with
+ *     all ports
  * @param type the reservation type code, which may be invalid
  * @param key the key with which the requester is registered
  * @param actionKey the key to register or preempt, or 0 for none
  */
 public record PersistentReserveOutRequest(
-    Action action, Registrant who, List<Registrant> others, int type, long key, long actionKey) {
+    Action action,
+    Registrant requester,
+    List<Registrant> otherPortRegistrants,
+    int type,
+    long key,
+    long actionKey) {
   private static final System.Logger LOG =
       System.getLogger(PersistentReserveOutRequest.class.getName());
 
   private static final Sense INVALID_RELEASE = new Sense(0x5, 0x2604);
 
   /** The offset of the reservation type in the CDB. */
-  private static final int TYPE_AT = 2;
+  private static final int TYPE_OFFSET = 2;
 
   /** The offset of the service action key in the parameter list. */
-  private static final int ACTION_KEY_AT = 8;
+  private static final int ACTION_KEY_OFFSET = 8;
 
   /** A service action. */
   public enum Action {
@@ -68,39 +74,41 @@ public record PersistentReserveOutRequest(
   }
 
   /** Returns the reservations that result from this request. */
-  public Reservations apply(Reservations now) throws ScsiStatusException {
-    @Nullable Long own = now.keys().get(who);
+  public Reservations apply(Reservations current) throws ScsiStatusException {
+    @Nullable Long registeredKey = current.keys().get(requester);
     boolean ignoresKey = action == Action.REGISTER_AND_IGNORE_EXISTING_KEY;
     boolean registers = ignoresKey || action == Action.REGISTER;
-    if (own == null ? !registers || (key != 0 && !ignoresKey) : key != own && !ignoresKey) {
+    if (registeredKey == null
+        ? !registers || (key != 0 && !ignoresKey)
+        : key != registeredKey && !ignoresKey) {
       throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
     return switch (action) {
-      case REGISTER, REGISTER_AND_IGNORE_EXISTING_KEY -> register(now);
-      case RESERVE -> reserve(now);
-      case RELEASE -> release(now);
-      case CLEAR -> now.next(ImmutableMap.of(), Optional.empty());
-      case PREEMPT, PREEMPT_AND_ABORT -> preempt(now);
+      case REGISTER, REGISTER_AND_IGNORE_EXISTING_KEY -> register(current);
+      case RESERVE -> reserve(current);
+      case RELEASE -> release(current);
+      case CLEAR -> current.nextGeneration(ImmutableMap.of(), Optional.empty());
+      case PREEMPT, PREEMPT_AND_ABORT -> preempt(current);
     };
   }
 
-  private Reservations register(Reservations now) throws ScsiStatusException {
-    Map<Registrant, Long> keys = new LinkedHashMap<>(now.keys());
-    for (Registrant other : others) {
+  private Reservations register(Reservations current) throws ScsiStatusException {
+    Map<Registrant, Long> keys = new LinkedHashMap<>(current.keys());
+    for (Registrant other : otherPortRegistrants) {
       if (action == Action.REGISTER && keys.getOrDefault(other, key) != key) {
         throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
       }
-      put(keys, other);
+      updateKey(keys, other);
     }
-    put(keys, who);
-    if (actionKey == 0 && keys.size() == now.keys().size()) {
-      return now;
+    updateKey(keys, requester);
+    if (actionKey == 0 && keys.size() == current.keys().size()) {
+      return current;
     }
     if (keys.size() > Reservations.MAX_REGISTRATIONS) {
       logTopRegistrant(keys.keySet());
-      throw new CheckCondition(LunRecordSizeLimit.FOR_REGISTRATION);
+      throw new CheckCondition(LunRecordSizeLimit.INSUFFICIENT_REGISTRATION_RESOURCES);
     }
-    return now.next(keys, now.held());
+    return current.nextGeneration(keys, current.held());
   }
 
   /**
@@ -110,18 +118,18 @@ public record PersistentReserveOutRequest(
   private static void logTopRegistrant(Set<Registrant> all) {
     all.stream().collect(groupingBy(one -> one.initiator().name(), counting())).entrySet().stream()
         .max(Map.Entry.comparingByValue())
-        .ifPresent(most ->
+        .ifPresent(top ->
             LOG.log(
                 Level.WARNING,
                 "a LUN has reached its limit of {0} reservation keys, of which {1} belong to"
                     + " {2}; a registered host can send PERSISTENT RESERVE OUT with CLEAR, which"
                     + " removes the keys of all hosts and releases the reservation",
                 Reservations.MAX_REGISTRATIONS,
-                most.getValue(),
-                most.getKey()));
+                top.getValue(),
+                top.getKey()));
   }
 
-  private void put(Map<Registrant, Long> keys, Registrant one) {
+  private void updateKey(Map<Registrant, Long> keys, Registrant one) {
     if (actionKey == 0) {
       keys.remove(one);
     } else {
@@ -129,54 +137,56 @@ public record PersistentReserveOutRequest(
     }
   }
 
-  private Reservations reserve(Reservations now) throws ScsiStatusException {
-    Held wanted = held();
-    if (now.held().isEmpty()) {
-      return now.with(Optional.of(wanted));
+  private Reservations reserve(Reservations current) throws ScsiStatusException {
+    Reservation requested = requestedReservation();
+    if (current.held().isEmpty()) {
+      return current.with(Optional.of(requested));
     }
-    if (now.held().get().equals(wanted)) {
-      return now;
+    if (current.held().get().equals(requested)) {
+      return current;
     }
     throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
   }
 
-  private Reservations release(Reservations now) throws CheckCondition {
-    if (!now.isHolder(who)) {
-      return now;
+  private Reservations release(Reservations current) throws CheckCondition {
+    if (!current.isHolder(requester)) {
+      return current;
     }
-    if (now.held().orElseThrow().type().code() != type) {
+    if (current.held().orElseThrow().type().code() != type) {
       throw new CheckCondition(INVALID_RELEASE);
     }
-    return now.with(Optional.empty());
+    return current.with(Optional.empty());
   }
 
-  private Reservations preempt(Reservations now) throws ScsiStatusException {
-    boolean heldByAll = now.held().isPresent() && now.held().get().type().heldByAll();
+  private Reservations preempt(Reservations current) throws ScsiStatusException {
+    boolean heldByAll = current.held().isPresent() && current.held().get().type().heldByAll();
     if (actionKey == 0 && !heldByAll) {
-      throw new CheckCondition(Sense.inParameters(ACTION_KEY_AT));
+      throw new CheckCondition(Sense.invalidParameterField(ACTION_KEY_OFFSET));
     }
-    if (actionKey != 0 && !now.keys().containsValue(actionKey)) {
+    if (actionKey != 0 && !current.keys().containsValue(actionKey)) {
       throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
-    boolean takes =
+    boolean takesReservation =
         heldByAll
             ? actionKey == 0
-            : now.held().flatMap(Held::holder).map(now.keys()::get).stream()
-                .anyMatch(holders -> holders == actionKey);
-    Map<Registrant, Long> keys = new LinkedHashMap<>(now.keys());
+            : current.held().flatMap(Reservation::holder).map(current.keys()::get).stream()
+                .anyMatch(holderKey -> holderKey == actionKey);
+    Map<Registrant, Long> keys = new LinkedHashMap<>(current.keys());
     keys.entrySet()
         .removeIf(one ->
             (actionKey == 0 || one.getValue() == actionKey)
-                && !(takes && one.getKey().equals(who)));
-    return now.next(keys, takes ? Optional.of(held()) : now.held());
+                && !(takesReservation && one.getKey().equals(requester)));
+    return current.nextGeneration(
+        keys, takesReservation ? Optional.of(requestedReservation()) : current.held());
   }
 
   /** Returns the reservation that the requester asks for. */
-  private Held held() throws CheckCondition {
-    ReservationType wanted = ReservationType.of(type);
-    if (wanted == null) {
-      throw new CheckCondition(Sense.inCdb(TYPE_AT, 3));
+  private Reservation requestedReservation() throws CheckCondition {
+    ReservationType requested = ReservationType.of(type);
+    if (requested == null) {
+      throw new CheckCondition(Sense.invalidCdbField(TYPE_OFFSET, 3));
     }
-    return new Held(wanted, wanted.heldByAll() ? Optional.empty() : Optional.of(who));
+    return new Reservation(
+        requested, requested.heldByAll() ? Optional.empty() : Optional.of(requester));
   }
 }

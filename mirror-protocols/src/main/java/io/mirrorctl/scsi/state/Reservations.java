@@ -14,7 +14,7 @@ import java.util.Optional;
  * @param held the reservation, or empty if the unit is not reserved
  */
 public record Reservations(
-    int generation, ImmutableMap<Registrant, Long> keys, Optional<Held> held) {
+    int generation, ImmutableMap<Registrant, Long> keys, Optional<Reservation> held) {
   public static final int MAX_REGISTRATIONS = 256;
 
   public static final Reservations NONE = new Reservations(0, ImmutableMap.of(), Optional.empty());
@@ -24,8 +24,8 @@ public record Reservations(
    *
    * @param holder the registrant that created it, or empty if all registrants hold it
    */
-  public record Held(ReservationType type, Optional<Registrant> holder) {
-    public Held {
+  public record Reservation(ReservationType type, Optional<Registrant> holder) {
+    public Reservation {
       checkArgument(holder.isEmpty() == type.heldByAll(), "%s held by %s", type, holder);
     }
   }
@@ -39,17 +39,17 @@ public record Reservations(
             "a reservation whose holder is not registered"));
   }
 
-  public boolean isRegistered(Registrant one) {
-    return keys.containsKey(one);
+  public boolean isRegistered(Registrant registrant) {
+    return keys.containsKey(registrant);
   }
 
-  public boolean isHolder(Registrant one) {
+  public boolean isHolder(Registrant registrant) {
     return held.isPresent()
-        && held.get().holder.map(one::equals).orElseGet(() -> isRegistered(one));
+        && held.get().holder.map(registrant::equals).orElseGet(() -> isRegistered(registrant));
   }
 
   /** Returns a copy with another reservation and the same registrations. */
-  public Reservations with(Optional<Held> reservation) {
+  public Reservations with(Optional<Reservation> reservation) {
     return new Reservations(generation, keys, reservation);
   }
 
@@ -58,7 +58,8 @@ public record Reservations(
    *
    * @param reservation the reservation, which is dropped if no holder remains
    */
-  public Reservations next(Map<Registrant, Long> registered, Optional<Held> reservation) {
+  public Reservations nextGeneration(
+      Map<Registrant, Long> registered, Optional<Reservation> reservation) {
     return new Reservations(
         generation + 1,
         ImmutableMap.copyOf(registered),

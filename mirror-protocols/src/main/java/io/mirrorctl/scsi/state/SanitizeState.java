@@ -16,7 +16,7 @@ import java.math.BigInteger;
  * @param passes the number of times that the unit is overwritten
  * @param pattern the overwrite pattern in hexadecimal
  * @param blocks the number of blocks in the unit when the operation began
- * @param done the number of blocks durably wiped, summed over all passes
+ * @param wipedBlocks the number of blocks durably wiped, summed over all passes
  * @param failed whether the operation has failed
  */
 public record SanitizeState(
@@ -26,7 +26,7 @@ public record SanitizeState(
     int passes,
     String pattern,
     long blocks,
-    long done,
+    long wipedBlocks,
     boolean failed) {
   public static final int OVERWRITE = 1;
 
@@ -35,21 +35,23 @@ public record SanitizeState(
 
   public SanitizeState {
     checkArgument(passes > 0 && blocks > 0, "%s passes over %s blocks", passes, blocks);
-    checkArgument(done >= 0 && done / passes <= blocks, "%s blocks done", done);
+    checkArgument(
+        wipedBlocks >= 0 && wipedBlocks / passes <= blocks, "%s blocks done", wipedBlocks);
   }
 
   /** Returns the number of blocks summed over all passes. */
-  public long total() {
+  public long totalBlocks() {
     return passes * blocks;
   }
 
-  public SanitizeState at(long durable) {
+  public SanitizeState withProgress(long durable) {
     return new SanitizeState(
         action, unrestrictedExit, invert, passes, pattern, blocks, durable, failed);
   }
 
   public SanitizeState asFailed() {
-    return new SanitizeState(action, unrestrictedExit, invert, passes, pattern, blocks, done, true);
+    return new SanitizeState(
+        action, unrestrictedExit, invert, passes, pattern, blocks, wipedBlocks, true);
   }
 
   /** Returns the sense data with which other commands are refused. */
@@ -57,7 +59,8 @@ public record SanitizeState(
     if (failed) {
       return new Sense(0x3, FAILED);
     }
-    BigInteger share = BigInteger.valueOf(done).shiftLeft(16).divide(BigInteger.valueOf(total()));
-    return new Sense(0x2, IN_PROGRESS).withProgress(share.intValue());
+    BigInteger fraction =
+        BigInteger.valueOf(wipedBlocks).shiftLeft(16).divide(BigInteger.valueOf(totalBlocks()));
+    return new Sense(0x2, IN_PROGRESS).withProgress(fraction.intValue());
   }
 }

@@ -17,28 +17,28 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   private static final System.Logger LOG =
       System.getLogger(SingleHeadLunAdmissionGate.class.getName());
 
-  private final LunRecordReplica copy;
+  private final LunRecordReplica replica;
   private final LunRecordStore store;
 
-  public SingleHeadLunAdmissionGate(LunRecordReplica copy) {
-    this.copy = copy;
-    this.store = copy.store();
+  public SingleHeadLunAdmissionGate(LunRecordReplica replica) {
+    this.replica = replica;
+    this.store = replica.store();
   }
 
   @Override
-  public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
-    start(!store.canLose());
+  public void start(Consumer<LongPredicate> onHeadsDeparted) throws IOException {
+    loadAndServe(!store.canLoseRecord());
   }
 
   @Override
-  public void renew() throws IOException {
-    copy.changes().take();
+  public void replaceLostRecord() throws IOException {
+    replica.changeMutex().acquire();
     try {
-      if (copy.isLost()) {
-        start(true); // The record may have been restored in the meantime.
+      if (replica.isLost()) {
+        loadAndServe(true); // The record may have been restored in the meantime.
       }
     } finally {
-      copy.changes().end();
+      replica.changeMutex().release();
     }
   }
 
@@ -46,21 +46,21 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
    * Starts serving the unit with the stored record, and discards the previous head's non-persistent
    * state.
    */
-  private void start(boolean mayBeNew) throws IOException {
+  private void loadAndServe(boolean mayBeNew) throws IOException {
     Optional<LunRecord> found = store.load();
     if (found.isEmpty()) {
       if (!mayBeNew) {
-        copy.markLost();
+        replica.markLost();
         return;
       }
-      store.save(copy.record());
+      store.save(replica.record());
     }
-    copy.drain();
-    copy.serve(found.map(LunRecord::started).orElse(copy.record()));
+    replica.drain();
+    replica.serve(found.map(LunRecord::afterRestart).orElse(replica.record()));
   }
 
   @Override
-  public boolean isAlone() {
+  public boolean isSingleHead() {
     return true;
   }
 
@@ -70,17 +70,17 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   }
 
   @Override
-  public boolean takeTurn(long deadline) {
+  public boolean acquireChangeLock(long deadline) {
     return true;
   }
 
   @Override
-  public boolean takeExclusive(long deadline) {
+  public boolean acquireExclusive(long deadline) {
     return true;
   }
 
   @Override
-  public boolean isSettled() {
+  public boolean isTakeoverComplete() {
     return true;
   }
 
@@ -88,18 +88,18 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void releaseExclusive() {}
 
   @Override
-  public void endTurn(boolean exclusive) {}
+  public void releaseChangeLock(boolean exclusive) {}
 
   /**
    * Returns the error to report when a change to the LUN record could not be stored. By then, the
    * old record is back in the store, and the logical unit continues to use it.
    */
   @Override
-  public ScsiStatusException failed(IOException why) {
+  public ScsiStatusException onChangeFailed(IOException cause) {
     LOG.log(
         Level.ERROR,
         "a change to a LUN was refused because it could not be stored: {0}",
-        why.toString());
+        cause.toString());
     return new CheckCondition(Sense.INTERNAL_FAILURE);
   }
 
@@ -109,7 +109,7 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
    */
   @Override
   public void close() {
-    copy.end();
-    copy.markPossiblyStale();
+    replica.markStopped();
+    replica.markPossiblyStale();
   }
 }

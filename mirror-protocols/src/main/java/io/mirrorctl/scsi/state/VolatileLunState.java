@@ -9,8 +9,10 @@ import java.util.stream.Stream;
 
 /**
  * The non-persistent state that sessions have set on a unit. The state records which sessions have
- * reserved the unit with RESERVE(6), prevented medium removal, or ejected the medium. A reset releases this state, except that an ejected medium stays ejected. When a session ends, it loses its reservation and no longer prevents medium
- * removal. When a head departs, all state that its sessions have set is released.
+ * reserved the unit with RESERVE(6), prevented medium removal, or ejected the medium. A reset
+ * releases this state, except that an ejected medium stays ejected. When a session ends, it loses
+ * its reservation and no longer prevents medium removal. When a head departs, all state that its
+ * sessions have set is released.
  *
  * @param reserved the session that has reserved the unit with RESERVE(6)
  * @param preventing the sessions that prevent medium removal
@@ -36,22 +38,22 @@ public record VolatileLunState(
    * receives a head's incarnation and returns whether that head has departed. If the medium was
    * ejected through a departed head, the medium is loaded again.
    */
-  VolatileLunState withoutHeads(LongPredicate gone) {
+  VolatileLunState withoutHeads(LongPredicate departed) {
     return new VolatileLunState(
-        reserved.filter(one -> !gone.test(one.head())),
-        preventing.stream().filter(one -> !gone.test(one.head())).collect(toImmutableSet()),
-        ejected.filter(one -> !gone.test(one.head())));
+        reserved.filter(one -> !departed.test(one.head())),
+        preventing.stream().filter(one -> !departed.test(one.head())).collect(toImmutableSet()),
+        ejected.filter(one -> !departed.test(one.head())));
   }
 
-  public VolatileLunState reservedBy(Optional<NexusSession> session) {
+  public VolatileLunState withReservedBy(Optional<NexusSession> session) {
     return new VolatileLunState(session, preventing, ejected);
   }
 
-  public VolatileLunState ejectedBy(Optional<NexusSession> session) {
+  public VolatileLunState withEjectedBy(Optional<NexusSession> session) {
     return new VolatileLunState(reserved, preventing, session);
   }
 
-  public VolatileLunState preventedBy(NexusSession session, boolean prevented) {
+  public VolatileLunState withRemovalPrevented(NexusSession session, boolean prevented) {
     var others = preventing.stream().filter(one -> !one.equals(session));
     return new VolatileLunState(
         reserved,

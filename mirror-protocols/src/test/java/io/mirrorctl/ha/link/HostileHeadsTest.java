@@ -68,7 +68,7 @@ class HostileHeadsTest {
   @AfterEach
   void close() throws IOException {
     try (var first = new TestHead(1, certificates)) {
-      first.meet(head);
+      first.setPeer(head);
       assertThat(first.connected()).isNotNull();
       assertThat(head.connected()).isNotNull();
     }
@@ -108,7 +108,7 @@ class HostileHeadsTest {
     "buffers, 256 of 33554432 bytes, 128 of 33554432 bytes",
     "buffers, 256 of 33554432 bytes, 256 of 1048576 bytes"
   })
-  void whatAnotherReleaseSaysIsRefusedByName(String name, String ours, String theirs)
+  void aDifferingSettingOfAnotherReleaseIsRejectedAndNamed(String name, String ours, String theirs)
       throws IOException {
     String own = new String(Hello.of(TestHead.peer(1), TestHead.TERMS).encode(), UTF_8);
     String line = name + "=" + ours + "\n";
@@ -131,13 +131,13 @@ class HostileHeadsTest {
         .untilAsserted(() -> {
           BlockingByteStream transport = dialWithCertificate();
           try {
-            assertThatThrownBy(() -> handshake(transport).agree(true, other, expected))
+            assertThatThrownBy(() -> handshake(transport).perform(true, other, expected))
                 .hasMessage("the other head reports that " + why);
           } finally {
             transport.abort();
           }
         });
-    await().untilAsserted(() -> assertThat(head.trouble()).isEqualTo(why));
+    await().untilAsserted(() -> assertThat(head.lastError()).isEqualTo(why));
   }
 
   /** Returns a context for an older TLS version, with the valid certificate of the first head. */
@@ -157,33 +157,34 @@ class HostileHeadsTest {
     }
     await()
         .untilAsserted(
-            () -> assertThat(head.trouble()).startsWith("the peer does not support TLS 1.3"));
+            () -> assertThat(head.lastError()).startsWith("the peer does not support TLS 1.3"));
     assertThat(head.events).isEmpty();
   }
 
   @Test
   void aPeerThatRespondsWithOlderTlsIsRefusedWithTheReason() throws IOException {
     InetAddress here = InetAddress.getLoopbackAddress();
-    try (var door =
+    try (var serverSocket =
             (SSLServerSocket) olderTls().getServerSocketFactory().createServerSocket(0, 9, here);
         var dials = new TestHead(1, certificates)) {
-      door.setEnabledProtocols(new String[] {"TLSv1.2"});
+      serverSocket.setEnabledProtocols(new String[] {"TLSv1.2"});
       dials.other =
           Optional.of(
-              new InterlinkPeer(2, "n2", 12, new Endpoint.Tcp("127.0.0.1", door.getLocalPort())));
-      try (var socket = (SSLSocket) door.accept()) {
+              new InterlinkPeer(
+                  2, "n2", 12, new Endpoint.Tcp("127.0.0.1", serverSocket.getLocalPort())));
+      try (var socket = (SSLSocket) serverSocket.accept()) {
         assertThatThrownBy(socket::startHandshake).isInstanceOf(SSLException.class);
       }
       await()
           .untilAsserted(
-              () -> assertThat(dials.trouble()).startsWith("the peer does not support TLS 1.3"));
+              () -> assertThat(dials.lastError()).startsWith("the peer does not support TLS 1.3"));
       assertThat(dials.events).isEmpty();
     }
   }
 
   @Tag("slow")
   @Test
-  void eachThingInWhichHeadsDifferIsRefusedByName() throws IOException {
+  void eachDifferingSettingIsRejectedAndNamed() throws IOException {
     Hello expected = Hello.of(TestHead.peer(2), TestHead.TERMS);
     Hello right = Hello.of(TestHead.peer(1), TestHead.TERMS);
     for (Record terms : InterlinkCompatibilitySettingsTest.terms().toList()) {
@@ -249,7 +250,7 @@ class HostileHeadsTest {
         var dials = new TestHead(1, certificates)) {
       var at = new Endpoint.Tcp("127.0.0.1", deaf.getLocalPort());
       dials.other = Optional.of(new InterlinkPeer(2, "n2", 12, at));
-      await().until(() -> dials.trouble().equals("no answer for 5 s"));
+      await().until(() -> dials.lastError().equals("no answer for 5 s"));
       assertThat(dials.events).isEmpty();
     }
     for (SocketChannel socket : silent) {
@@ -269,9 +270,9 @@ class HostileHeadsTest {
 
   /** Waits until the head has closed the connection, and discards anything that it sent before. */
   private static void awaitEnd(Stream stream) {
-    ByteBuffer said = ByteBuffer.allocate(1 << 12);
+    ByteBuffer received = ByteBuffer.allocate(1 << 12);
     try {
-      while (stream.read(said.clear()) >= 0) {}
+      while (stream.read(received.clear()) >= 0) {}
     } catch (IOException e) {
       // The connection was reset.
     }

@@ -77,14 +77,14 @@ class InterlinkCompatibilitySettingsTest {
 
   @ParameterizedTest
   @MethodSource("terms")
-  void eachTermThatDiffersIsNamedWithBothValues(InterlinkCompatibilitySettings other) {
+  void eachDifferingSettingIsNamedWithBothValues(InterlinkCompatibilitySettings other) {
     Hello expected = Hello.of(HEAD, TestHead.TERMS);
-    Hello came = Hello.of(HEAD, other);
+    Hello received = Hello.of(HEAD, other);
 
-    Hello.Difference difference = expected.firstDifference(came).orElseThrow();
+    Hello.Difference difference = expected.firstDifference(received).orElseThrow();
 
-    assertThat(difference.here()).isNotEqualTo(difference.there());
-    assertThat(came.firstDifference(expected)).as("found by the other head, too").isPresent();
+    assertThat(difference.local()).isNotEqualTo(difference.remote());
+    assertThat(received.firstDifference(expected)).as("found by the other head, too").isPresent();
   }
 
   @Test
@@ -102,7 +102,7 @@ class InterlinkCompatibilitySettingsTest {
 
   /** If the expected text changes, the protocol version must change too. */
   @Test
-  void theTermsAreTheSameInAllReleasesWithThisVersion() {
+  void theHelloMessageIsStableWithinAProtocolVersion() {
     assertThat(Hello.of(HEAD, TestHead.TERMS).encode())
         .asString(UTF_8)
         .isEqualTo(
@@ -125,7 +125,7 @@ class InterlinkCompatibilitySettingsTest {
   }
 
   @Test
-  void differencesReadWell() {
+  void differencesAreHumanReadable() {
     var other =
         new InterlinkCompatibilitySettings(
             TestHead.TERMS.ensemble(),

@@ -74,10 +74,10 @@ class InterlinkConnectionManagerFuzzTest {
    * flight.
    */
   static void interlinkSays(byte[] input) throws Exception {
-    try (ServerSocketChannel door = ServerSocketChannel.open()) {
-      door.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
-      try (SocketChannel there = SocketChannel.open(door.getLocalAddress())) {
-        listen(door.accept(), there, input);
+    try (ServerSocketChannel serverSocket = ServerSocketChannel.open()) {
+      serverSocket.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
+      try (SocketChannel there = SocketChannel.open(serverSocket.getLocalAddress())) {
+        listen(serverSocket.accept(), there, input);
       }
     }
   }
@@ -88,33 +88,33 @@ class InterlinkConnectionManagerFuzzTest {
     BlockingByteStream transport = BlockingByteStream.plain(new PeerSocket(socket, ticker));
     ByteBuffer memory =
         ByteBuffer.allocate(2 * InterlinkFrameHeader.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    List<String> told = new CopyOnWriteArrayList<>();
+    List<String> events = new CopyOnWriteArrayList<>();
     var session =
         new InterlinkSession(
             Env.system(),
             transport,
             new ConnectionInputBuffer(transport, memory),
             TestHead.peer(2),
-            new Told(told),
+            new RecordingListener(events),
             DualClockTimestamp.now(ticker, InstantSource.system()),
             true);
     ByteBuffer read = ByteBuffer.allocate(LENGTH);
     assertThat(session.lend(read, Access.READ)).isNotNull();
     assertThat(session.lend(ByteBuffer.allocate(LENGTH), Access.WRITE)).isNotNull();
     var place = new Region(3, 1, 0, LENGTH);
-    session.push(ByteBuffer.allocate(LENGTH), place, _ -> told.add("pushed"));
-    session.pull(place, ByteBuffer.allocate(LENGTH), _ -> told.add("pulled"));
+    session.push(ByteBuffer.allocate(LENGTH), place, _ -> events.add("pushed"));
+    session.pull(place, ByteBuffer.allocate(LENGTH), _ -> events.add("pulled"));
 
     Thread reader = Thread.ofVirtual().start(session::run);
-    say(there, input);
+    send(there, input);
     reader.join();
 
     assertThat(session.reason()).isNotBlank().doesNotContain("Exception", "Error");
-    assertThat(told).startsWith("up").endsWith("down").containsOnlyOnce("pushed", "pulled", "up");
+    assertThat(events).startsWith("up").endsWith("down").containsOnlyOnce("pushed", "pulled", "up");
     assertThat(read).isEqualTo(ByteBuffer.allocate(LENGTH));
   }
 
-  private static void say(SocketChannel there, byte[] input) {
+  private static void send(SocketChannel there, byte[] input) {
     try {
       there.write(ByteBuffer.wrap(input));
       there.shutdownOutput();
@@ -126,30 +126,30 @@ class InterlinkConnectionManagerFuzzTest {
   }
 
   /** A listener that serves no target, so all commands are refused. */
-  private record Told(List<String> told, ScsiCommandForwarder proxy)
+  private record RecordingListener(List<String> events, ScsiCommandForwarder proxy)
       implements InterlinkMessageListener {
-    Told(List<String> told) {
-      this(told, new ScsiCommandForwarder(_ -> Optional.empty(), Env.system()));
+    RecordingListener(List<String> events) {
+      this(events, new ScsiCommandForwarder(_ -> Optional.empty(), Env.system()));
     }
 
     @Override
-    public void up(InterlinkSession link) {
-      told.add("up");
-      proxy.up(link);
+    public void onConnected(InterlinkSession link) {
+      events.add("up");
+      proxy.onConnected(link);
     }
 
     @Override
-    public void received(InterlinkSession link, long id, ByteBuffer message)
+    public void onMessage(InterlinkSession link, long id, ByteBuffer message)
         throws ProtocolViolation {
       assertThat(message.remaining()).isGreaterThanOrEqualTo(InterlinkFrameHeader.MESSAGE_BYTES);
-      told.add("message");
-      proxy.received(link, id, message);
+      events.add("message");
+      proxy.onMessage(link, id, message);
     }
 
     @Override
-    public void down(InterlinkSession link, String why) {
-      proxy.down(link, why);
-      told.add("down");
+    public void onDisconnected(InterlinkSession link, String why) {
+      proxy.onDisconnected(link, why);
+      events.add("down");
     }
   }
 }

@@ -51,8 +51,8 @@ class InterlinkConnectionManagerTest {
     first = new TestHead(1, certificates);
     second = new TestHead(2, certificates);
     wire = new TcpProxy(second.link.address().toString());
-    second.meet(first);
-    first.meet(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
+    second.setPeer(first);
+    first.setPeer(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
   }
 
   @AfterEach
@@ -84,12 +84,12 @@ class InterlinkConnectionManagerTest {
     keepConnected();
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
-    ByteBuffer room = ByteBuffer.allocateDirect(1 << 20);
-    PeerAccessibleBufferHandle loan = there.lend(room, Access.WRITE);
+    ByteBuffer destination = ByteBuffer.allocateDirect(1 << 20);
+    PeerAccessibleBufferHandle loan = there.lend(destination, Access.WRITE);
     byte[] data = bytes(1 << 20);
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
 
-    assertThat(here.push(ByteBuffer.wrap(data), loan.place(), ended::add))
+    assertThat(here.push(ByteBuffer.wrap(data), loan.region(), ended::add))
         .isEqualTo(InterlinkRequestResult.WAIT);
     for (int i = 0; i < 500; i++) {
       byte content = (byte) i;
@@ -102,7 +102,7 @@ class InterlinkConnectionManagerTest {
         .isEqualTo(
             IntStream.range(0, 500).mapToObj(i -> "message %d %d".formatted(i, (byte) i)).toList());
     assertThat(ended).containsExactly(InterlinkRequestResult.SUCCESS);
-    assertThat(room).isEqualTo(ByteBuffer.wrap(data));
+    assertThat(destination).isEqualTo(ByteBuffer.wrap(data));
   }
 
   @Test
@@ -127,7 +127,7 @@ class InterlinkConnectionManagerTest {
 
   /** A second report would close the next connection. */
   @Test
-  void theDisconnectIsReportedOnceWhenARelievedThreadFails() throws IOException {
+  void theDisconnectIsReportedOnceWhenAReplacedReaderFails() throws IOException {
     var disk = new CountDownLatch(1);
     var isHeld = new AtomicBoolean();
     second.work =
@@ -156,7 +156,7 @@ class InterlinkConnectionManagerTest {
    */
   @Tag("slow")
   @Test
-  void aDiskThatHoldsEachWriterHoldsOnlyOneReader() {
+  void aDiskThatBlocksEveryWriteBlocksOnlyOneReaderThread() {
     keepConnected();
     var disk = new CountDownLatch(1);
     var held = new AtomicInteger();
@@ -166,7 +166,7 @@ class InterlinkConnectionManagerTest {
           Uninterruptibles.awaitUninterruptibly(disk);
         };
     InterlinkSession here = first.connected();
-    ByteBuffer data = ByteBuffer.allocate(InterlinkFrameHeader.PIECE_BYTES);
+    ByteBuffer data = ByteBuffer.allocate(InterlinkFrameHeader.MAX_PIECE_BYTES);
     for (int i = 1; i <= 10; i++) {
       int sent = i;
       assertThat(here.sendInline(i, message -> message.put((byte) 7), data, () -> {}))
@@ -186,55 +186,55 @@ class InterlinkConnectionManagerTest {
     InterlinkSession here = first.connected();
     for (int length : new int[] {1, 511, 65_535, 65_536, 65_537, 3 * 65_536 + 9}) {
       byte[] data = bytes(length);
-      ByteBuffer room = ByteBuffer.allocate(length + 10).position(3);
+      ByteBuffer destination = ByteBuffer.allocate(length + 10).position(3);
       var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
       PeerAccessibleBufferHandle source = there.lend(ByteBuffer.wrap(data), Access.READ);
 
-      here.pull(source.place(), room.slice(3, length), ended::add);
+      here.pull(source.region(), destination.slice(3, length), ended::add);
       await().until(() -> !ended.isEmpty());
-      assertThat(room.slice(3, length)).isEqualTo(ByteBuffer.wrap(data));
-      assertThat(room.get(2) + room.get(length + 3)).isZero();
+      assertThat(destination.slice(3, length)).isEqualTo(ByteBuffer.wrap(data));
+      assertThat(destination.get(2) + destination.get(length + 3)).isZero();
 
       ByteBuffer back = ByteBuffer.allocate(length + 10);
       PeerAccessibleBufferHandle target = there.lend(back, Access.WRITE);
-      here.push(ByteBuffer.wrap(data), target.place().part(5, length), ended::add);
+      here.push(ByteBuffer.wrap(data), target.region().part(5, length), ended::add);
       await().until(() -> ended.size() == 2);
       assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
       assertThat(back.getInt(0) + back.getInt(length + 6)).isZero();
       assertThat(ended).containsOnly(InterlinkRequestResult.SUCCESS);
-      source.end();
-      target.end();
+      source.revoke();
+      target.revoke();
     }
   }
 
   @Test
-  void memoryThatWasTakenBackStaysAsItIs() {
+  void aRevokedBufferIsNotAccessed() {
     keepConnected();
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
-    ByteBuffer room = ByteBuffer.allocate(1000);
-    PeerAccessibleBufferHandle read = there.lend(room, Access.READ);
-    PeerAccessibleBufferHandle written = there.lend(room, Access.WRITE);
-    read.end();
-    written.end();
+    ByteBuffer destination = ByteBuffer.allocate(1000);
+    PeerAccessibleBufferHandle read = there.lend(destination, Access.READ);
+    PeerAccessibleBufferHandle written = there.lend(destination, Access.WRITE);
+    read.revoke();
+    written.revoke();
     ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
     List<PeerAccessibleBufferHandle> others = new ArrayList<>();
-    for (int i = 0; i < InterlinkSession.BUFFERS; i++) {
+    for (int i = 0; i < InterlinkSession.MAX_BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
     }
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
 
-    here.push(ByteBuffer.wrap(bytes(1000)), written.place(), ended::add);
-    here.pull(read.place(), ByteBuffer.allocate(1000), ended::add);
+    here.push(ByteBuffer.wrap(bytes(1000)), written.region(), ended::add);
+    here.pull(read.region(), ByteBuffer.allocate(1000), ended::add);
 
     await().until(() -> ended.size() == 2);
     assertThat(ended).containsOnly(InterlinkRequestResult.ERROR);
-    assertThat(room).isEqualTo(ByteBuffer.allocate(1000));
+    assertThat(destination).isEqualTo(ByteBuffer.allocate(1000));
     assertThat(next).isEqualTo(ByteBuffer.allocate(1000));
-    assertThat(there.lend(room, Access.READ)).isNull();
-    assertThat(there.push(room, written.place(), ended::add))
+    assertThat(there.lend(destination, Access.READ)).isNull();
+    assertThat(there.push(destination, written.region(), ended::add))
         .isEqualTo(InterlinkRequestResult.BUSY);
-    others.forEach(PeerAccessibleBufferHandle::end);
+    others.forEach(PeerAccessibleBufferHandle::revoke);
   }
 
   @Test
@@ -249,22 +249,22 @@ class InterlinkConnectionManagerTest {
   }
 
   @Test
-  void aHeadThatReachesForWhatItWasNotLentIsDisconnected() {
+  void aHeadThatAccessesABufferWithoutPermissionIsDisconnected() {
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
     PeerAccessibleBufferHandle loan =
         second.connected().lend(ByteBuffer.allocate(100), Access.READ);
-    Region lent = loan.place();
+    Region lent = loan.region();
 
     for (Region wrong :
         List.of(
             lent, // This buffer was lent for reading, not for writing.
-            new Region(lent.buffer(), lent.use() + 1, 0, 100),
-            new Region(InterlinkSession.BUFFERS, 1, 0, 100),
+            new Region(lent.buffer(), lent.generation() + 1, 0, 100),
+            new Region(InterlinkSession.MAX_BUFFERS, 1, 0, 100),
             new Region(-1, 1, 0, 100))) {
       InterlinkSession before = first.connected();
       before.push(ByteBuffer.allocate(100), wrong, ended::add);
       await().until(() -> !before.equals(first.session));
-      lent = second.connected().lend(ByteBuffer.allocate(100), Access.READ).place();
+      lent = second.connected().lend(ByteBuffer.allocate(100), Access.READ).region();
     }
 
     assertThat(ended).hasSize(4).containsOnly(InterlinkRequestResult.DISCONNECTED);
@@ -282,7 +282,7 @@ class InterlinkConnectionManagerTest {
       PeerAccessibleBufferHandle loan = there.lend(source, Access.READ);
       InterlinkRequestResult answer =
           here.pull(
-              loan.place(),
+              loan.region(),
               ByteBuffer.allocate(8 << 20),
               how -> {
                 ended.add(how);
@@ -305,17 +305,17 @@ class InterlinkConnectionManagerTest {
   }
 
   @Test
-  void aSilentLinkIsDownAndComesBack() {
+  void anUnresponsiveLinkGoesDownAndReconnects() {
     InterlinkSession before = first.connected();
     PeerAccessibleBufferHandle loan =
         second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
     Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.
-    before.push(ByteBuffer.allocate(32 << 20), loan.place(), ended::add);
+    before.push(ByteBuffer.allocate(32 << 20), loan.region(), ended::add);
     await().until(() -> first.events.contains("down") && second.events.contains("down"));
     assertThat(ended).containsExactly(InterlinkRequestResult.DISCONNECTED);
-    await().untilAsserted(() -> assertThat(first.trouble()).startsWith("no answer for "));
+    await().untilAsserted(() -> assertThat(first.lastError()).startsWith("no answer for "));
     wire.restore();
 
     assertThat(first.connected()).isNotEqualTo(before);
@@ -324,7 +324,7 @@ class InterlinkConnectionManagerTest {
   }
 
   @Test
-  void ageIsCountedFromThePingThatTheOtherHeadHadHeard() {
+  void ageIsMeasuredFromTheLastPingThatThePeerReceived() {
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
     long before = System.nanoTime();
@@ -340,7 +340,7 @@ class InterlinkConnectionManagerTest {
   }
 
   @Test
-  void aHeadThatLeavesSaysSo() throws IOException {
+  void aLeavingHeadNotifiesItsPeer() throws IOException {
     assertThat(second.connected()).isNotNull();
     assertThat(first.connected()).isNotNull();
 
@@ -348,13 +348,13 @@ class InterlinkConnectionManagerTest {
 
     await()
         .untilAsserted(
-            () -> assertThat(second.trouble()).isEqualTo("the other head closed the connection"));
+            () -> assertThat(second.lastError()).isEqualTo("the other head closed the connection"));
     assertThat(first.events).containsExactly("up", "down");
     await().untilAsserted(() -> assertThat(second.events).containsExactly("up", "down"));
   }
 
   @Test
-  void aLinkEndsWhenAnotherHeadIsDue() {
+  void aLinkClosesWhenTheExpectedPeerChanges() {
     assertThat(first.connected()).isNotNull();
     first.other = Optional.of(TestHead.peer(3));
     await().until(() -> first.events.contains("down") && second.events.contains("down"));

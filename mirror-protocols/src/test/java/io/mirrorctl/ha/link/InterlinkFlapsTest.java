@@ -33,13 +33,13 @@ class InterlinkFlapsTest {
    * The number of descriptors that the JVM opens once and keeps, including those for the virtual
    * threads of the test's wire.
    */
-  private static final int KEPT = 8;
+  private static final int JVM_DESCRIPTORS = 8;
 
   /**
    * The number of threads of a head that is not connected: one each for monitoring, accepting
    * connections and connecting.
    */
-  private static final int AT_REST = 3;
+  private static final int IDLE_THREADS = 3;
 
   private static final ConditionFactory SOON =
       await().pollDelay(Duration.ZERO).pollInterval(Duration.ofMillis(5));
@@ -48,13 +48,13 @@ class InterlinkFlapsTest {
 
   @Tag("slow")
   @Test
-  void nothingIsLeftOfTenLinks() throws Exception {
+  void tenLinkFailuresLeakNothing() throws Exception {
     flap(10);
   }
 
   @Tag("nightly")
   @Test
-  void nothingIsLeftOfAThousandLinks() throws Exception {
+  void aThousandLinkFailuresLeakNothing() throws Exception {
     flap(1000);
   }
 
@@ -71,26 +71,26 @@ class InterlinkFlapsTest {
         var second = new TestHead(2, certificates, commands.second);
         var wire = new TcpProxy(second.link.address().toString())) {
       wire.cut();
-      second.meet(first);
-      first.meet(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
+      second.setPeer(first);
+      first.setPeer(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
       commands.start();
       for (int i = 0; i < times; i++) {
         wire.restore();
         SOON.until(() -> first.session != null && second.session != null);
-        int good = commands.good();
-        SOON.until(() -> commands.good() > good + 10);
+        int good = commands.succeeded();
+        SOON.until(() -> commands.succeeded() > good + 10);
         flap(first, second, wire, sessions);
         assertThat(first.events).startsWith("up").endsWith("down");
         first.events.clear();
         second.events.clear();
       }
       assertThat(first.link.status().connections()).isGreaterThanOrEqualTo(times);
-      assertThat(commands.broken()).isGreaterThan(times);
+      assertThat(commands.failed()).isGreaterThan(times);
       commands.end();
       assertThat(commands.faults()).isEmpty();
       SOON.untilAsserted(() -> {
-        assertThat(first.threads.getActiveCount()).isEqualTo(AT_REST);
-        assertThat(second.threads.getActiveCount()).isEqualTo(AT_REST);
+        assertThat(first.threads.getActiveCount()).isEqualTo(IDLE_THREADS);
+        assertThat(second.threads.getActiveCount()).isEqualTo(IDLE_THREADS);
       });
       SOON.untilAsserted(() -> {
         // A collection is the only way to verify that nothing references the sessions' buffers.
@@ -98,7 +98,7 @@ class InterlinkFlapsTest {
         assertThat(sessions).allMatch(session -> session.refersTo(null));
       });
     }
-    SOON.untilAsserted(() -> assertThat(sockets()).isLessThanOrEqualTo(before + KEPT));
+    SOON.untilAsserted(() -> assertThat(sockets()).isLessThanOrEqualTo(before + JVM_DESCRIPTORS));
     // Earlier tests may still release some of these resources.
     SOON.untilAsserted(
         () -> assertThat(AlignedBuffers.shared().idleBytes()).isGreaterThanOrEqualTo(idle));
@@ -132,8 +132,8 @@ class InterlinkFlapsTest {
     PeerAccessibleBufferHandle empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
     int begun = 0;
     for (int i = 0; i < 10; i++) {
-      begun += begins(here.pull(full.place(), ByteBuffer.allocate(LENGTH), ended::add));
-      begun += begins(here.push(ByteBuffer.allocate(LENGTH), empty.place(), ended::add));
+      begun += countIfStarted(here.pull(full.region(), ByteBuffer.allocate(LENGTH), ended::add));
+      begun += countIfStarted(here.push(ByteBuffer.allocate(LENGTH), empty.region(), ended::add));
     }
 
     wire.cut();
@@ -147,7 +147,7 @@ class InterlinkFlapsTest {
     return head.session == null && head.events.getLast().equals("down");
   }
 
-  private static int begins(InterlinkRequestResult answer) {
+  private static int countIfStarted(InterlinkRequestResult answer) {
     return answer == InterlinkRequestResult.WAIT ? 1 : 0;
   }
 

@@ -46,13 +46,13 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
   }
 
   @Override
-  public void failed(Throwable cause) {
+  public void onFailure(Throwable cause) {
     ended = true;
     frames.add(() -> {});
   }
 
   @Override
-  public void over() {
+  public void onStopped() {
     ends++;
   }
 
@@ -68,16 +68,16 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
     return disk;
   }
 
-  private void look() {
+  private void runWatchdog() {
     reader.replaceIfBlocked();
     settle();
   }
 
   @Test
-  void aBusyReaderStays() {
+  void aReaderThatMakesProgressIsNotReplaced() {
     for (int i = 0; i < 5; i++) {
       CompletableFuture<Void> disk = command();
-      look();
+      runWatchdog();
       disk.complete(null);
     }
 
@@ -88,8 +88,8 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
   void oneThreadKeepsReadingHoweverManyADiskBlocks() {
     for (int i = 0; i < 5; i++) {
       var _ = command();
-      look();
-      look();
+      runWatchdog();
+      runWatchdog();
     }
 
     assertThat(readers).as("readers").hasSize(5);
@@ -97,10 +97,10 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
   }
 
   @Test
-  void aRelievedThreadThatFailsLeavesTheEndToTheReader() {
+  void theLinkEndsOnlyOnceWhenAReplacedReaderFails() {
     CompletableFuture<Void> disk = command();
-    look();
-    look();
+    runWatchdog();
+    runWatchdog();
 
     disk.completeExceptionally(new IllegalStateException("as the test wants it"));
     settle();
@@ -113,9 +113,9 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
   @CsvSource(
       delimiter = '|',
       value = {
-        "now == lastSeen | lastSeen != null | aBusyReaderStays | [readers]",
-        "held.get() > 0 | false | oneThreadKeepsReadingHoweverManyADiskBlocks | [readers]",
-        "held.decrementAndGet(); return; | held.decrementAndGet(); | aRelievedThreadThatFailsLeavesTheEndToTheReader | [ends]"
+        "current == lastSeen | lastSeen != null | aReaderThatMakesProgressIsNotReplaced | [readers]",
+        "blockedReaders.get() > 0 | false | oneThreadKeepsReadingHoweverManyADiskBlocks | [readers]",
+        "blockedReaders.decrementAndGet(); return; | blockedReaders.decrementAndGet(); | theLinkEndsOnlyOnceWhenAReplacedReaderFails | [ends]"
       })
   void aMissingRuleIsNoticed(String right, String wrong, String test, String shows)
       throws Exception {

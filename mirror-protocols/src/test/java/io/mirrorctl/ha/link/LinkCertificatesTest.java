@@ -55,11 +55,11 @@ class LinkCertificatesTest {
     copy(bad, files);
     try (var first = new TestHead(1, ours);
         var second = new TestHead(2, files)) {
-      second.meet(first);
-      first.meet(second);
+      second.setPeer(first);
+      first.setPeer(second);
 
-      await().untilAsserted(() -> assertThat(first.trouble()).contains(why));
-      await().untilAsserted(() -> assertThat(second.trouble()).contains(whySecond));
+      await().untilAsserted(() -> assertThat(first.lastError()).contains(why));
+      await().untilAsserted(() -> assertThat(second.lastError()).contains(whySecond));
       assertThat(first.events).isEmpty();
       assertThat(second.events).isEmpty();
 
@@ -70,7 +70,7 @@ class LinkCertificatesTest {
   }
 
   @Test
-  void anExpiredOneIsRefused() throws Exception {
+  void anExpiredCertificateIsRejected() throws Exception {
     checkRefused(
         TestHead.config(ours, "old"),
         "the peer's certificate is not valid today",
@@ -78,7 +78,7 @@ class LinkCertificatesTest {
   }
 
   @Test
-  void oneOfAForeignAuthorityIsRefused() throws Exception {
+  void aCertificateOfAForeignAuthorityIsRejected() throws Exception {
     checkRefused(
         TestHead.config(strangers, "n2"),
         "has signed the peer's certificate",
@@ -96,15 +96,15 @@ class LinkCertificatesTest {
   }
 
   @Test
-  void oneOfAnotherNodeIsRefused() throws IOException {
+  void anotherNodesCertificateIsRejected() throws IOException {
     try (var first = new TestHead(1, ours);
         var second = new TestHead(2, ours)) {
-      second.meet(first);
+      second.setPeer(first);
       first.other = Optional.of(new InterlinkPeer(3, "n3", 12, second.link.address()));
 
       await()
           .untilAsserted(() ->
-              assertThat(first.trouble())
+              assertThat(first.lastError())
                   .isEqualTo(
                       "the peer's certificate was issued for [n2], but the other head is n3"));
       assertThat(first.events).isEmpty();

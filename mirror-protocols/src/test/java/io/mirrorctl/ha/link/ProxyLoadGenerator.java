@@ -64,11 +64,11 @@ final class ProxyLoadGenerator implements Closeable {
   private final ScsiTarget master = new ScsiTarget(TestHead.TARGET, 1);
   private final ScsiTarget slave = new ScsiTarget(TestHead.TARGET, 2);
   private final List<CompletableFuture<Void>> initiators = new ArrayList<>();
-  private final AtomicInteger good = new AtomicInteger();
-  private final AtomicInteger broken = new AtomicInteger();
+  private final AtomicInteger succeeded = new AtomicInteger();
+  private final AtomicInteger failed = new AtomicInteger();
   private final Queue<String> faults = new ConcurrentLinkedQueue<>();
   private final LocalMirror array;
-  private volatile boolean over;
+  private volatile boolean stopped;
 
   /** The listeners of the first and the second head. */
   final ScsiCommandForwarder first;
@@ -107,12 +107,13 @@ final class ProxyLoadGenerator implements Closeable {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public LunMasterCommandForwarder proxy() {
+          public LunMasterCommandForwarder masterForwarder() {
             return proxy;
           }
         };
-    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false);
-    return new LogicalUnit(disk, shape, state, heads, env);
+    var properties =
+        new LogicalUnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false);
+    return new LogicalUnit(disk, properties, state, heads, env);
   }
 
   /** A caller whose liveness lease always has 200 ms left. */
@@ -127,17 +128,17 @@ final class ProxyLoadGenerator implements Closeable {
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return NANOS;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       if (!end.complete(result)) {
         faults.add("a command has ended twice");
       }
@@ -147,22 +148,22 @@ final class ProxyLoadGenerator implements Closeable {
   void start() {
     for (int i = 0; i < INITIATORS; i++) {
       int number = i;
-      initiators.add(CompletableFuture.runAsync(() -> use(number), threads));
+      initiators.add(CompletableFuture.runAsync(() -> runInitiator(number), threads));
     }
   }
 
-  private void use(int number) {
+  private void runInitiator(int number) {
     var random = new SplittableRandom(number);
     var part = new Part(number);
     try (Nexus nexus = slave.connect(new InitiatorPort("iqn.2026-01.test:host", number), 2)) {
-      while (!over) {
+      while (!stopped) {
         int first = random.nextInt(PART_BLOCKS);
         int blocks = random.nextInt(1, PART_BLOCKS - first + 1);
         boolean isGood =
             random.nextBoolean()
                 ? part.write(nexus, first, blocks)
                 : part.read(nexus, first, blocks);
-        (isGood ? good : broken).incrementAndGet();
+        (isGood ? succeeded : failed).incrementAndGet();
         LockSupport.parkNanos(PAUSE);
       }
     }
@@ -192,7 +193,7 @@ final class ProxyLoadGenerator implements Closeable {
       while (data.hasRemaining()) {
         data.putLong(last);
       }
-      ScsiResult result = run(nexus.take(0, cdb(0x2a, first, blocks)), data.rewind());
+      ScsiResult result = run(nexus.accept(0, cdb(0x2a, first, blocks)), data.rewind());
       AlignedBuffers.shared().release(data);
       boolean isGood = result.status() == ScsiStatus.GOOD;
       for (Set<Long> block : possible.subList(first, first + blocks)) {
@@ -205,7 +206,7 @@ final class ProxyLoadGenerator implements Closeable {
     }
 
     boolean read(Nexus nexus, int first, int blocks) {
-      ScsiResult result = run(nexus.take(0, cdb(0x28, first, blocks)), null);
+      ScsiResult result = run(nexus.accept(0, cdb(0x28, first, blocks)), null);
       boolean isGood = result.status() == ScsiStatus.GOOD;
       if (isGood) {
         check(result.data(), first, blocks);
@@ -264,13 +265,13 @@ final class ProxyLoadGenerator implements Closeable {
   }
 
   /** Returns the number of commands that have succeeded. */
-  int good() {
-    return good.get();
+  int succeeded() {
+    return succeeded.get();
   }
 
   /** Returns the number of commands that failed because the link was down. */
-  int broken() {
-    return broken.get();
+  int failed() {
+    return failed.get();
   }
 
   /** Returns the errors found in the results of commands or in the data that they read. */
@@ -280,7 +281,7 @@ final class ProxyLoadGenerator implements Closeable {
 
   /** Waits until all commands, and all work that was started for them, have completed. */
   void end() {
-    over = true;
+    stopped = true;
     initiators.forEach(CompletableFuture::join);
     await().until(() -> threads.getActiveCount() == 0 && timer.getQueue().isEmpty());
   }

@@ -53,7 +53,7 @@ final class ProxySimulation {
   private static final String TARGET = "iqn.2026-01.test:disks";
   private static final int INITIATORS = 4;
   private static final int BLOCK = 4096;
-  private static final Duration LIFE = Duration.ofMinutes(3);
+  private static final Duration RUN_DURATION = Duration.ofMinutes(3);
 
   /**
    * The delay that the manual requires of initiators between the failure of one path and the use of
@@ -64,10 +64,10 @@ final class ProxySimulation {
   /** How long an answered ping proves that a path is in use. */
   private static final long LEASE = Duration.ofSeconds(4).toNanos();
 
-  private static final Duration PATIENCE = Duration.ofSeconds(12);
+  private static final Duration PATH_TIMEOUT = Duration.ofSeconds(12);
 
   /** The timeout after which an initiator abandons a single command but keeps the path. */
-  private static final Duration COMMAND_LIMIT = Duration.ofSeconds(30);
+  private static final Duration COMMAND_TIMEOUT = Duration.ofSeconds(30);
 
   /** The maximum time that a write may wait before it starts. */
   private static final long MAX_WAIT = Duration.ofSeconds(25).toNanos();
@@ -89,7 +89,7 @@ final class ProxySimulation {
   private boolean ending;
 
   /** The time, by the master's clock, until which the array starts no requests. */
-  private long still;
+  private long stalledUntil;
 
   /** The number of writes that took each path. */
   private int proxied;
@@ -105,27 +105,31 @@ final class ProxySimulation {
     slave.drift(random.nextInt(-2000, 2000));
     atMaster = master.threadedEnv();
     atSlave = slave.threadedEnv();
-    still = atMaster.ticker().read();
+    stalledUntil = atMaster.ticker().read();
     host = simulation.node("host").threadedEnv();
     toSlave = new ScsiCommandForwarder(_ -> Optional.of(target), atMaster);
     toMaster = new ScsiCommandForwarder(_ -> Optional.empty(), atSlave);
   }
 
   void run() throws IOException {
-    var shape =
+    var properties =
         new LogicalUnitProperties(new UUID(1, 2), "data", BLOCK, BLOCK, false, false, false);
     var state = LunRecordAccessor.open(new NoOpLunStore(), 1, atMaster);
     target.map(
         0,
         new LogicalUnit(
-            new OrderedDisk(), shape, state, new TwoHeads(AccessState.NON_OPTIMIZED), atMaster));
+            new OrderedDisk(),
+            properties,
+            state,
+            new TwoHeads(AccessState.NON_OPTIMIZED),
+            atMaster));
     connect();
     for (int initiator = 0; initiator < INITIATORS; initiator++) {
       int number = initiator;
       host.io().execute(() -> work(number));
     }
-    simulation.after(Duration.ofSeconds(5), this::strike);
-    simulation.run(LIFE);
+    simulation.after(Duration.ofSeconds(5), this::scheduleFaults);
+    simulation.run(RUN_DURATION);
     ending = true;
     if (proxied == 0 || direct == 0) {
       throw new AssertionError("%d writes by proxy, %d by the master".formatted(proxied, direct));
@@ -145,42 +149,42 @@ final class ProxySimulation {
     }
   }
 
-  private Duration below(int millis) {
+  private Duration randomDelay(int millis) {
     return Duration.ofMillis(random.nextInt(millis));
   }
 
-  private void sleep(Env env, int mostMillis) {
+  private void sleep(Env env, int maxMillis) {
     try {
-      env.sleep(below(mostMillis));
+      env.sleep(randomDelay(maxMillis));
     } catch (InterruptedException e) {
       throw new AssertionError(e);
     }
   }
 
-  private void strike() {
-    if (!isStill()) { // Otherwise no write would wait there for long.
-      begin(random.nextInt(6));
+  private void scheduleFaults() {
+    if (!isStalled()) { // Otherwise no write would wait there for long.
+      injectFault(random.nextInt(6));
     }
-    simulation.after(Duration.ofSeconds(1).plus(below(9000)), this::strike);
+    simulation.after(Duration.ofSeconds(1).plus(randomDelay(9000)), this::scheduleFaults);
   }
 
-  private void begin(int trouble) {
-    switch (trouble) {
-      case 0, 1 -> wire.hold(below(4000));
+  private void injectFault(int fault) {
+    switch (fault) {
+      case 0, 1 -> wire.hold(randomDelay(4000));
       case 2 -> wire.first.abort();
       case 3 -> pause(master);
-      case 4 -> still = atMaster.ticker().read() + Duration.ofSeconds(35).toNanos();
+      case 4 -> stalledUntil = atMaster.ticker().read() + Duration.ofSeconds(35).toNanos();
       default -> pause(slave);
     }
   }
 
-  private boolean isStill() {
-    return atMaster.ticker().read() - still < 0;
+  private boolean isStalled() {
+    return atMaster.ticker().read() - stalledUntil < 0;
   }
 
   private void pause(SimulatedNode node) {
     node.pause();
-    simulation.after(below(9000), node::resume);
+    simulation.after(randomDelay(9000), node::resume);
   }
 
   // ---- Heads
@@ -207,12 +211,12 @@ final class ProxySimulation {
     var session =
         new InterlinkSession(
             env, end, new ConnectionInputBuffer(end, memory), peer, proxy, now, isNew);
-    var looks =
+    var checks =
         env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
     session.run();
-    looks.cancel(false);
+    checks.cancel(false);
     simulation.after(
-        below(500),
+        randomDelay(500),
         () -> {
           if (++ends == 2) {
             connect();
@@ -237,7 +241,7 @@ final class ProxySimulation {
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
       int initiator = (int) (offset / BLOCK);
-      while (isStill()) {
+      while (isStalled()) {
         sleep(atMaster, 1000);
       }
       sleep(atMaster, random.nextInt(5) == 0 ? 12_000 : 10);
@@ -285,7 +289,7 @@ final class ProxySimulation {
       try {
         while (!broken && !ending) {
           long sent = atSlave.ticker().read();
-          simulation.after(below(5), () -> answered = broken ? answered : sent);
+          simulation.after(randomDelay(5), () -> answered = broken ? answered : sent);
           atSlave.sleep(Duration.ofSeconds(1));
         }
       } catch (InterruptedException e) {
@@ -301,7 +305,7 @@ final class ProxySimulation {
       while (!ending) {
         var path = new Path(initiator, ++sessions);
         if (random.nextBoolean()) {
-          simulation.after(below(15_000), () -> path.broken = true);
+          simulation.after(randomDelay(15_000), () -> path.broken = true);
         }
         while (write(path, initiator, ++number)) {
           acknowledge(initiator, number);
@@ -314,7 +318,7 @@ final class ProxySimulation {
           direct++;
         }
         number += 2;
-        host.sleep(below(1000));
+        host.sleep(randomDelay(1000));
       }
     } catch (InterruptedException | ExecutionException e) {
       throw new AssertionError(e);
@@ -333,12 +337,12 @@ final class ProxySimulation {
   private boolean write(Path path, int initiator, long number)
       throws InterruptedException, ExecutionException {
     var answer = new CompletableFuture<Boolean>();
-    atSlave.io().execute(() -> answer.complete(isDone(path, initiator, number)));
+    atSlave.io().execute(() -> answer.complete(forwardWrite(path, initiator, number)));
     var heard = new CompletableFuture<Boolean>();
     var _ = answer.thenAccept(done -> heard.complete(done && !path.broken));
     boolean keepsPath = random.nextBoolean();
-    Duration patience = keepsPath ? COMMAND_LIMIT : PATIENCE;
-    long end = host.ticker().read() + patience.toNanos();
+    Duration timeout = keepsPath ? COMMAND_TIMEOUT : PATH_TIMEOUT;
+    long end = host.ticker().read() + timeout.toNanos();
     while (!heard.isDone() && !path.broken && host.ticker().read() - end < 0) {
       host.sleep(Duration.ofMillis(20));
     }
@@ -368,15 +372,15 @@ final class ProxySimulation {
     return ByteBuffer.allocate(BLOCK).putLong(number).rewind();
   }
 
-  private boolean isDone(Path path, int initiator, long number) {
+  private boolean forwardWrite(Path path, int initiator, long number) {
     long arrival = atSlave.ticker().read();
     try {
       while (true) {
         var forwarded = new Write(path, cdb(initiator), data(number), arrival);
-        if (forwarded.mayWaitFor() <= 0) {
+        if (forwarded.maxWaitNanos() <= 0) {
           return false;
         }
-        if (forwarded.countsFor() <= 0) {
+        if (forwarded.remainingValidityNanos() <= 0) {
           atSlave.sleep(Duration.ofMillis(100));
           if (path.broken) {
             return false;
@@ -407,7 +411,11 @@ final class ProxySimulation {
           try (Nexus nexus = target.connect(port, 1)) {
             ScsiStatus status;
             do {
-              status = nexus.take(0, cdb(initiator)).execute(data(number), new Patient()).status();
+              status =
+                  nexus
+                      .accept(0, cdb(initiator))
+                      .execute(data(number), new UntimedCaller())
+                      .status();
             } while (status != ScsiStatus.GOOD);
             done.complete(null);
           }
@@ -415,24 +423,24 @@ final class ProxySimulation {
     done.get();
   }
 
-  private static final class Patient implements ScsiCommand.Caller {
+  private static final class UntimedCaller implements ScsiCommand.Caller {
     @Override
     public boolean mayBegin() {
       return true;
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       throw new AssertionError("executed commands end by returning");
     }
   }
@@ -477,7 +485,7 @@ final class ProxySimulation {
     }
 
     @Override
-    public int gives() {
+    public int dataInLength() {
       return 0;
     }
 
@@ -487,12 +495,12 @@ final class ProxySimulation {
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return path.answered + LEASE - atSlave.ticker().read();
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return arrival + MAX_WAIT - atSlave.ticker().read();
     }
 
@@ -505,12 +513,12 @@ final class ProxySimulation {
     public void onCapacityReported(long blocks) {}
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       throw new AssertionError("executed commands end by returning");
     }
 
     @Override
-    public void failed(DeviceException cause) {
+    public void onFailed(DeviceException cause) {
       throw new AssertionError("executed commands end by returning");
     }
   }

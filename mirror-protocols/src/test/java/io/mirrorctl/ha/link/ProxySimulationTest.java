@@ -14,12 +14,12 @@ import org.junit.jupiter.params.provider.MethodSource;
  * only one seed.
  */
 class ProxySimulationTest {
-  private static final int LIVES = Integer.getInteger("proxy.lives", 5);
+  private static final int RUNS = Integer.getInteger("proxy.lives", 5);
 
   @Test
   void noOldWriteOverwritesANewerOneWhateverHappensToTheInterlink() throws IOException {
     Long one = Long.getLong("proxy.seed");
-    for (long seed = 0; seed < LIVES; seed++) {
+    for (long seed = 0; seed < RUNS; seed++) {
       new ProxySimulation(one == null ? seed : one).run();
     }
   }
@@ -42,20 +42,19 @@ class ProxySimulationTest {
         PlantedBug.of(
             "the forwarding head does not wait for the master's deadline to expire",
             "ha/ForwardedCommandSender",
-            "long left = until - env.ticker().read(); left > 0;",
+            "long left = expiresAt - env.ticker().read(); left > 0;",
             "long left = 0; left > 0;"),
         PlantedBug.of(
             "the master starts a forwarded command that has waited past its deadline",
             "ha/ForwardedCommandExecutor",
-            "(begun || mayWaitFor() > 0)",
-            "(begun || countsFor() > 0)"));
+            "(begun || maxWaitNanos() > 0)",
+            "(begun || remainingValidityNanos() > 0)"));
   }
 
   @Tag("slow")
   @ParameterizedTest
   @MethodSource("bugs")
   void aMissingRuleIsNoticed(PlantedBug bug) throws Exception {
-    new SeedSearch(ProxySimulationRun.class, "default", 10 * LIVES)
-        .assertFinds(bug, "lands behind");
+    new SeedSearch(ProxySimulationRun.class, "default", 10 * RUNS).assertFinds(bug, "lands behind");
   }
 }

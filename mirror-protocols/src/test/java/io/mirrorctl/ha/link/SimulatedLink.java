@@ -35,23 +35,23 @@ public final class SimulatedLink {
   }
 
   /** Stalls all delivery for the given time, without notifying either head. */
-  public void fallSilent(Duration time) {
+  public void stall(Duration time) {
     wire.hold(time);
   }
 
   /** Breaks the connection, and notifies both heads. */
-  public void breakOff() {
+  public void disconnect() {
     wire.first.abort();
   }
 
   /** Returns whether each head that is still alive knows that the connection has ended. */
-  public boolean isOver() {
-    return first.isOver() && second.isOver();
+  public boolean hasEnded() {
+    return first.hasEnded() && second.hasEnded();
   }
 
   private static final class Side {
     private final End head;
-    private boolean over;
+    private boolean ended;
 
     Side(End head, SimulatedWire.End wire, End other) {
       this.head = head;
@@ -73,15 +73,15 @@ public final class SimulatedLink {
       var session =
           new InterlinkSession(
               env, wire, new ConnectionInputBuffer(wire, memory), peer, head.proxy, now, true);
-      var looks =
+      var checks =
           env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
       session.run();
-      looks.cancel(false);
-      over = true;
+      checks.cancel(false);
+      ended = true;
     }
 
-    boolean isOver() {
-      return over || head.node.isKilled();
+    boolean hasEnded() {
+      return ended || head.node.isKilled();
     }
   }
 }

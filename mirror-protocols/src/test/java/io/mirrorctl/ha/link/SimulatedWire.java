@@ -13,7 +13,7 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /** A connection between two simulated nodes. Data arrives in order, but is sometimes delayed. */
 final class SimulatedWire {
-  private static final Duration USUAL = Duration.ofMillis(1);
+  private static final Duration LATENCY = Duration.ofMillis(1);
 
   private final Simulation simulation;
   final End first = new End();
@@ -41,7 +41,7 @@ final class SimulatedWire {
     private final ReentrantLock lock = new ReentrantLock();
     private final Condition changed = lock.newCondition();
     private final Queue<ByteBuffer> arrived = new ArrayDeque<>();
-    private final Queue<ByteBuffer> underWay = new ArrayDeque<>();
+    private final Queue<ByteBuffer> inFlight = new ArrayDeque<>();
     private End other;
     private boolean closed;
     private boolean ended;
@@ -79,8 +79,8 @@ final class SimulatedWire {
         throw new ClosedChannelException();
       }
       ByteBuffer copy = ByteBuffer.allocate(from.remaining()).put(from).flip();
-      other.underWay.add(copy);
-      simulation.after(USUAL, other::arrive);
+      other.inFlight.add(copy);
+      simulation.after(LATENCY, other::arrive);
     }
 
     @Override
@@ -100,7 +100,7 @@ final class SimulatedWire {
       }
       lock.lock();
       try {
-        arrived.add(underWay.remove());
+        arrived.add(inFlight.remove());
         changed.signalAll();
       } finally {
         lock.unlock();
@@ -117,7 +117,7 @@ final class SimulatedWire {
       } finally {
         lock.unlock();
       }
-      simulation.after(USUAL, other::end);
+      simulation.after(LATENCY, other::end);
     }
 
     private void end() {

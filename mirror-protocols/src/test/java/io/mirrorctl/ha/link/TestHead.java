@@ -64,7 +64,7 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
 
   private volatile OptionalLong stoppedAt = OptionalLong.empty();
   private final InterlinkPeer self;
-  private final InterlinkMessageListener also;
+  private final InterlinkMessageListener delegate;
 
   /** Creates a head with the certificate for its name, n1 or n2. */
   TestHead(int node, Certificates certificates) throws IOException {
@@ -72,9 +72,9 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
   }
 
   /** Creates a head that also forwards all notifications to another listener. */
-  public TestHead(int node, Certificates certificates, InterlinkMessageListener also)
+  public TestHead(int node, Certificates certificates, InterlinkMessageListener delegate)
       throws IOException {
-    this(node, config(certificates, "n" + node), also);
+    this(node, config(certificates, "n" + node), delegate);
   }
 
   TestHead(int node, LinkConfig config) throws IOException {
@@ -83,18 +83,19 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
         config,
         new InterlinkMessageListener() {
           @Override
-          public void up(InterlinkSession link) {}
+          public void onConnected(InterlinkSession link) {}
 
           @Override
-          public void received(InterlinkSession link, long id, ByteBuffer message) {}
+          public void onMessage(InterlinkSession link, long id, ByteBuffer message) {}
 
           @Override
-          public void down(InterlinkSession link, String why) {}
+          public void onDisconnected(InterlinkSession link, String why) {}
         });
   }
 
-  private TestHead(int node, LinkConfig config, InterlinkMessageListener also) throws IOException {
-    this.also = also;
+  private TestHead(int node, LinkConfig config, InterlinkMessageListener delegate)
+      throws IOException {
+    this.delegate = delegate;
     Env steady = StallTolerantClock.env();
     Ticker ticker =
         new Ticker() {
@@ -122,11 +123,11 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
   }
 
   /** Introduces another head to this one, at that head's own address. */
-  public void meet(TestHead head) {
-    meet(head, head.link.address());
+  public void setPeer(TestHead head) {
+    setPeer(head, head.link.address());
   }
 
-  public void meet(TestHead head, Endpoint.Tcp at) {
+  public void setPeer(TestHead head, Endpoint.Tcp at) {
     InterlinkPeer peer = head.self;
     other = Optional.of(new InterlinkPeer(peer.node(), peer.name(), peer.incarnation(), at));
   }
@@ -162,8 +163,8 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
         .count();
   }
 
-  String trouble() {
-    return link.status().trouble().orElse("");
+  String lastError() {
+    return link.status().lastError().orElse("");
   }
 
   @Override
@@ -177,32 +178,32 @@ public final class TestHead implements LinkView, InterlinkMessageListener, Close
   }
 
   @Override
-  public InterlinkCompatibilitySettings terms() {
+  public InterlinkCompatibilitySettings settings() {
     return terms;
   }
 
   @Override
-  public void up(InterlinkSession now) {
+  public void onConnected(InterlinkSession now) {
     events.add("up");
-    also.up(now);
+    delegate.onConnected(now);
     session = now;
   }
 
   @Override
-  public void received(InterlinkSession from, long id, ByteBuffer message)
+  public void onMessage(InterlinkSession from, long id, ByteBuffer message)
       throws ProtocolViolation {
     readers.add(Thread.currentThread());
     events.add("message %d %d".formatted(id, message.get(0)));
-    also.received(from, id, message);
+    delegate.onMessage(from, id, message);
     Runnable now = work;
     from.begin(_ -> now.run());
   }
 
   @Override
-  public void down(InterlinkSession was, String why) {
+  public void onDisconnected(InterlinkSession was, String why) {
     session = null;
     events.add("down");
-    also.down(was, why);
+    delegate.onDisconnected(was, why);
   }
 
   /** Closes the head, and returns when all its threads have ended. */

@@ -14,7 +14,7 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
-import io.mirrorctl.nbd.client.RecordedServer.Words;
+import io.mirrorctl.nbd.client.RecordedServer.RecordingBuilder;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -53,7 +53,7 @@ class ClientHandshakeTest {
   }
 
   private NegotiatedExport negotiate(byte[] recording, NbdUri uri) throws IOException {
-    server.says(recording);
+    server.setRecording(recording);
     Deadline deadline = Deadline.in(Duration.ofSeconds(20), StallTolerantClock.env().ticker());
     ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
     try {
@@ -64,30 +64,30 @@ class ClientHandshakeTest {
     }
   }
 
-  private void refused(IoFailure failure, String words, byte[] recording) {
+  private void assertRefused(IoFailure failure, String words, byte[] recording) {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> negotiate(recording))
         .withMessageContaining(words)
         .satisfies(e -> assertThat(e.failure()).isEqualTo(failure));
   }
 
-  private void broken(byte[] recording) {
+  private void assertViolation(byte[] recording) {
     assertThatExceptionOfType(ProtocolViolation.class).isThrownBy(() -> negotiate(recording));
   }
 
   // ---- Server messages
 
-  private static Words fixed() throws IOException {
-    return new Words()
+  private static RecordingBuilder fixed() throws IOException {
+    return new RecordingBuilder()
         .greeting(NbdProtocolConstants.FLAG_FIXED_NEWSTYLE | NbdProtocolConstants.FLAG_NO_ZEROES);
   }
 
-  private static Words withoutChunks() throws IOException {
+  private static RecordingBuilder withoutChunks() throws IOException {
     return fixed()
         .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_UNSUP);
   }
 
-  private static Words withContext() throws IOException {
+  private static RecordingBuilder withContext() throws IOException {
     return fixed()
         .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ACK)
         .reply(
@@ -146,14 +146,14 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void aServerWithoutGoIsAskedByExportName() throws Exception {
+  void theClientFallsBackToOptExportNameWithoutOptGo() throws Exception {
     byte[] recording =
-        new Words()
+        new RecordingBuilder()
             .greeting(NbdProtocolConstants.FLAG_FIXED_NEWSTYLE)
             .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_UNSUP)
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNSUP)
-            .word(SIZE)
-            .half(NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH)
+            .putLong(SIZE)
+            .putShort(NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH)
             .bytes();
     byte[] padded = java.util.Arrays.copyOf(recording, recording.length + 124);
     assertThat(negotiate(padded))
@@ -172,7 +172,7 @@ class ClientHandshakeTest {
 
   @Test
   void aServerThatHangsUpAtTheExportNameHasNoSuchExport() throws Exception {
-    refused(
+    assertRefused(
         IoFailure.GONE,
         "the export may not exist",
         withoutChunks()
@@ -195,31 +195,31 @@ class ClientHandshakeTest {
   @Test
   void refusalsIncludeTheServersMessage() throws Exception {
     byte[] text = "no \u0007such\nthing".getBytes(UTF_8);
-    refused(
+    assertRefused(
         IoFailure.GONE,
         "the server has no export \"disk\"; it says \"no  such thing\"",
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNKNOWN, text)
             .bytes());
-    refused(
+    assertRefused(
         IoFailure.READ_ONLY,
         "denies access to",
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_POLICY)
             .bytes());
-    refused(
+    assertRefused(
         IoFailure.GONE,
         "shutting down",
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_SHUTDOWN)
             .bytes());
-    refused(
+    assertRefused(
         IoFailure.OTHER,
         "with error 8",
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_BLOCK_SIZE_REQD)
             .bytes());
-    refused(
+    assertRefused(
         IoFailure.NOT_SUPPORTED,
         "nbds://",
         fixed()
@@ -229,19 +229,20 @@ class ClientHandshakeTest {
 
   @Test
   void olderProtocolsAreRefusedByName() throws Exception {
-    refused(
+    assertRefused(
         IoFailure.NOT_SUPPORTED,
         "oldstyle",
-        new Words()
-            .word(NbdProtocolConstants.INIT_MAGIC)
-            .word(NbdProtocolConstants.OLDSTYLE_MAGIC)
+        new RecordingBuilder()
+            .putLong(NbdProtocolConstants.INIT_MAGIC)
+            .putLong(NbdProtocolConstants.OLDSTYLE_MAGIC)
             .bytes());
-    refused(
+    assertRefused(
         IoFailure.NOT_SUPPORTED,
         "too old",
-        new Words().greeting(NbdProtocolConstants.FLAG_NO_ZEROES).bytes());
-    broken("SSH-2.0-OpenSSH_9.2p1 and more".getBytes(UTF_8));
-    broken(new Words().word(NbdProtocolConstants.INIT_MAGIC).word(42).bytes());
+        new RecordingBuilder().greeting(NbdProtocolConstants.FLAG_NO_ZEROES).bytes());
+    assertViolation("SSH-2.0-OpenSSH_9.2p1 and more".getBytes(UTF_8));
+    assertViolation(
+        new RecordingBuilder().putLong(NbdProtocolConstants.INIT_MAGIC).putLong(42).bytes());
   }
 
   @Test
@@ -266,25 +267,26 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void nonsenseIsRefused() throws Exception {
-    broken(fixed().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK).bytes());
-    broken(
+  void malformedRepliesAreRejected() throws Exception {
+    assertViolation(
+        fixed().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK).bytes());
+    assertViolation(
         fixed()
             .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_SERVER)
             .bytes());
-    broken(
+    assertViolation(
         withoutChunks().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK).bytes());
-    broken(
+    assertViolation(
         withoutChunks().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO).bytes());
-    broken(
+    assertViolation(
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, new byte[11])
             .bytes());
-    broken(
+    assertViolation(
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, new byte[4225])
             .bytes());
-    broken(
+    assertViolation(
         fixed()
             .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ACK)
             .reply(
@@ -293,19 +295,19 @@ class ClientHandshakeTest {
                 context(1, "qemu:dirty"))
             .bytes());
     byte[] early = complete();
-    broken(java.util.Arrays.copyOf(early, early.length + 1));
+    assertViolation(java.util.Arrays.copyOf(early, early.length + 1));
     ByteBuffer hugeLength = ByteBuffer.allocate(18 + 20);
     hugeLength.put(fixed().bytes()).putLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
     hugeLength
         .putInt(NbdProtocolConstants.OPT_STRUCTURED_REPLY)
         .putInt(NbdProtocolConstants.REP_ACK)
         .putInt(-1);
-    broken(hugeLength.array());
+    assertViolation(hugeLength.array());
   }
 
   @Test
-  void endlessRepliesComeToAnEnd() throws Exception {
-    Words words = withoutChunks();
+  void theNumberOfRepliesIsLimited() throws Exception {
+    RecordingBuilder words = withoutChunks();
     for (int i = 0; i < 1000; i++) {
       words.reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS));
     }
@@ -330,7 +332,7 @@ class ClientHandshakeTest {
       {1, 1, 511}
     };
     for (int[] numbers : impossible) {
-      broken(
+      assertViolation(
           withoutChunks()
               .reply(
                   NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS))
@@ -355,10 +357,10 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void aServerThatSaysNothingOrStopsHalfWayTimesOut() throws Exception {
-    server.staysOnTheLine();
+  void aServerThatStallsBeforeOrDuringTheHandshakeTimesOut() throws Exception {
+    server.keepConnectionsOpen();
     for (byte[] start : new byte[][] {{}, fixed().bytes(), withContext().bytes()}) {
-      server.says(start);
+      server.setRecording(start);
       NbdClientConfig config =
           NbdClientConfig.DEFAULT.withTimeouts(Duration.ofMillis(50), Duration.ofSeconds(1));
       assertThatExceptionOfType(DeviceException.class)
@@ -380,11 +382,11 @@ class ClientHandshakeTest {
   }
 
   private void damaged(long firstSeed, int count) throws IOException {
-    byte[] sound = complete();
+    byte[] valid = complete();
     int agreed = 0;
     for (long seed = firstSeed; seed < firstSeed + count; seed++) {
       try {
-        NegotiatedExport export = negotiate(Mutation.of(sound, new Random(seed)));
+        NegotiatedExport export = negotiate(Mutation.of(valid, new Random(seed)));
         assertThat(export.blockSizes().minimum()).isBetween(512, 65_536);
         agreed++;
       } catch (IOException e) {

@@ -45,7 +45,7 @@ class DiskServerReconnectTest {
    * notices the lost path.
    */
   private static final NbdClientConfig WITHOUT_RETRY =
-      NbdClientConfig.DEFAULT.sharedBy(node(1, 6)).withRetryLimit(Duration.ZERO);
+      NbdClientConfig.DEFAULT.withNode(node(1, 6)).withRetryLimit(Duration.ZERO);
 
   @TempDir Path directory;
   private final SimDisk disk = new SimDisk("disk", 8 << 20);
@@ -135,11 +135,11 @@ class DiskServerReconnectTest {
   @Test
   void requestsContinueWhenThePathIsRestoredAndNoLossIsReported() throws Exception {
     try (OtherHost host = OtherHost.start()) {
-      server = new FencedServer(directory, disk).alsoAt(host.far());
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
       FencedServer there = host.call(server::start);
       try (NbdDevice device = NbdDevice.connect(there.remoteUri(), WITHOUT_RETRY, Env.system())) {
         write(device, 1);
-        host.pullOut();
+        host.unplug();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         Awaitility.await().until(() -> !device.isConnected());
         assertThat(written).isNotDone();
@@ -158,7 +158,7 @@ class DiskServerReconnectTest {
   @Test
   void anUnreachableServerIsDetectedWhileAReplyIsPending() throws Exception {
     try (OtherHost host = OtherHost.start()) {
-      server = new FencedServer(directory, disk).alsoAt(host.far());
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
       FencedServer there = host.call(server::start);
       try (NbdDevice device = NbdDevice.connect(there.remoteUri(), WITHOUT_RETRY, Env.system())) {
         holdWrites();
@@ -166,7 +166,7 @@ class DiskServerReconnectTest {
         hold.awaitHeld(1);
         // The reply to this read shows that the write has arrived.
         device.read(0, ByteBuffer.allocate(BLOCK));
-        host.pullOut();
+        host.unplug();
         Awaitility.await().until(() -> !device.isConnected());
         hold.release();
         assertThat(written).isNotDone();
@@ -179,12 +179,12 @@ class DiskServerReconnectTest {
   @Test
   void requestsThatOthersWaitForFailAtTheRetryLimit() throws Exception {
     try (OtherHost host = OtherHost.start()) {
-      server = new FencedServer(directory, disk).alsoAt(host.far());
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
       NbdUri uri = host.call(server::start).remoteUri();
       NbdClientConfig patient =
           WITHOUT_RETRY.withTimeouts(Duration.ofSeconds(2), Duration.ofDays(1));
       try (NbdDevice device = NbdDevice.connect(uri, patient, Env.system())) {
-        host.pullOut();
+        host.unplug();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         Awaitility.await().until(() -> !device.isConnected());
         device.cancelRetryExtension();
@@ -200,14 +200,16 @@ class DiskServerReconnectTest {
   @Test
   void aClientThatIsNotANodeKeepsItsConnection(@TempDir Path elsewhere) throws Exception {
     try (OtherHost host = OtherHost.start()) {
-      server = new FencedServer(directory, disk).alsoAt(host.far());
-      var second = new FencedServer(elsewhere, new SimDisk("other", 1 << 20)).alsoAt(host.far());
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
+      var second =
+          new FencedServer(elsewhere, new SimDisk("other", 1 << 20)).alsoAt(host.remoteAddress());
       NbdUri own = host.call(server::start).remoteUri();
       try (FencedServer other = host.call(second::start);
-          NbdDevice single = NbdDevice.connect(own, NbdClientConfig.DEFAULT.as("a"), Env.system());
+          NbdDevice single =
+              NbdDevice.connect(own, NbdClientConfig.DEFAULT.withUser("a"), Env.system());
           NbdDevice witness = NbdDevice.connect(other.remoteUri(), WITHOUT_RETRY, Env.system())) {
         write(single, 1);
-        host.pullOut();
+        host.unplug();
         CompletableFuture<Void> written =
             CompletableFuture.runAsync(() -> write(single, 2), Env.system().io());
         var _ = CompletableFuture.runAsync(() -> write(witness, 2), Env.system().io());

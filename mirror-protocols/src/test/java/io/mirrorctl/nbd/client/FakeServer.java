@@ -69,7 +69,7 @@ final class FakeServer implements Closeable {
      *
      * @return whether the request has been handled
      */
-    boolean handle(Request request, Answers out) throws Exception;
+    boolean handle(Request request, ReplyWriter out) throws Exception;
   }
 
   private static final int CONTEXT_ID = 77;
@@ -77,7 +77,7 @@ final class FakeServer implements Closeable {
   private final Path socket;
   private final Set<SocketChannel> connections = ConcurrentHashMap.newKeySet();
   private final AtomicInteger accepted = new AtomicInteger();
-  private final AtomicInteger goodbyes = new AtomicInteger();
+  private final AtomicInteger disconnects = new AtomicInteger();
   private final List<Request> requests = new CopyOnWriteArrayList<>();
   private ServerSocketChannel listener;
   private ExecutorService threads;
@@ -88,12 +88,12 @@ final class FakeServer implements Closeable {
   volatile int flags = ALL_FLAGS;
   volatile int handshakeFlags =
       NbdProtocolConstants.FLAG_FIXED_NEWSTYLE | NbdProtocolConstants.FLAG_NO_ZEROES;
-  volatile boolean knowsGo = true;
+  volatile boolean supportsGo = true;
   volatile boolean structured = true;
   volatile boolean contexts = true;
 
   /** Whether the server claims to identify its clients and to reject the nodes that they fence. */
-  volatile boolean knowsNodes;
+  volatile boolean supportsFencing;
 
   volatile Optional<BlockSizes> sizes = Optional.empty();
   volatile Script script = (_, _) -> false;
@@ -120,8 +120,8 @@ final class FakeServer implements Closeable {
   /**
    * Returns the number of clients that sent a disconnect request before they closed the connection.
    */
-  int goodbyes() {
-    return goodbyes.get();
+  int disconnects() {
+    return disconnects.get();
   }
 
   /** Returns the requests that have been received, except disconnect requests. */
@@ -153,7 +153,7 @@ final class FakeServer implements Closeable {
    * Simulates a {@link #crash} with a power failure, and restarts. The device must be a {@link
    * SimDisk}.
    */
-  void crashAndComeBack(RandomGenerator random) throws IOException {
+  void crashAndRestart(RandomGenerator random) throws IOException {
     powerCut(random);
     start();
   }
@@ -184,7 +184,7 @@ final class FakeServer implements Closeable {
     int command = in.readUnsignedShort();
     var request =
         new Request(requestFlags, command, in.readLong(), in.readLong(), in.readInt(), new byte[0]);
-    new Answers(out, chunks).done(request);
+    new ReplyWriter(out, chunks).done(request);
     // The rest remains unread until the client disconnects.
     in.readNBytes(1);
     try {
@@ -228,7 +228,7 @@ final class FakeServer implements Closeable {
       var in = new DataInputStream(new BufferedInputStream(Channels.newInputStream(connection)));
       var out = new DataOutputStream(Channels.newOutputStream(connection));
       boolean chunks = negotiate(in, out);
-      transmit(in, new Answers(out, chunks), pool);
+      transmit(in, new ReplyWriter(out, chunks), pool);
     } catch (IOException | RejectedExecutionException e) {
       // The client or the test has dropped the connection.
     } finally {
@@ -261,13 +261,13 @@ final class FakeServer implements Closeable {
               new byte[0]);
         }
         case NbdProtocolConstants.OPT_IDENTIFY, NbdProtocolConstants.OPT_FENCE -> {
-          if (knowsNodes && option == NbdProtocolConstants.OPT_IDENTIFY) {
+          if (supportsFencing && option == NbdProtocolConstants.OPT_IDENTIFY) {
             reply(out, option, NbdProtocolConstants.REP_STORAGE, new byte[2 * Long.BYTES]);
           }
           reply(
               out,
               option,
-              knowsNodes ? NbdProtocolConstants.REP_ACK : NbdProtocolConstants.REP_ERR_UNSUP,
+              supportsFencing ? NbdProtocolConstants.REP_ACK : NbdProtocolConstants.REP_ERR_UNSUP,
               new byte[0]);
         }
         case NbdProtocolConstants.OPT_SET_META_CONTEXT -> {
@@ -282,7 +282,7 @@ final class FakeServer implements Closeable {
           reply(out, option, NbdProtocolConstants.REP_ACK, new byte[0]);
         }
         case NbdProtocolConstants.OPT_GO -> {
-          if (knowsGo) {
+          if (supportsGo) {
             go(out);
             return chunks;
           }
@@ -334,7 +334,8 @@ final class FakeServer implements Closeable {
 
   // ---- Transmission
 
-  private void transmit(DataInputStream in, Answers out, ExecutorService pool) throws IOException {
+  private void transmit(DataInputStream in, ReplyWriter out, ExecutorService pool)
+      throws IOException {
     while (true) {
       if (in.readInt() != NbdProtocolConstants.REQUEST_MAGIC) {
         throw new IOException("not a request");
@@ -346,7 +347,7 @@ final class FakeServer implements Closeable {
       int length = in.readInt();
       byte[] data = command == NbdProtocolConstants.CMD_WRITE ? in.readNBytes(length) : new byte[0];
       if (command == NbdProtocolConstants.CMD_DISC) {
-        goodbyes.incrementAndGet();
+        disconnects.incrementAndGet();
         return;
       }
       var request = new Request(requestFlags, command, cookie, offset, length, data);
@@ -355,10 +356,10 @@ final class FakeServer implements Closeable {
     }
   }
 
-  private void run(Request request, Answers out) {
+  private void run(Request request, ReplyWriter out) {
     try {
       if (!script.handle(request, out)) {
-        carryOut(request, out);
+        execute(request, out);
       }
     } catch (InterruptedException | IOException e) {
       // The server has crashed in the meantime.
@@ -368,7 +369,7 @@ final class FakeServer implements Closeable {
   }
 
   /** Executes a request, and replies with the disk's error if there is one. */
-  void carryOut(Request request, Answers out) throws IOException {
+  void execute(Request request, ReplyWriter out) throws IOException {
     BlockDevice now = disk;
     Set<WriteOption> options = EnumSet.noneOf(WriteOption.class);
     if (request.hasFlag(NbdProtocolConstants.CMD_FLAG_FUA)) {
@@ -418,19 +419,19 @@ final class FakeServer implements Closeable {
   }
 
   /** The writer for the replies on one connection. */
-  static final class Answers {
+  static final class ReplyWriter {
     private final DataOutputStream out;
     private final boolean chunks;
 
-    private Answers(DataOutputStream out, boolean chunks) {
+    private ReplyWriter(DataOutputStream out, boolean chunks) {
       this.out = out;
       this.chunks = chunks;
     }
 
     /** Returns the correct reply to the request. */
-    byte[] honestly(FakeServer server, Request request) throws IOException {
+    byte[] correctReply(FakeServer server, Request request) throws IOException {
       var bytes = new ByteArrayOutputStream();
-      server.carryOut(request, new Answers(new DataOutputStream(bytes), chunks));
+      server.execute(request, new ReplyWriter(new DataOutputStream(bytes), chunks));
       return bytes.toByteArray();
     }
 

@@ -73,22 +73,22 @@ abstract class FakeServerSetup {
     return (SimDisk) server.disk;
   }
 
-  private BlockDevice way() {
+  private BlockDevice ioDevice() {
     return byTransfers ? new AsyncIoDevice(device) : device;
   }
 
   void write(long block, int value) throws IOException {
-    way().write(block * BLOCK, filled(value), WriteOption.NONE);
+    ioDevice().write(block * BLOCK, filled(value), WriteOption.NONE);
   }
 
   void writeDurably(long block, int value) throws IOException {
-    way().write(block * BLOCK, filled(value), WriteOption.ONLY_DURABLE);
+    ioDevice().write(block * BLOCK, filled(value), WriteOption.ONLY_DURABLE);
   }
 
   /** Returns the value with which a block is filled. */
   int read(long block) throws IOException {
     ByteBuffer into = ByteBuffer.allocate(BLOCK);
-    way().read(block * BLOCK, into);
+    ioDevice().read(block * BLOCK, into);
     for (byte b : into.array()) {
       if (b != into.get(0)) {
         throw new AssertionError("block " + block + " is torn");
@@ -103,7 +103,7 @@ abstract class FakeServerSetup {
     return ByteBuffer.wrap(bytes);
   }
 
-  static void fails(IoFailure failure, ThrowingCallable request) {
+  static void assertFails(IoFailure failure, ThrowingCallable request) {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(request)
         .matches(e -> e.failure() == failure, "is " + failure);
@@ -124,7 +124,7 @@ abstract class FakeServerSetup {
    * Asserts that the request fails with the given kind of failure, and with a reason that contains
    * the given words.
    */
-  static void failure(Future<?> future, IoFailure kind, String words) {
+  static void assertFutureFails(Future<?> future, IoFailure kind, String words) {
     assertThatExceptionOfType(ExecutionException.class)
         .isThrownBy(future::get)
         .satisfies(e ->

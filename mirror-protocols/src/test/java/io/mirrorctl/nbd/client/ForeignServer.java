@@ -130,10 +130,10 @@ final class ForeignServer implements Closeable {
     Awaitility.await()
         .pollInterval(Duration.ofMillis(5))
         .atMost(TestTimeout.AFTER)
-        .until(this::takesConnections);
+        .until(this::acceptsConnections);
   }
 
-  private boolean takesConnections() throws IOException {
+  private boolean acceptsConnections() throws IOException {
     if (!process.isAlive()) {
       throw new IOException(command + " has ended: " + Files.readString(log));
     }
@@ -147,7 +147,7 @@ final class ForeignServer implements Closeable {
   /** Kills the server with SIGKILL. */
   void kill() {
     process.destroyForcibly();
-    waitForTheEnd();
+    awaitExit();
   }
 
   /** Sends the signal with the given name to the server. */
@@ -155,7 +155,7 @@ final class ForeignServer implements Closeable {
     new ProcessBuilder("sh", "-c", "kill -%s %d".formatted(name, process.pid())).start().waitFor();
   }
 
-  private void waitForTheEnd() {
+  private void awaitExit() {
     try {
       if (!process.waitFor(TestTimeout.SECONDS, TimeUnit.SECONDS)) {
         throw new AssertionError(command + " does not end");

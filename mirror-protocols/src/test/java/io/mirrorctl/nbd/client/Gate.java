@@ -26,7 +26,7 @@ final class Gate implements FakeServer.Script {
   }
 
   @Override
-  public boolean handle(FakeServer.Request request, FakeServer.Answers out) throws Exception {
+  public boolean handle(FakeServer.Request request, FakeServer.ReplyWriter out) throws Exception {
     if (held.test(request)) {
       reached.countDown();
       opened.await();

@@ -127,12 +127,12 @@ class NbdDeviceClosingTest extends FakeServerSetup {
           return null;
         });
     Awaitility.await().until(() -> device.status().connection() == NbdStatus.Connection.CLOSED);
-    fails(IoFailure.CLOSED, () -> read(1));
+    assertFails(IoFailure.CLOSED, () -> read(1));
     assertThat(closing.isDone()).isFalse();
     gate.open();
     writing.get();
     closing.get();
-    Awaitility.await().until(() -> server.goodbyes() == 1);
+    Awaitility.await().until(() -> server.disconnects() == 1);
     assertThat(clientThreads()).isZero();
   }
 
@@ -144,7 +144,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
     Future<Void> writing = startWriting(1, 7);
     Thread.sleep(50);
     device.close();
-    failure(writing, IoFailure.CLOSED, "closed");
+    assertFutureFails(writing, IoFailure.CLOSED, "closed");
     assertThat(clientThreads()).isZero();
   }
 
@@ -153,10 +153,10 @@ class NbdDeviceClosingTest extends FakeServerSetup {
     connect();
     server.close();
     try (var silent = new RecordedServer(dir)) {
-      silent.staysOnTheLine();
+      silent.keepConnectionsOpen();
       Files.deleteIfExists(dir.resolve("fake.sock"));
       Files.createSymbolicLink(dir.resolve("fake.sock"), dir.resolve("recorded.sock"));
-      Awaitility.await().until(() -> silent.callers() > 0);
+      Awaitility.await().until(() -> silent.accepted() > 0);
       device.close();
       assertThat(clientThreads()).isZero();
     }
@@ -177,7 +177,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
     awaitConnection(NbdStatus.Connection.CLOSED);
     server.dropConnections();
     closing.get();
-    failure(writing, IoFailure.CLOSED, "closed");
+    assertFutureFails(writing, IoFailure.CLOSED, "closed");
     assertThat(server.accepted()).isEqualTo(1);
   }
 
@@ -190,6 +190,6 @@ class NbdDeviceClosingTest extends FakeServerSetup {
     Thread.currentThread().interrupt();
     device.close();
     assertThat(Thread.interrupted()).isTrue();
-    failure(writing, IoFailure.CLOSED, "closed");
+    assertFutureFails(writing, IoFailure.CLOSED, "closed");
   }
 }

@@ -105,7 +105,7 @@ class NbdDeviceContractTest {
     protected BlockDevice open() throws Exception {
       var fake = new FakeServer(dir, new SimDisk("disk", BYTES));
       fake.structured = false;
-      fake.knowsGo = false;
+      fake.supportsGo = false;
       fake.handshakeFlags = NbdProtocolConstants.FLAG_FIXED_NEWSTYLE;
       fake.flags = NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH;
       return connect(fake);

@@ -9,7 +9,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FenceableDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.FenceResult;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
@@ -38,7 +38,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Timeout(TestTimeout.SECONDS)
 class NbdDeviceFencingTest {
   private static final int BLOCK = 512;
-  private static final NbdClientConfig PATIENT = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
+  private static final NbdClientConfig SHARED_CONFIG = NbdClientConfig.DEFAULT.withNode(node(1, 6));
 
   @TempDir Path directory;
   private final SimDisk disk = new SimDisk("disk", 8 << 20);
@@ -86,7 +86,7 @@ class NbdDeviceFencingTest {
 
   @Test
   void aServerRestartedOnTheSameHostHasLostNoWrites() throws Exception {
-    connect(PATIENT);
+    connect(SHARED_CONFIG);
     write(device);
     restart(FencedServer.STORAGE);
     read(device);
@@ -95,7 +95,7 @@ class NbdDeviceFencingTest {
 
   @Test
   void aServerOnARebootedHostMayHaveLostOtherNodesWrites() throws Exception {
-    connect(PATIENT);
+    connect(SHARED_CONFIG);
     read(device);
     restart(new UUID(7, 8));
     assertLost(device);
@@ -110,7 +110,7 @@ class NbdDeviceFencingTest {
   @Test
   void aServerThatDoesNotIdentifyClientsMayLoseWritesAtEveryDisconnect() throws Exception {
     try (var other = new FakeServer(directory, new SimDisk("other", 8 << 20));
-        NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, StallTolerantClock.env());
+        NbdDevice shared = NbdDevice.connect(other.uri(), SHARED_CONFIG, StallTolerantClock.env());
         NbdDevice alone =
             NbdDevice.connect(other.uri(), NbdClientConfig.DEFAULT, StallTolerantClock.env())) {
       for (int round = 0; round < 2; round++) {
@@ -122,7 +122,7 @@ class NbdDeviceFencingTest {
         shared.acknowledgeLoss();
         read(shared);
       }
-      assertThat(shared.fence(Map.of(2, 7L))).isEqualTo(Fence.NOT_POSSIBLE);
+      assertThat(shared.fence(Map.of(2, 7L))).isEqualTo(FenceResult.NOT_POSSIBLE);
     }
   }
 
@@ -131,22 +131,22 @@ class NbdDeviceFencingTest {
     try (NbdDevice victim =
         NbdDevice.connect(
             server.uri(),
-            NbdClientConfig.DEFAULT.sharedBy(node(2, 7)).withRetryLimit(Duration.ofMillis(300)),
+            NbdClientConfig.DEFAULT.withNode(node(2, 7)).withRetryLimit(Duration.ofMillis(300)),
             StallTolerantClock.env())) {
-      connect(PATIENT);
+      connect(SHARED_CONFIG);
       write(victim);
-      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.DONE);
-      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.DONE);
+      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.DONE);
+      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.DONE);
       assertThatExceptionOfType(DeviceException.class)
           .isThrownBy(() -> write(victim))
           .matches(e -> e.failure() == IoFailure.GONE);
-      Awaitility.await().until(() -> victim.status().trouble().contains("fenced"));
+      Awaitility.await().until(() -> victim.status().lastError().contains("fenced"));
     }
     assertThatIOException()
         .isThrownBy(() ->
             NbdDevice.connect(
                 server.uri(),
-                NbdClientConfig.DEFAULT.sharedBy(node(2, 6)),
+                NbdClientConfig.DEFAULT.withNode(node(2, 6)),
                 StallTolerantClock.env()))
         .withMessageContaining("node 2 (incarnation 6)")
         .withMessageContaining("fenced");
@@ -155,19 +155,19 @@ class NbdDeviceFencingTest {
 
   @Test
   void requestsAfterADeathWaitUntilTheDeadNodeIsFenced() throws Exception {
-    connect(PATIENT);
+    connect(SHARED_CONFIG);
     write(device);
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       if (!Files.readString(server.state).contains(" 2 7\n")) {
         throw new IOException("a request before the fence");
       }
     });
-    device.fenceFirst(Map.of(2, 7L));
+    device.fenceBeforeNextRequest(Map.of(2, 7L));
     write(device);
     assertThatIOException().isThrownBy(() -> server.using(node(2, 7)));
     long sessions = device.status().reconnects();
-    device.fenceFirst(Map.of(2, 6L));
-    device.fenceFirst(Map.of(2, 7L));
+    device.fenceBeforeNextRequest(Map.of(2, 6L));
+    device.fenceBeforeNextRequest(Map.of(2, 7L));
     write(device);
     assertThat(device.status().reconnects()).isEqualTo(sessions);
   }
@@ -175,22 +175,23 @@ class NbdDeviceFencingTest {
   @Test
   void theSessionBeforeADeathIsAbortedInsteadOfClosedCleanly() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
-      fake.knowsNodes = true;
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, StallTolerantClock.env())) {
+      fake.supportsFencing = true;
+      try (NbdDevice shared =
+          NbdDevice.connect(fake.uri(), SHARED_CONFIG, StallTolerantClock.env())) {
         write(shared);
-        shared.fenceFirst(Map.of(2, 7L));
+        shared.fenceBeforeNextRequest(Map.of(2, 7L));
         write(shared);
         assertThat(shared.status().reconnects()).isPositive();
       }
-      Awaitility.await().until(() -> fake.goodbyes() > 0);
-      assertThat(fake.goodbyes()).as("of the last session only").isEqualTo(1);
+      Awaitility.await().until(() -> fake.disconnects() > 0);
+      assertThat(fake.disconnects()).as("of the last session only").isEqualTo(1);
     }
   }
 
   @Test
   void noRequestStartsOnTheSessionFromBeforeADeath() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
-      fake.knowsNodes = true;
+      fake.supportsFencing = true;
       var end = new CompletableFuture<Transfer.Outcome>();
       var transfer =
           new Transfer.Write(false) {
@@ -199,9 +200,10 @@ class NbdDeviceFencingTest {
               end.complete(outcome);
             }
           };
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, StallTolerantClock.env())) {
-        Batch batch = AioEngine.ofThread().orElseThrow();
-        shared.fenceFirst(Map.of(2, 7L));
+      try (NbdDevice shared =
+          NbdDevice.connect(fake.uri(), SHARED_CONFIG, StallTolerantClock.env())) {
+        Batch batch = AioEngine.threadBatch().orElseThrow();
+        shared.fenceBeforeNextRequest(Map.of(2, 7L));
         boolean begun = shared.start(batch, 0, ByteBuffer.allocate(BLOCK), transfer);
         assertThat(begun && shared.status().reconnects() == 0).isFalse();
         batch.submit();
@@ -212,13 +214,13 @@ class NbdDeviceFencingTest {
 
   @Test
   void anUnreachableServerReceivesTheFenceBeforeTheNextRequest() throws Exception {
-    connect(PATIENT.withRetryLimit(Duration.ofMillis(300)));
+    connect(SHARED_CONFIG.withRetryLimit(Duration.ofMillis(300)));
     server.close();
     Awaitility.await().until(() -> device.status().connection() == NbdStatus.Connection.GONE);
-    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.BEFORE_USE);
+    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.BEFORE_USE);
     assertThat(Files.readString(server.state)).doesNotContain("2 7");
     server.start();
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       if (!Files.readString(server.state).contains(" 2 7\n")) {
         throw new IOException("a request before the fence");
       }
@@ -230,10 +232,10 @@ class NbdDeviceFencingTest {
 
   @Test
   void aServerThatMayReturnAtAnyMomentReceivesTheFenceBeforeTheNextRequest() throws Exception {
-    connect(PATIENT);
+    connect(SHARED_CONFIG);
     server.close();
-    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.BEFORE_USE);
-    disk.hook(_ -> {
+    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.BEFORE_USE);
+    disk.setHook(_ -> {
       if (!Files.readString(server.state).contains(" 2 7\n")) {
         throw new IOException("a request before the fence");
       }
@@ -246,6 +248,6 @@ class NbdDeviceFencingTest {
   @Test
   void aDeviceOfALocalArrayFencesNoNode() throws Exception {
     connect(NbdClientConfig.DEFAULT);
-    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.NOT_POSSIBLE);
+    assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.NOT_POSSIBLE);
   }
 }

@@ -29,17 +29,17 @@ class NbdDeviceHostileTest extends FakeServerSetup {
   private static final int THREADS = 6;
 
   @Test
-  void damagedAnswersEndInErrorsAndTheDeviceRecovers() throws Exception {
-    torment(1, 25);
+  void corruptRepliesCauseErrorsAndTheDeviceRecovers() throws Exception {
+    runWithCorruptReplies(1, 25);
   }
 
   @Test
   @Tag("nightly")
-  void thousandsOfDamagedAnswersEndInErrorsAndTheDeviceRecovers() throws Exception {
-    torment(2, 2_000);
+  void thousandsOfCorruptRepliesCauseErrorsAndTheDeviceRecovers() throws Exception {
+    runWithCorruptReplies(2, 2_000);
   }
 
-  private void torment(int seed, int requestsEach) throws Exception {
+  private void runWithCorruptReplies(int seed, int requestsEach) throws Exception {
     connect(
         NbdClientConfig.DEFAULT
             .withTimeouts(Duration.ofSeconds(5), Duration.ofMillis(60))
@@ -47,7 +47,7 @@ class NbdDeviceHostileTest extends FakeServerSetup {
     Random random = new Random(seed);
     server.script =
         (request, out) -> {
-          byte[] answer = out.honestly(server, request);
+          byte[] answer = out.correctReply(server, request);
           synchronized (random) {
             if (random.nextInt(4) == 0) {
               answer = Mutation.of(answer, random);
@@ -62,8 +62,8 @@ class NbdDeviceHostileTest extends FakeServerSetup {
         };
     List<Future<Set<IoFailure>>> threads = new ArrayList<>();
     for (int i = 0; i < THREADS; i++) {
-      var share = new Share(i, new Random(random.nextLong()), requestsEach);
-      threads.add(background.submit(share));
+      var worker = new Worker(i, new Random(random.nextLong()), requestsEach);
+      threads.add(background.submit(worker));
     }
     Set<IoFailure> seen = EnumSet.noneOf(IoFailure.class);
     for (Future<Set<IoFailure>> thread : threads) {
@@ -81,12 +81,12 @@ class NbdDeviceHostileTest extends FakeServerSetup {
         });
   }
 
-  private final class Share implements Callable<Set<IoFailure>> {
+  private final class Worker implements Callable<Set<IoFailure>> {
     private final long base;
     private final Random random;
     private final int requests;
 
-    private Share(int number, Random random, int requests) {
+    private Worker(int number, Random random, int requests) {
       this.base = (long) number << 20;
       this.random = random;
       this.requests = requests;

@@ -18,18 +18,18 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
   private final Lease lease = new Lease();
 
   private static final class Lease implements IoLease {
-    private volatile boolean over;
+    private volatile boolean expired;
 
     @Override
     public void await() throws DeviceException {
-      if (over) {
+      if (expired) {
         throw new DeviceException(IoFailure.CLOSED, "the lease is over");
       }
     }
 
     @Override
     public boolean isValid() {
-      return !over;
+      return !expired;
     }
 
     @Override
@@ -42,11 +42,11 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
     connect();
     server.script =
         (_, _) -> {
-          lease.over = true;
+          lease.expired = true;
           return false;
         };
     var leased = new LeasedDevice(device, lease);
-    fails(IoFailure.CLOSED, () -> leased.writeZeroes(0, SIZE, WriteOption.NONE));
+    assertFails(IoFailure.CLOSED, () -> leased.writeZeroes(0, SIZE, WriteOption.NONE));
     assertThat(server.requests()).hasSize(1);
   }
 
@@ -62,9 +62,9 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
           return null;
         });
     Awaitility.await().until(leased::hasRequestsInFlight);
-    lease.over = true;
+    lease.expired = true;
     server.start();
-    failure(write, IoFailure.CLOSED, "the lease is over");
+    assertFutureFails(write, IoFailure.CLOSED, "the lease is over");
     assertThat(server.requests()).isEmpty();
   }
 }

@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 
 /** Tests that a loss of acknowledged writes is reported if and only if such a loss is possible. */
 class NbdDeviceLossTest extends FakeServerSetup {
-  private void dropAndNotice() throws Exception {
+  private void forceReconnect() throws Exception {
     int before = server.accepted();
     server.dropConnections();
     Awaitility.await().until(() -> server.accepted() > before);
@@ -29,15 +29,15 @@ class NbdDeviceLossTest extends FakeServerSetup {
   void afterALossEveryRequestFailsUntilItIsAcknowledged() throws Exception {
     connect();
     write(1, 7);
-    dropAndNotice();
+    forceReconnect();
     for (int round = 0; round < 2; round++) {
-      fails(IoFailure.VOLATILE_LOSS, () -> read(1));
-      fails(IoFailure.VOLATILE_LOSS, () -> write(2, 1));
-      fails(IoFailure.VOLATILE_LOSS, () -> writeDurably(2, 1));
-      fails(IoFailure.VOLATILE_LOSS, () -> device.flush());
-      fails(IoFailure.VOLATILE_LOSS, () -> device.discard(0, BLOCK, WriteOption.NONE));
-      fails(IoFailure.VOLATILE_LOSS, () -> device.writeZeroes(0, BLOCK, WriteOption.NONE));
-      fails(IoFailure.VOLATILE_LOSS, () -> device.extents(0, BLOCK));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> write(2, 1));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> writeDurably(2, 1));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> device.flush());
+      assertFails(IoFailure.VOLATILE_LOSS, () -> device.discard(0, BLOCK, WriteOption.NONE));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> device.writeZeroes(0, BLOCK, WriteOption.NONE));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> device.extents(0, BLOCK));
     }
     assertThat(device.status().lossUnacknowledged()).isTrue();
     device.acknowledgeLoss();
@@ -51,11 +51,11 @@ class NbdDeviceLossTest extends FakeServerSetup {
   void aLossStaysUntilItIsAcknowledgedHoweverOftenTheConnectionIsRenewed() throws Exception {
     connect();
     write(1, 7);
-    dropAndNotice();
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    forceReconnect();
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
     device.acknowledgeLoss();
-    dropAndNotice();
+    forceReconnect();
     assertThat(read(1)).isEqualTo(7);
   }
 
@@ -68,7 +68,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     Future<Integer> reading = background.submit(() -> read(1));
     gate.awaitReached();
     server.dropConnections();
-    fails(IoFailure.VOLATILE_LOSS, () -> cause(reading));
+    assertFails(IoFailure.VOLATILE_LOSS, () -> cause(reading));
   }
 
   @Test
@@ -80,8 +80,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     Future<Integer> reading = background.submit(() -> read(1));
     gate.awaitReached();
     server.crash();
-    fails(IoFailure.VOLATILE_LOSS, () -> cause(reading));
-    fails(IoFailure.VOLATILE_LOSS, () -> device.flush());
+    assertFails(IoFailure.VOLATILE_LOSS, () -> cause(reading));
+    assertFails(IoFailure.VOLATILE_LOSS, () -> device.flush());
     assertThat(device.status().connection()).isEqualTo(NbdStatus.Connection.RECONNECTING);
     device.acknowledgeLoss();
     server.script = (_, _) -> false;
@@ -94,8 +94,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     connect();
     write(1, 7);
     device.acknowledgeLoss();
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 
   @Test
@@ -108,7 +108,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     writeDurably(4, 9);
     device.writeZeroes(BLOCK * 5, BLOCK, WriteOption.ONLY_DURABLE);
     device.discard(BLOCK * 6, BLOCK, WriteOption.ONLY_DURABLE);
-    server.crashAndComeBack(new Random(1));
+    server.crashAndRestart(new Random(1));
     assertThat(read(1)).isEqualTo(7);
     assertThat(read(4)).isEqualTo(9);
     assertThat(device.status().lossUnacknowledged()).isFalse();
@@ -119,12 +119,12 @@ class NbdDeviceLossTest extends FakeServerSetup {
   void zeroesAndDiscardsCountAsWrites() throws Exception {
     connect();
     device.writeZeroes(0, BLOCK, WriteOption.NONE);
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
     device.acknowledgeLoss();
     device.discard(0, BLOCK, WriteOption.NONE);
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 
   @Test
@@ -141,8 +141,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     write(1, 7);
     gate.open();
     flushing.get();
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 
   @Test
@@ -157,9 +157,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
           }
           return false;
         };
-    fails(IoFailure.MEDIUM, () -> device.flush());
-    dropAndNotice();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    assertFails(IoFailure.MEDIUM, () -> device.flush());
+    forceReconnect();
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 
   @Test
@@ -173,8 +173,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
           }
           return false;
         };
-    fails(IoFailure.MEDIUM, () -> write(1, 7));
-    dropAndNotice();
+    assertFails(IoFailure.MEDIUM, () -> write(1, 7));
+    forceReconnect();
     assertThat(read(1)).isZero();
   }
 
@@ -191,7 +191,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
         });
     gate.awaitReached();
     server.script = (_, _) -> false;
-    server.crashAndComeBack(new Random(3));
+    server.crashAndRestart(new Random(3));
     writing.get();
     assertThat(server.requests().stream().map(FakeServer.Request::command))
         .containsExactly(
@@ -199,7 +199,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
             NbdProtocolConstants.CMD_FLUSH,
             NbdProtocolConstants.CMD_WRITE,
             NbdProtocolConstants.CMD_FLUSH);
-    server.crashAndComeBack(new Random(4));
+    server.crashAndRestart(new Random(4));
     assertThat(read(1)).isEqualTo(7);
   }
 
@@ -295,7 +295,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
         }
         case 6 -> assertThat(read(block)).isEqualTo(content[block]);
         case 7 -> {
-          server.crashAndComeBack(random);
+          server.crashAndRestart(random);
           settle();
         }
         default -> crashDuring(block, value);
@@ -348,9 +348,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
           });
       gate.awaitReached();
       server.script = (_, _) -> false;
-      server.crashAndComeBack(random);
+      server.crashAndRestart(random);
       if (dirty) {
-        fails(IoFailure.VOLATILE_LOSS, () -> cause(call));
+        assertFails(IoFailure.VOLATILE_LOSS, () -> cause(call));
         content[block] = writing ? -1 : content[block];
         unflushed[block] |= writing;
         settle();
@@ -378,7 +378,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
         return;
       }
       losses++;
-      fails(IoFailure.VOLATILE_LOSS, () -> read(0));
+      assertFails(IoFailure.VOLATILE_LOSS, () -> read(0));
       device.acknowledgeLoss();
       for (int block = 0; block < BLOCKS; block++) {
         int now = read(block);

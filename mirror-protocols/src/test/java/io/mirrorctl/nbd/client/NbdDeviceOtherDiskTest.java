@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FenceableDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.FenceResult;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
@@ -41,8 +41,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class NbdDeviceOtherDiskTest {
   private static final int BLOCK = 512;
-  private static final NbdClientConfig ALONE = NbdClientConfig.DEFAULT.as("host a");
-  private static final NbdClientConfig SHARED = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
+  private static final NbdClientConfig STANDALONE = NbdClientConfig.DEFAULT.withUser("host a");
+  private static final NbdClientConfig SHARED = NbdClientConfig.DEFAULT.withNode(node(1, 6));
 
   @TempDir Path directory;
   private SimDisk own;
@@ -77,7 +77,7 @@ class NbdDeviceOtherDiskTest {
 
   private void connect(NbdUri uri, NbdClientConfig config) throws IOException {
     device = NbdDevice.connect(uri, config, StallTolerantClock.env());
-    device.setAdmission(disk -> {
+    device.setConnectionCheck(disk -> {
       int found = first(disk);
       if (found != 1) {
         throw new DeviceException(IoFailure.GONE, "it is disk " + found);
@@ -96,7 +96,7 @@ class NbdDeviceOtherDiskTest {
   }
 
   private void awaitRefusal() {
-    Awaitility.await().until(() -> device.status().trouble().contains("it is disk 2"));
+    Awaitility.await().until(() -> device.status().lastError().contains("it is disk 2"));
     assertThat(device.isConnected()).isFalse();
   }
 
@@ -118,7 +118,7 @@ class NbdDeviceOtherDiskTest {
             sent.countDown();
             return true;
           };
-      CompletableFuture<Void> underWay = write(1);
+      CompletableFuture<Void> inFlight = write(1);
       sent.await();
       server.crash();
       server.disk = other;
@@ -129,13 +129,13 @@ class NbdDeviceOtherDiskTest {
       int before = server.accepted();
       Awaitility.await().until(() -> server.accepted() > before + 2);
 
-      assertThat(underWay).isNotDone();
+      assertThat(inFlight).isNotDone();
       assertThat(later).isNotDone();
       assertOnlyRead(other);
       server.crash();
       server.disk = own;
       server.start();
-      underWay.join();
+      inFlight.join();
       later.join();
       assertThat(own.peek(BLOCK, 1)).containsExactly(7);
       assertThat(own.peek(2 * BLOCK, 1)).containsExactly(7);
@@ -145,7 +145,7 @@ class NbdDeviceOtherDiskTest {
   @Test
   void requestsFailAsInAnyOutageAndDescribeTheOtherDisk() throws Exception {
     try (var server = new FakeServer(directory, own)) {
-      connect(server.uri(), ALONE.withRetryLimit(Duration.ofMillis(300)));
+      connect(server.uri(), STANDALONE.withRetryLimit(Duration.ofMillis(300)));
       server.disk = other;
       server.dropConnections();
       awaitRefusal();
@@ -208,7 +208,7 @@ class NbdDeviceOtherDiskTest {
   @ValueSource(booleans = {false, true})
   void theProbeLeavesNoStateOnAnotherDisksServer(boolean shared) throws Exception {
     FencedServer right = serve("right", own);
-    connect(address(), shared ? SHARED : ALONE);
+    connect(address(), shared ? SHARED : STANDALONE);
     right.close();
     try (FencedServer wrong = serve("wrong", other)) {
       CompletableFuture<Void> waiting = write(1);
@@ -218,7 +218,9 @@ class NbdDeviceOtherDiskTest {
       assertThat(wrong.state).doesNotExist();
       try (NbdDevice owner =
           NbdDevice.connect(
-              wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), StallTolerantClock.env())) {
+              wrong.uri(),
+              NbdClientConfig.DEFAULT.withUser("its owner"),
+              StallTolerantClock.env())) {
         owner.write(0, block(2), WriteOption.NONE);
       }
       try (var _ = serve("right", own)) {
@@ -235,14 +237,14 @@ class NbdDeviceOtherDiskTest {
     connect(address(), SHARED);
     right.close();
     try (FencedServer wrong = serve("wrong", other)) {
-      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.BEFORE_USE);
+      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(FenceResult.BEFORE_USE);
       awaitRefusal();
       assertThat(wrong.state).doesNotExist();
     }
     try (FencedServer back = serve("right", own)) {
       assertThat(first(device)).isEqualTo(1);
       assertThat(Files.readString(back.state)).as("told on the way").contains(" 2 7\n");
-      assertThat(device.fence(Map.of(3, 7L))).isEqualTo(Fence.DONE);
+      assertThat(device.fence(Map.of(3, 7L))).isEqualTo(FenceResult.DONE);
       device.close();
     }
   }

@@ -93,12 +93,12 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     gate.awaitReached();
     server.crash();
     Future<Integer> later = start(() -> read(2));
-    failure(reading, IoFailure.GONE, "no working connection");
-    failure(later, IoFailure.GONE, "no working connection");
-    fails(IoFailure.GONE, () -> read(1));
-    fails(IoFailure.GONE, () -> device.flush());
+    assertFutureFails(reading, IoFailure.GONE, "no working connection");
+    assertFutureFails(later, IoFailure.GONE, "no working connection");
+    assertFails(IoFailure.GONE, () -> read(1));
+    assertFails(IoFailure.GONE, () -> device.flush());
     assertThat(device.status().connection()).isEqualTo(NbdStatus.Connection.GONE);
-    assertThat(device.status().trouble()).contains("cannot connect");
+    assertThat(device.status().lastError()).contains("cannot connect");
     server.script = (_, _) -> false;
     server.start();
     awaitConnection(NbdStatus.Connection.CONNECTED);
@@ -110,7 +110,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     connect(retrying(0));
     server.crash();
     awaitConnection(NbdStatus.Connection.GONE);
-    fails(IoFailure.GONE, () -> read(1));
+    assertFails(IoFailure.GONE, () -> read(1));
   }
 
   @Test
@@ -148,7 +148,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
           }));
     }
     Future<Integer> poison = start(() -> read(13));
-    failure(poison, IoFailure.GONE, "no working connection");
+    assertFutureFails(poison, IoFailure.GONE, "no working connection");
     int before = reads.get();
     Awaitility.await().until(() -> reads.get() > before + 10);
     over.set(true);
@@ -172,7 +172,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     write(1, 7);
     assertThat(read(1)).isEqualTo(7);
     assertThat(device.status().reconnects()).isEqualTo(3);
-    assertThat(server.goodbyes()).isEqualTo(3);
+    assertThat(server.disconnects()).isEqualTo(3);
   }
 
   @Test
@@ -204,7 +204,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
           }
           // Send the first chunk of the correct reply, followed by an error chunk that is not final
           // either.
-          byte[] honest = out.honestly(server, request);
+          byte[] honest = out.correctReply(server, request);
           int first =
               NbdProtocolConstants.STRUCTURED_REPLY_BYTES + ByteBuffer.wrap(honest).getInt(16);
           out.raw(ByteBuffer.wrap(honest.clone(), 0, first).putShort(4, (short) 0).array(), first);
@@ -275,7 +275,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     // Wait long enough for the reader thread to go idle.
     Thread.sleep(150);
     server.script = (_, _) -> true;
-    fails(IoFailure.TIMEOUT, () -> read(1));
+    assertFails(IoFailure.TIMEOUT, () -> read(1));
     server.script = (_, _) -> false;
     // A busy machine may occasionally cause a timeout.
     Awaitility.await().ignoreExceptions().until(() -> read(1) == 0);
@@ -286,7 +286,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     connect(DEFAULT.withTimeouts(Duration.ofSeconds(5), Duration.ofMillis(100)));
     write(1, 7);
     server.script = (_, _) -> true;
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 
   @Test
@@ -381,7 +381,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     gate.awaitReached();
     server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     server.dropConnections();
-    failure(reading, IoFailure.GONE, "no longer offers durable writes (FUA)");
+    assertFutureFails(reading, IoFailure.GONE, "no longer offers durable writes (FUA)");
   }
 
   // ---- several connections
@@ -441,7 +441,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
       write.get();
     }
     device.flush();
-    server.crashAndComeBack(new Random(1));
+    server.crashAndRestart(new Random(1));
     for (int block = 0; block < 30; block++) {
       assertThat(read(block)).isEqualTo(9);
     }

@@ -106,11 +106,11 @@ class NbdDeviceRequestTest extends FakeServerSetup {
           }
           return false;
         };
-    fails(IoFailure.MEDIUM, () -> writeDurably(1, 7));
+    assertFails(IoFailure.MEDIUM, () -> writeDurably(1, 7));
   }
 
   @Test
-  void optionsOfZeroesBecomeFlags() throws Exception {
+  void zeroingOptionsAreSentAsFlags() throws Exception {
     connect();
     device.writeZeroes(0, BLOCK, Set.of(WriteOption.KEEP_ALLOCATED));
     device.writeZeroes(0, BLOCK, EnumSet.allOf(WriteOption.class));
@@ -128,7 +128,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   void withoutFastZeroFastZeroingIsNotOffered() throws Exception {
     server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FAST_ZERO;
     connect();
-    fails(
+    assertFails(
         IoFailure.NOT_SUPPORTED, () -> device.writeZeroes(0, BLOCK, Set.of(WriteOption.FAST_ONLY)));
     assertThat(sent()).isEmpty();
     device.discard(0, 4 << 20, WriteOption.NONE);
@@ -178,8 +178,8 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     device.discard(0, 1 << 21, WriteOption.NONE);
     assertThat(server.requests().stream().map(FakeServer.Request::length))
         .containsExactly(1 << 20, 1 << 20, 4096, 1 << 20, 1 << 20);
-    fails(IoFailure.INVALID, () -> device.read(0, ByteBuffer.allocate((1 << 20) + 4096)));
-    fails(IoFailure.INVALID, () -> device.read(512, ByteBuffer.allocate(4096)));
+    assertFails(IoFailure.INVALID, () -> device.read(0, ByteBuffer.allocate((1 << 20) + 4096)));
+    assertFails(IoFailure.INVALID, () -> device.read(512, ByteBuffer.allocate(4096)));
   }
 
   @Test
@@ -224,8 +224,8 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     server.contexts = false;
     connect();
     assertThat(device.extents(BLOCK, 1 << 20)).containsExactly(new Extent(1 << 20, false, false));
-    fails(IoFailure.INVALID, () -> device.extents(0, 0));
-    fails(IoFailure.INVALID, () -> device.extents(SIZE, BLOCK));
+    assertFails(IoFailure.INVALID, () -> device.extents(0, 0));
+    assertFails(IoFailure.INVALID, () -> device.extents(SIZE, BLOCK));
   }
 
   @Test
@@ -240,7 +240,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     server.size = SIZE - 1;
     connect();
     assertThat(device.sizeBytes()).isEqualTo(SIZE - 512);
-    fails(IoFailure.INVALID, () -> read(SIZE / BLOCK - 1));
+    assertFails(IoFailure.INVALID, () -> read(SIZE / BLOCK - 1));
     assertThat(read(SIZE / BLOCK - 2)).isZero();
   }
 
@@ -283,9 +283,9 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     refuses(IoFailure.READ_ONLY, "the export is read-only", NbdClientConfig.DEFAULT);
     connect(READ_ONLY);
     assertThat(device.features()).containsExactly(DeviceFeature.READ_ONLY);
-    fails(IoFailure.READ_ONLY, () -> write(1, 7));
-    fails(IoFailure.READ_ONLY, () -> device.discard(0, BLOCK, WriteOption.NONE));
-    fails(IoFailure.READ_ONLY, () -> device.writeZeroes(0, BLOCK, WriteOption.NONE));
+    assertFails(IoFailure.READ_ONLY, () -> write(1, 7));
+    assertFails(IoFailure.READ_ONLY, () -> device.discard(0, BLOCK, WriteOption.NONE));
+    assertFails(IoFailure.READ_ONLY, () -> device.writeZeroes(0, BLOCK, WriteOption.NONE));
     device.flush();
   }
 
@@ -293,7 +293,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   void aWritableExportCanBeUsedReadOnly() throws Exception {
     connect(READ_ONLY);
     assertThat(device.features()).containsExactly(DeviceFeature.READ_ONLY);
-    fails(IoFailure.READ_ONLY, () -> write(1, 7));
+    assertFails(IoFailure.READ_ONLY, () -> write(1, 7));
     assertThat(server.requests()).isEmpty();
   }
 
@@ -372,7 +372,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     var rounds = new java.util.ArrayList<java.util.concurrent.Future<?>>();
     for (int i = 0; i < 12; i++) {
       int share = i;
-      rounds.add(background.submit(() -> pound(share)));
+      rounds.add(background.submit(() -> writeAndVerify(share)));
     }
     for (var round : rounds) {
       round.get();
@@ -380,7 +380,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     assertThat(device.status().reconnects()).isZero();
   }
 
-  private Void pound(int share) throws IOException {
+  private Void writeAndVerify(int share) throws IOException {
     var random = new java.util.Random(share);
     for (int i = 0; i < 8; i++) {
       int length = BLOCK * (1 + random.nextInt(random.nextBoolean() ? 8 : 6000));

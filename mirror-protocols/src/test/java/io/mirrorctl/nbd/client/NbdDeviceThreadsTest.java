@@ -21,7 +21,7 @@ class NbdDeviceThreadsTest extends FakeServerSetup {
   /** The number of tasks that are then refused a thread. */
   private final AtomicInteger refusals = new AtomicInteger();
 
-  private Env scarce() {
+  private Env threadLimitedEnv() {
     Env system = Env.system();
     return new Env(
         system.ticker(),
@@ -38,7 +38,7 @@ class NbdDeviceThreadsTest extends FakeServerSetup {
 
   @Test
   void theDeviceReconnectsOnceThreadsAreAvailable() throws Exception {
-    device = NbdDevice.connect(server.uri(), NbdClientConfig.DEFAULT, scarce());
+    device = NbdDevice.connect(server.uri(), NbdClientConfig.DEFAULT, threadLimitedEnv());
     writeDurably(1, 7);
     refusals.set(3);
     before.set(0);
@@ -53,8 +53,9 @@ class NbdDeviceThreadsTest extends FakeServerSetup {
       before.set(1);
       refusals.set(1);
       var uri = NbdUri.parse(real.uri("vol"));
-      fails(
-          IoFailure.GONE, () -> NbdDevice.connect(uri, NbdClientConfig.DEFAULT, scarce()).close());
+      assertFails(
+          IoFailure.GONE,
+          () -> NbdDevice.connect(uri, NbdClientConfig.DEFAULT, threadLimitedEnv()).close());
       await().until(() -> real.server.connections() == 0);
     }
   }

@@ -51,7 +51,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   /** A write that counts its permission checks and lets the test wait for its outcome. */
   private class Write extends Transfer.Write {
     private final CompletableFuture<Outcome> end = new CompletableFuture<>();
-    private final AtomicInteger asked = new AtomicInteger();
+    private final AtomicInteger permissionChecks = new AtomicInteger();
     private volatile boolean allowed = true;
 
     Write(boolean durable) {
@@ -60,7 +60,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
 
     @Override
     public boolean mayBegin() {
-      asked.incrementAndGet();
+      permissionChecks.incrementAndGet();
       return allowed;
     }
 
@@ -72,7 +72,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     public void ended(Outcome outcome) {
       try {
         var _ =
-            background.submit(() -> device.isInDoubt()).get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+            background
+                .submit(() -> device.hasWritesInDoubt())
+                .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       } catch (InterruptedException | ExecutionException | TimeoutException e) {
         throw new AssertionError("a lock is held", e);
       }
@@ -108,7 +110,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     return write;
   }
 
-  private void awaitAway() {
+  private void awaitDisconnected() {
     Awaitility.await().until(() -> device.status().connection() != NbdStatus.Connection.CONNECTED);
   }
 
@@ -125,13 +127,13 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     for (int block = 0; block < 40; block++) {
       writes.add(start(block, block));
     }
-    assertThat(writes).allMatch(write -> write.asked.get() == 0);
+    assertThat(writes).allMatch(write -> write.permissionChecks.get() == 0);
 
     batch.submit();
 
     for (Write write : writes) {
       assertThat(write.await()).isEqualTo(Outcome.DONE);
-      assertThat(write.asked.get()).isOne();
+      assertThat(write.permissionChecks.get()).isOne();
     }
     for (int block = 0; block < 40; block++) {
       assertThat(read(block)).isEqualTo(block);
@@ -280,9 +282,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     server.dropConnections();
     for (Write write : writes) {
       assertThat(write.await()).isEqualTo(Outcome.DONE);
-      assertThat(write.asked.get()).isOne();
+      assertThat(write.permissionChecks.get()).isOne();
     }
-    assertThat(behind.asked.get()).isZero();
+    assertThat(behind.permissionChecks.get()).isZero();
     batch.submit();
     assertThat(behind.await()).isEqualTo(Outcome.DONE);
     assertThat(read(3)).isEqualTo(9);
@@ -296,7 +298,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     connect();
     Write write = start(1, 7);
     server.crash();
-    awaitAway();
+    awaitDisconnected();
     batch.submit();
     write.allowed = false;
     server.start();
@@ -308,7 +310,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   void withoutAConnectionNoTransferStarts() throws Exception {
     connect();
     server.crash();
-    awaitAway();
+    awaitDisconnected();
     assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
     server.start();
     Awaitility.await().until(device::isConnected);
@@ -334,7 +336,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     Write write = submitted(1, 7);
     gate.awaitReached();
     server.crash();
-    awaitAway();
+    awaitDisconnected();
     device.close();
     write.failed(IoFailure.CLOSED, "the device is closed");
     assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
@@ -367,6 +369,6 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     connect();
     assertThat(submitted(1, 7).await()).isEqualTo(Outcome.DONE);
     server.dropConnections();
-    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+    assertFails(IoFailure.VOLATILE_LOSS, () -> read(1));
   }
 }

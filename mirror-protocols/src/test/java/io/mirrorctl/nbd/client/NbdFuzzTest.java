@@ -71,7 +71,7 @@ class NbdFuzzTest {
 
   /** Fuzzes the entire input that a client sends to a server. */
   static void nbdClientSays(byte[] input) throws IOException {
-    say(input);
+    send(input);
     Peers.DEVICE.takeChanges();
   }
 
@@ -80,7 +80,7 @@ class NbdFuzzTest {
    * specify.
    */
   static void nbdRequests(byte[] input) throws IOException {
-    say(Bytes.concat(HostileStream.beforeRequests(), input));
+    send(Bytes.concat(HostileStream.beforeRequests(), input));
     var made = HashMultiset.create(Peers.DEVICE.takeChanges());
     var permitted = HashMultiset.create(HostileStream.changesIn(input));
     assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
@@ -88,7 +88,7 @@ class NbdFuzzTest {
 
   /** Works like {@link #nbdRequests}, but with extended headers. */
   static void nbdExtendedRequests(byte[] input) throws IOException {
-    say(Bytes.concat(HostileStream.beforeExtendedRequests(), input));
+    send(Bytes.concat(HostileStream.beforeExtendedRequests(), input));
     var made = HashMultiset.create(Peers.DEVICE.takeChanges());
     var permitted = HashMultiset.create(HostileStream.changesIn(input, true));
     assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
@@ -98,13 +98,13 @@ class NbdFuzzTest {
    * Sends the bytes, and returns when the server has closed the connection and released its
    * resources.
    */
-  private static void say(byte[] words) throws IOException {
+  private static void send(byte[] words) throws IOException {
     NbdServer server = Peers.SERVER.server;
     try (RawClient client = RawClient.connect(Peers.SERVER.address())) {
       try {
         client.greeting();
         client.send(words);
-        client.sendNoMore();
+        client.shutdownOutput();
       } catch (IOException e) {
         // The server may close the connection before all data is sent.
       }
@@ -114,7 +114,7 @@ class NbdFuzzTest {
       Thread.onSpinWait();
     }
     assertThat(server.bytesInFlight()).isZero();
-    assertThat(Peers.DEVICE.offences()).isEmpty();
+    assertThat(Peers.DEVICE.violations()).isEmpty();
   }
 
   /**
@@ -130,7 +130,7 @@ class NbdFuzzTest {
 
   /** Fuzzes the data that a server sends during the handshake. */
   static void nbdServerSays(byte[] input) {
-    Peers.RECORDED.says(input);
+    Peers.RECORDED.setRecording(input);
     NbdUri uri = Peers.RECORDED.uri();
     Deadline deadline = Deadline.in(Duration.ofMinutes(1), Ticker.systemTicker());
     try {

@@ -23,7 +23,7 @@ final class RecordedServer implements Closeable {
   private final Path socket;
   private final ServerSocketChannel listener;
   private final Thread thread;
-  private final AtomicInteger callers = new AtomicInteger();
+  private final AtomicInteger accepted = new AtomicInteger();
   private volatile byte[] recording = {};
   private volatile boolean hangsUp = true;
 
@@ -35,18 +35,18 @@ final class RecordedServer implements Closeable {
   }
 
   /** Sets the bytes that subsequent clients receive. */
-  void says(byte[] bytes) {
+  void setRecording(byte[] bytes) {
     recording = bytes;
   }
 
   /** Keeps the connection open after the last byte, so that clients wait. */
-  void staysOnTheLine() {
+  void keepConnectionsOpen() {
     hangsUp = false;
   }
 
   /** Returns the number of clients that have connected. */
-  int callers() {
-    return callers.get();
+  int accepted() {
+    return accepted.get();
   }
 
   Path socket() {
@@ -58,10 +58,10 @@ final class RecordedServer implements Closeable {
   }
 
   private void serve() {
-    ByteBuffer heard = ByteBuffer.allocate(65_536);
+    ByteBuffer received = ByteBuffer.allocate(65_536);
     while (true) {
       try (SocketChannel connection = listener.accept()) {
-        callers.incrementAndGet();
+        accepted.incrementAndGet();
         ByteBuffer out = ByteBuffer.wrap(recording);
         while (out.hasRemaining()) {
           connection.write(out);
@@ -71,7 +71,7 @@ final class RecordedServer implements Closeable {
         }
         int n;
         do {
-          n = connection.read(heard.clear());
+          n = connection.read(received.clear());
         } while (n >= 0);
       } catch (IOException e) {
         if (!listener.isOpen()) {
@@ -92,28 +92,28 @@ final class RecordedServer implements Closeable {
   }
 
   /** A builder for a recording. */
-  static final class Words {
+  static final class RecordingBuilder {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
     private final DataOutputStream out = new DataOutputStream(bytes);
 
-    Words greeting(int flags) throws IOException {
+    RecordingBuilder greeting(int flags) throws IOException {
       out.writeLong(NbdProtocolConstants.INIT_MAGIC);
       out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
       out.writeShort(flags);
       return this;
     }
 
-    Words reply(int option, int type, byte... data) throws IOException {
+    RecordingBuilder reply(int option, int type, byte... data) throws IOException {
       FakeServer.reply(out, option, type, data);
       return this;
     }
 
-    Words word(long value) throws IOException {
+    RecordingBuilder putLong(long value) throws IOException {
       out.writeLong(value);
       return this;
     }
 
-    Words half(int value) throws IOException {
+    RecordingBuilder putShort(int value) throws IOException {
       out.writeShort(value);
       return this;
     }

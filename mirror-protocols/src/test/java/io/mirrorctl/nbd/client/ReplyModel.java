@@ -13,11 +13,11 @@ import java.util.Map;
  */
 final class ReplyModel {
   /** A request at the protocol level. */
-  record Question(int command, long offset, int length) {}
+  record Request(int command, long offset, int length) {}
 
   /** The result of decoding a stream: the replies in order, and whether the stream is invalid. */
-  static final class Meaning {
-    final List<Answer> answers = new ArrayList<>();
+  static final class Decoded {
+    final List<Reply> replies = new ArrayList<>();
     boolean broken;
   }
 
@@ -26,9 +26,9 @@ final class ReplyModel {
    * states.
    */
   @SuppressWarnings("ArrayRecordComponent") // The arrays are compared explicitly.
-  record Answer(long cookie, boolean error, byte[] data, List<Long> extents) {}
+  record Reply(long cookie, boolean error, byte[] data, List<Long> extents) {}
 
-  private static final class Nonsense extends Exception {
+  private static final class InvalidStream extends Exception {
     private static final long serialVersionUID = 1L;
   }
 
@@ -42,42 +42,42 @@ final class ReplyModel {
     private List<Long> extents;
     private boolean error;
 
-    private Progress(Question question) {
-      int bytes = question.command() == NbdProtocolConstants.CMD_READ ? question.length() : 0;
+    private Progress(Request request) {
+      int bytes = request.command() == NbdProtocolConstants.CMD_READ ? request.length() : 0;
       data = new byte[bytes];
       seen = new boolean[bytes];
     }
   }
 
   private final ByteBuffer in;
-  private final Map<Long, Question> open;
+  private final Map<Long, Request> open;
   private final boolean chunks;
   private final int context;
   private final Map<Long, Progress> progress = new HashMap<>();
-  private final Meaning meaning = new Meaning();
+  private final Decoded decoded = new Decoded();
 
-  private ReplyModel(byte[] stream, Map<Long, Question> questions, boolean chunks, int context) {
+  private ReplyModel(byte[] stream, Map<Long, Request> requests, boolean chunks, int context) {
     this.in = ByteBuffer.wrap(stream);
-    this.open = new HashMap<>(questions);
+    this.open = new HashMap<>(requests);
     this.chunks = chunks;
     this.context = context;
   }
 
-  static Meaning of(byte[] stream, Map<Long, Question> questions, boolean chunks, int context) {
-    var model = new ReplyModel(stream, questions, chunks, context);
+  static Decoded of(byte[] stream, Map<Long, Request> requests, boolean chunks, int context) {
+    var model = new ReplyModel(stream, requests, chunks, context);
     try {
       while (true) {
         model.reply();
       }
     } catch (Incomplete e) {
-      return model.meaning;
-    } catch (Nonsense e) {
-      model.meaning.broken = true;
-      return model.meaning;
+      return model.decoded;
+    } catch (InvalidStream e) {
+      model.decoded.broken = true;
+      return model.decoded;
     }
   }
 
-  private void reply() throws Nonsense, Incomplete {
+  private void reply() throws InvalidStream, Incomplete {
     need(4);
     int magic = in.getInt(in.position());
     if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
@@ -85,7 +85,7 @@ final class ReplyModel {
       in.getInt();
       int error = in.getInt();
       long cookie = in.getLong();
-      simple(cookie, question(cookie), error);
+      simple(cookie, request(cookie), error);
     } else if (magic == NbdProtocolConstants.STRUCTURED_REPLY_MAGIC && chunks) {
       need(20);
       in.getInt();
@@ -93,34 +93,34 @@ final class ReplyModel {
       int type = in.getShort() & 0xffff;
       long cookie = in.getLong();
       long length = in.getInt() & 0xffff_ffffL;
-      Question question = question(cookie);
-      chunk(cookie, question, type, length, last);
+      Request request = request(cookie);
+      chunk(cookie, request, type, length, last);
       if (last) {
-        end(cookie, question);
+        end(cookie, request);
       }
     } else {
-      throw new Nonsense();
+      throw new InvalidStream();
     }
   }
 
-  private void simple(long cookie, Question question, int error) throws Nonsense, Incomplete {
-    boolean read = question.command() == NbdProtocolConstants.CMD_READ;
+  private void simple(long cookie, Request request, int error) throws InvalidStream, Incomplete {
+    boolean read = request.command() == NbdProtocolConstants.CMD_READ;
     check(!(read && chunks));
-    check(error != 0 || question.command() != NbdProtocolConstants.CMD_BLOCK_STATUS);
-    Progress now = progress(cookie, question);
+    check(error != 0 || request.command() != NbdProtocolConstants.CMD_BLOCK_STATUS);
+    Progress now = progress(cookie, request);
     if (error != 0) {
       refuse(now, error);
     } else if (read) {
-      need(question.length());
+      need(request.length());
       in.get(now.data);
       java.util.Arrays.fill(now.seen, true);
     }
-    end(cookie, question);
+    end(cookie, request);
   }
 
-  private void chunk(long cookie, Question question, int type, long length, boolean last)
-      throws Nonsense, Incomplete {
-    Progress now = progress(cookie, question);
+  private void chunk(long cookie, Request request, int type, long length, boolean last)
+      throws InvalidStream, Incomplete {
+    Progress now = progress(cookie, request);
     if (type >= 1 << 15) {
       boolean withOffset = type == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET;
       check(length >= (withOffset ? 14 : 6) && length <= 4096 + 14);
@@ -131,8 +131,8 @@ final class ReplyModel {
       check(error != 0 && text <= 4096 && 6 + text + (withOffset ? 8 : 0) <= length);
       if (withOffset) {
         in.position(in.position() + text);
-        long at = in.getLong() - question.offset();
-        check(at >= 0 && at < Math.max(1, question.length()));
+        long at = in.getLong() - request.offset();
+        check(at >= 0 && at < Math.max(1, request.length()));
       }
       in.position(end);
       refuse(now, error);
@@ -142,23 +142,23 @@ final class ReplyModel {
       case NbdProtocolConstants.REPLY_TYPE_NONE -> check(length == 0 && last);
       case NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA -> {
         check(
-            question.command() == NbdProtocolConstants.CMD_READ
+            request.command() == NbdProtocolConstants.CMD_READ
                 && length > 8
-                && length - 8 <= question.length());
+                && length - 8 <= request.length());
         need(8);
-        int at = place(now, question, in.getLong(), length - 8);
+        int at = place(now, request, in.getLong(), length - 8);
         need((int) length - 8);
         in.get(now.data, at, (int) length - 8);
       }
       case NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE -> {
-        check(question.command() == NbdProtocolConstants.CMD_READ && length == 12);
+        check(request.command() == NbdProtocolConstants.CMD_READ && length == 12);
         need(12);
         long offset = in.getLong();
-        place(now, question, offset, in.getInt() & 0xffff_ffffL);
+        place(now, request, offset, in.getInt() & 0xffff_ffffL);
       }
       case NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS -> {
         check(
-            question.command() == NbdProtocolConstants.CMD_BLOCK_STATUS
+            request.command() == NbdProtocolConstants.CMD_BLOCK_STATUS
                 && length >= 12
                 && length % 8 == 4);
         check(length <= 4 + (8 << 20));
@@ -169,24 +169,24 @@ final class ReplyModel {
         for (long i = 0; i < length / 8; i++) {
           need(8);
           long extent = in.getInt() & 0xffff_ffffL;
-          check(extent > 0 && sum < question.length());
-          now.extents.add(Math.min(extent, question.length() - sum));
+          check(extent > 0 && sum < request.length());
+          now.extents.add(Math.min(extent, request.length() - sum));
           now.extents.add((long) in.getInt() & 3);
           sum += extent;
         }
       }
-      default -> throw new Nonsense();
+      default -> throw new InvalidStream();
     }
   }
 
-  private static int place(Progress now, Question question, long offset, long length)
-      throws Nonsense {
+  private static int place(Progress now, Request request, long offset, long length)
+      throws InvalidStream {
     boolean inside =
         length > 0
-            && offset >= question.offset()
-            && offset - question.offset() <= question.length() - length;
+            && offset >= request.offset()
+            && offset - request.offset() <= request.length() - length;
     check(inside);
-    int at = (int) (offset - question.offset());
+    int at = (int) (offset - request.offset());
     for (int i = at; i < at + length; i++) {
       check(!now.seen[i]);
       now.seen[i] = true;
@@ -194,33 +194,33 @@ final class ReplyModel {
     return at;
   }
 
-  private static void refuse(Progress now, int error) throws Nonsense {
+  private static void refuse(Progress now, int error) throws InvalidStream {
     // ESHUTDOWN means that the server is shutting down, which ends the stream like invalid data
     // does.
     check(error != NbdProtocolConstants.ESHUTDOWN);
     now.error = true;
   }
 
-  private void end(long cookie, Question question) throws Nonsense {
-    Progress now = progress(cookie, question);
+  private void end(long cookie, Request request) throws InvalidStream {
+    Progress now = progress(cookie, request);
     if (!now.error) {
       for (boolean byteSeen : now.seen) {
         check(byteSeen);
       }
-      check(question.command() != NbdProtocolConstants.CMD_BLOCK_STATUS || now.extents != null);
+      check(request.command() != NbdProtocolConstants.CMD_BLOCK_STATUS || now.extents != null);
     }
     open.remove(cookie);
-    meaning.answers.add(
-        new Answer(cookie, now.error, now.data, now.extents == null ? List.of() : now.extents));
+    decoded.replies.add(
+        new Reply(cookie, now.error, now.data, now.extents == null ? List.of() : now.extents));
   }
 
-  private Question question(long cookie) throws Nonsense {
+  private Request request(long cookie) throws InvalidStream {
     check(open.containsKey(cookie));
     return open.get(cookie);
   }
 
-  private Progress progress(long cookie, Question question) {
-    return progress.computeIfAbsent(cookie, _ -> new Progress(question));
+  private Progress progress(long cookie, Request request) {
+    return progress.computeIfAbsent(cookie, _ -> new Progress(request));
   }
 
   private void need(int bytes) throws Incomplete {
@@ -229,9 +229,9 @@ final class ReplyModel {
     }
   }
 
-  private static void check(boolean sane) throws Nonsense {
+  private static void check(boolean sane) throws InvalidStream {
     if (!sane) {
-      throw new Nonsense();
+      throw new InvalidStream();
     }
   }
 }

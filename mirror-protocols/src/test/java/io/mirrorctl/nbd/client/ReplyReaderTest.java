@@ -32,10 +32,10 @@ class ReplyReaderTest {
   private static final int GUARD = 16;
 
   /** The pending requests, and the answered requests in the order of their replies. */
-  private static final class Asked implements ReplyReader.Requests {
+  private static final class RequestTable implements ReplyReader.Requests {
     private final Map<Long, NbdRequest> waiting = new HashMap<>();
     private final Map<Long, ByteBuffer> buffers = new HashMap<>();
-    private final Map<Long, ReplyModel.Question> questions = new HashMap<>();
+    private final Map<Long, ReplyModel.Request> modelRequests = new HashMap<>();
     private final List<Long> answered = new ArrayList<>();
     private final Map<Long, NbdRequest> ended = new HashMap<>();
 
@@ -54,12 +54,12 @@ class ReplyReaderTest {
 
     void add(long cookie, NbdRequest request) {
       waiting.put(cookie, request);
-      questions.put(
-          cookie, new ReplyModel.Question(request.command, request.offset, request.length));
+      modelRequests.put(
+          cookie, new ReplyModel.Request(request.command, request.offset, request.length));
     }
 
     @Override
-    public NbdRequest waiting(long cookie) throws ProtocolViolation {
+    public NbdRequest findPending(long cookie) throws ProtocolViolation {
       if (!waiting.containsKey(cookie)) {
         throw new ProtocolViolation("a reply to nothing");
       }
@@ -67,7 +67,7 @@ class ReplyReaderTest {
     }
 
     @Override
-    public void answered(long cookie, NbdRequest request) {
+    public void onReply(long cookie, NbdRequest request) {
       assertThat(waiting.remove(cookie)).isSameAs(request);
       ended.put(cookie, request);
       answered.add(cookie);
@@ -108,7 +108,7 @@ class ReplyReaderTest {
         reader.consume(received);
         received.compact();
       } else {
-        reader.filled();
+        reader.onDirectRead();
       }
     }
   }
@@ -199,45 +199,45 @@ class ReplyReaderTest {
    * Returns three requests: a read of 1024 bytes at offset 4096 (cookie 1), a block status request
    * for the same range (cookie 2), and a flush (cookie 3).
    */
-  private static Asked three() {
-    var asked = new Asked();
-    asked.read(1, 4096, 1024, true);
-    asked.add(2, NbdRequest.blockStatus(4096, 1024));
-    asked.add(3, NbdRequest.flush());
-    return asked;
+  private static RequestTable threeRequests() {
+    var requests = new RequestTable();
+    requests.read(1, 4096, 1024, true);
+    requests.add(2, NbdRequest.blockStatus(4096, 1024));
+    requests.add(3, NbdRequest.flush());
+    return requests;
   }
 
-  private static void accepted(Asked asked, byte[]... stream) throws IOException {
-    feed(new ReplyReader(export(true), asked), join(stream), new Random(1));
+  private static void accepted(RequestTable requests, byte[]... stream) throws IOException {
+    feed(new ReplyReader(export(true), requests), join(stream), new Random(1));
   }
 
-  private static void broken(byte[]... stream) {
-    Asked asked = three();
-    var reader = new ReplyReader(export(true), asked);
+  private static void assertViolation(byte[]... stream) {
+    RequestTable requests = threeRequests();
+    var reader = new ReplyReader(export(true), requests);
     assertThatExceptionOfType(ProtocolViolation.class)
         .isThrownBy(() -> feed(reader, join(stream), new Random(1)));
-    assertThat(asked.answered).isEmpty();
+    assertThat(requests.answered).isEmpty();
   }
 
   @Test
-  void aReadIsPutTogetherFromChunksInAnyOrder() throws Exception {
-    Asked asked = three();
+  void aReadIsReassembledFromChunksInAnyOrder() throws Exception {
+    RequestTable requests = threeRequests();
     accepted(
-        asked,
+        requests,
         data(1, false, 4096 + 512, bytes(256, 2)),
         done(3),
         hole(1, false, 4096 + 768, 256),
         data(1, false, 4096, bytes(512, 1)),
         done(1));
-    assertThat(asked.answered).containsExactly(3L, 1L);
-    assertThat(asked.dataOf(1)).isEqualTo(join(bytes(512, 1), bytes(256, 2), bytes(256, 0)));
+    assertThat(requests.answered).containsExactly(3L, 1L);
+    assertThat(requests.dataOf(1)).isEqualTo(join(bytes(512, 1), bytes(256, 2), bytes(256, 0)));
   }
 
   @Test
   void extentsAreCutAtTheEndOfTheRange() throws Exception {
-    Asked asked = three();
-    accepted(asked, extents(2, true, CONTEXT, 512, 3, 256, 0, 1 << 30, 2));
-    assertThat(asked.ended.get(2L).extents())
+    RequestTable requests = threeRequests();
+    accepted(requests, extents(2, true, CONTEXT, 512, 3, 256, 0, 1 << 30, 2));
+    assertThat(requests.ended.get(2L).extents())
         .containsExactly(
             new Extent(512, true, true),
             new Extent(256, false, false),
@@ -246,102 +246,104 @@ class ReplyReaderTest {
 
   @Test
   void anUnsolicitedOrDuplicateReplyBreaksTheConnection() {
-    broken(done(9));
-    broken(simple(9, 0, new byte[0]));
-    Asked asked = three();
+    assertViolation(done(9));
+    assertViolation(simple(9, 0, new byte[0]));
+    RequestTable requests = threeRequests();
     assertThatExceptionOfType(ProtocolViolation.class)
-        .isThrownBy(() -> accepted(asked, done(3), done(3)));
-    assertThat(asked.answered).containsExactly(3L);
+        .isThrownBy(() -> accepted(requests, done(3), done(3)));
+    assertThat(requests.answered).containsExactly(3L);
   }
 
   @Test
   void chunksOutsideTheRequestBreakTheConnection() {
-    broken(data(1, true, 4096 - 1, bytes(1024, 1)));
-    broken(data(1, true, 4096 + 1, bytes(1024, 1)));
-    broken(data(1, true, 0, bytes(512, 1)));
-    broken(data(1, true, -1, bytes(512, 1)));
-    broken(data(1, true, Long.MIN_VALUE, bytes(512, 1)));
-    broken(hole(1, true, 4096 + 1024, 1));
-    broken(hole(1, true, 4096, -1));
-    broken(hole(1, true, 4096, 0));
-    broken(hole(1, true, 4096 + 512, Integer.MAX_VALUE));
+    assertViolation(data(1, true, 4096 - 1, bytes(1024, 1)));
+    assertViolation(data(1, true, 4096 + 1, bytes(1024, 1)));
+    assertViolation(data(1, true, 0, bytes(512, 1)));
+    assertViolation(data(1, true, -1, bytes(512, 1)));
+    assertViolation(data(1, true, Long.MIN_VALUE, bytes(512, 1)));
+    assertViolation(hole(1, true, 4096 + 1024, 1));
+    assertViolation(hole(1, true, 4096, -1));
+    assertViolation(hole(1, true, 4096, 0));
+    assertViolation(hole(1, true, 4096 + 512, Integer.MAX_VALUE));
   }
 
   @Test
   void overlappingAndMissingChunksBreakTheConnection() {
-    broken(data(1, false, 4096, bytes(513, 1)), data(1, true, 4096 + 512, bytes(512, 1)));
-    broken(hole(1, false, 4096, 1024), data(1, true, 4096 + 100, bytes(1, 1)));
-    broken(data(1, true, 4096, bytes(1023, 1)));
-    broken(data(1, true, 4097, bytes(1023, 1)));
-    broken(data(1, false, 4096, bytes(512, 1)), done(1));
-    broken(done(1));
-    broken(done(2));
+    assertViolation(data(1, false, 4096, bytes(513, 1)), data(1, true, 4096 + 512, bytes(512, 1)));
+    assertViolation(hole(1, false, 4096, 1024), data(1, true, 4096 + 100, bytes(1, 1)));
+    assertViolation(data(1, true, 4096, bytes(1023, 1)));
+    assertViolation(data(1, true, 4097, bytes(1023, 1)));
+    assertViolation(data(1, false, 4096, bytes(512, 1)), done(1));
+    assertViolation(done(1));
+    assertViolation(done(2));
   }
 
   @Test
   void chunksOfTheWrongKindBreakTheConnection() {
-    broken(data(3, true, 0, bytes(1, 1)));
-    broken(data(2, true, 4096, bytes(8, 1)));
-    broken(extents(1, true, CONTEXT, 512, 0));
-    broken(chunk(1, true, 6, bytes(16, 0)));
-    broken(chunk(3, false, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]));
-    broken(chunk(3, true, NbdProtocolConstants.REPLY_TYPE_NONE, bytes(4, 0)));
-    broken(simple(1, 0, bytes(1024, 0)));
-    broken(simple(1, NbdProtocolConstants.EIO, new byte[0]));
-    broken(simple(2, 0, new byte[0]));
-    broken(new byte[] {1, 2, 3, 4});
+    assertViolation(data(3, true, 0, bytes(1, 1)));
+    assertViolation(data(2, true, 4096, bytes(8, 1)));
+    assertViolation(extents(1, true, CONTEXT, 512, 0));
+    assertViolation(chunk(1, true, 6, bytes(16, 0)));
+    assertViolation(chunk(3, false, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]));
+    assertViolation(chunk(3, true, NbdProtocolConstants.REPLY_TYPE_NONE, bytes(4, 0)));
+    assertViolation(simple(1, 0, bytes(1024, 0)));
+    assertViolation(simple(1, NbdProtocolConstants.EIO, new byte[0]));
+    assertViolation(simple(2, 0, new byte[0]));
+    assertViolation(new byte[] {1, 2, 3, 4});
   }
 
   @Test
   void invalidLengthsBreakTheConnectionBeforeTheyAreUsed() {
     for (int length : new int[] {-1, Integer.MIN_VALUE, Integer.MAX_VALUE, 0, 5, 8, 1033}) {
-      broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA, new byte[0], length));
+      assertViolation(
+          chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA, new byte[0], length));
     }
     for (int length : new int[] {-1, Integer.MIN_VALUE, Integer.MAX_VALUE, 0, 5, 4111, 13 << 20}) {
-      broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR, new byte[0], length));
+      assertViolation(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR, new byte[0], length));
     }
     for (int length : new int[] {-4, Integer.MAX_VALUE - 3, 4, 5, 13, 4 + (8 << 20) + 8}) {
-      broken(chunk(2, true, NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS, new byte[0], length));
+      assertViolation(
+          chunk(2, true, NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS, new byte[0], length));
     }
-    broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET, new byte[0], 13));
-    broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE, new byte[0], 11));
+    assertViolation(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET, new byte[0], 13));
+    assertViolation(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE, new byte[0], 11));
   }
 
   @Test
   void extentsThatAreEmptyTooManyOrOfAnotherContextBreakTheConnection() {
-    broken(extents(2, true, CONTEXT + 1, 512, 0));
-    broken(extents(2, true, CONTEXT, 0, 0));
-    broken(extents(2, true, CONTEXT, 1024, 0, 512, 0));
-    broken(extents(2, false, CONTEXT, 512, 0), extents(2, true, CONTEXT, 512, 0));
+    assertViolation(extents(2, true, CONTEXT + 1, 512, 0));
+    assertViolation(extents(2, true, CONTEXT, 0, 0));
+    assertViolation(extents(2, true, CONTEXT, 1024, 0, 512, 0));
+    assertViolation(extents(2, false, CONTEXT, 512, 0), extents(2, true, CONTEXT, 512, 0));
   }
 
   @Test
   void anErrorCarriesTheServersMessageAndKeepsTheConnection() throws Exception {
-    Asked asked = three();
+    RequestTable requests = threeRequests();
     accepted(
-        asked,
+        requests,
         error(3, NbdProtocolConstants.ENOSPC, 4, "full"),
         error(1, NbdProtocolConstants.EIO, 0, ""),
         extents(2, true, CONTEXT, 1024, 0));
-    assertThat(asked.answered).containsExactly(3L, 1L, 2L);
-    assertThat(asked.ended.get(3L).refused()).isTrue();
-    assertThat(asked.ended.get(2L).refused()).isFalse();
-    asked.ended.get(3L).complete();
+    assertThat(requests.answered).containsExactly(3L, 1L, 2L);
+    assertThat(requests.ended.get(3L).hasServerError()).isTrue();
+    assertThat(requests.ended.get(2L).hasServerError()).isFalse();
+    requests.ended.get(3L).complete();
     assertThatExceptionOfType(DeviceException.class)
-        .isThrownBy(() -> asked.ended.get(3L).await(_ -> false, "disk"))
+        .isThrownBy(() -> requests.ended.get(3L).await(_ -> false, "disk"))
         .withMessage("disk: flush: the server says ENOSPC (no space left): \"full\"")
         .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE));
   }
 
   @Test
   void aZeroErrorCodeOrAnOverlongMessageBreaksTheConnection() {
-    broken(error(3, 0, 0, ""));
-    broken(error(3, NbdProtocolConstants.EIO, 5, "full"));
-    broken(error(3, NbdProtocolConstants.EIO, 65_535, "full"));
-    broken(error(3, NbdProtocolConstants.EIO, 4097, "x".repeat(4097)));
+    assertViolation(error(3, 0, 0, ""));
+    assertViolation(error(3, NbdProtocolConstants.EIO, 5, "full"));
+    assertViolation(error(3, NbdProtocolConstants.EIO, 65_535, "full"));
+    assertViolation(error(3, NbdProtocolConstants.EIO, 4097, "x".repeat(4097)));
     ByteBuffer elsewhere =
         ByteBuffer.allocate(14).putInt(NbdProtocolConstants.EIO).putShort((short) 0);
-    broken(
+    assertViolation(
         chunk(
             1,
             true,
@@ -351,22 +353,22 @@ class ReplyReaderTest {
 
   @Test
   void chunksAreRejectedUnlessNegotiated() {
-    Asked asked = three();
-    var reader = new ReplyReader(export(false), asked);
+    RequestTable requests = threeRequests();
+    var reader = new ReplyReader(export(false), requests);
     assertThatExceptionOfType(ProtocolViolation.class)
         .isThrownBy(() -> feed(reader, done(3), new Random(1)));
   }
 
   @Test
-  void aReadInCountlessPiecesBreaksTheConnection() {
-    var asked = new Asked();
-    asked.read(1, 0, 1 << 20, true);
+  void aReadWithTooManyChunksBreaksTheConnection() {
+    var requests = new RequestTable();
+    requests.read(1, 0, 1 << 20, true);
     var stream = new ByteArrayOutputStream();
-    for (int i = 0; i <= ReadReplyChunkTracker.MAX_PIECES; i++) {
+    for (int i = 0; i <= ReadReplyChunkTracker.MAX_RANGES; i++) {
       stream.writeBytes(hole(1, false, 2L * i, 1));
     }
     assertThatExceptionOfType(ProtocolViolation.class)
-        .isThrownBy(() -> accepted(asked, stream.toByteArray()))
+        .isThrownBy(() -> accepted(requests, stream.toByteArray()))
         .withMessageContaining("pieces");
   }
 
@@ -376,7 +378,7 @@ class ReplyReaderTest {
    * Generates random requests, and returns a stream that answers all of them. The requests are also
    * recorded in the model's representation.
    */
-  private static byte[] randomStream(Asked asked, boolean chunks, Random random) {
+  private static byte[] randomStream(RequestTable requests, boolean chunks, Random random) {
     List<ArrayDeque<byte[]>> replies = new ArrayList<>();
     int count = 1 + random.nextInt(5);
     for (long cookie = 0; cookie < count; cookie++) {
@@ -384,9 +386,9 @@ class ReplyReaderTest {
       int length = 512 * (1 + random.nextInt(random.nextInt(8) == 0 ? 40 : 3));
       int kind = random.nextInt(chunks ? 4 : 3);
       switch (kind) {
-        case 0 -> asked.add(cookie, NbdRequest.flush());
-        case 1, 2 -> asked.read(cookie, offset, length, random.nextBoolean());
-        default -> asked.add(cookie, NbdRequest.blockStatus(offset, length));
+        case 0 -> requests.add(cookie, NbdRequest.flush());
+        case 1, 2 -> requests.read(cookie, offset, length, random.nextBoolean());
+        default -> requests.add(cookie, NbdRequest.blockStatus(offset, length));
       }
       ArrayDeque<byte[]> reply = new ArrayDeque<>();
       if (random.nextInt(6) == 0) {
@@ -446,12 +448,12 @@ class ReplyReaderTest {
   private static boolean compareWithTheModel(long seed, boolean damaged) {
     Random random = new Random(seed);
     boolean chunks = random.nextInt(4) != 0;
-    var asked = new Asked();
-    byte[] stream = randomStream(asked, chunks, random);
+    var requests = new RequestTable();
+    byte[] stream = randomStream(requests, chunks, random);
     try {
       boolean broken =
           compareWithTheModel(
-              damaged ? Mutation.of(stream, random) : stream, asked, chunks, random);
+              damaged ? Mutation.of(stream, random) : stream, requests, chunks, random);
       assertThat(broken && !damaged).as("a good stream is nonsense").isFalse();
       return broken;
     } catch (RuntimeException | AssertionError e) {
@@ -460,26 +462,27 @@ class ReplyReaderTest {
   }
 
   /**
-   * Compares the reader with the model, for a stream that answers the requests of {@link #three}.
+   * Compares the reader with the model, for a stream that answers the requests of {@link
+   * #threeRequests}.
    */
   static void compareWithTheModel(byte[] stream, boolean chunks) {
-    boolean _ = compareWithTheModel(stream, three(), chunks, new Random(stream.length));
+    boolean _ = compareWithTheModel(stream, threeRequests(), chunks, new Random(stream.length));
   }
 
   private static boolean compareWithTheModel(
-      byte[] stream, Asked asked, boolean chunks, Random random) {
-    ReplyModel.Meaning meaning = ReplyModel.of(stream, asked.questions, chunks, CONTEXT);
+      byte[] stream, RequestTable requests, boolean chunks, Random random) {
+    ReplyModel.Decoded decoded = ReplyModel.of(stream, requests.modelRequests, chunks, CONTEXT);
     boolean broken = false;
     try {
-      feed(new ReplyReader(export(chunks), asked), stream, random);
+      feed(new ReplyReader(export(chunks), requests), stream, random);
     } catch (IOException e) {
       broken = true;
     }
-    assertThat(broken).as("broken").isEqualTo(meaning.broken);
-    assertThat(asked.answered)
-        .isEqualTo(meaning.answers.stream().map(ReplyModel.Answer::cookie).toList());
-    meaning.answers.forEach(answer -> sameAnswer(asked, answer));
-    for (ByteBuffer guarded : asked.buffers.values()) {
+    assertThat(broken).as("broken").isEqualTo(decoded.broken);
+    assertThat(requests.answered)
+        .isEqualTo(decoded.replies.stream().map(ReplyModel.Reply::cookie).toList());
+    decoded.replies.forEach(answer -> sameAnswer(requests, answer));
+    for (ByteBuffer guarded : requests.buffers.values()) {
       for (int i = 0; i < GUARD; i++) {
         if (guarded.get(i) != 0x5a || guarded.get(guarded.capacity() - 1 - i) != 0x5a) {
           fail("written beside the buffer");
@@ -489,14 +492,16 @@ class ReplyReaderTest {
     return broken;
   }
 
-  private static void sameAnswer(Asked asked, ReplyModel.Answer answer) {
-    NbdRequest request = asked.ended.get(answer.cookie());
-    assertThat(request.refused()).as("error").isEqualTo(answer.error());
+  private static void sameAnswer(RequestTable requests, ReplyModel.Reply answer) {
+    NbdRequest request = requests.ended.get(answer.cookie());
+    assertThat(request.hasServerError()).as("error").isEqualTo(answer.error());
     if (answer.error()) {
       return;
     }
     if (request.command == NbdProtocolConstants.CMD_READ) {
-      assertThat(Arrays.equals(asked.dataOf(answer.cookie()), answer.data())).as("data").isTrue();
+      assertThat(Arrays.equals(requests.dataOf(answer.cookie()), answer.data()))
+          .as("data")
+          .isTrue();
     }
     if (request.command == NbdProtocolConstants.CMD_BLOCK_STATUS) {
       assertThat(spread(request.extents())).isEqualTo(merged(answer.extents()));
@@ -527,7 +532,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void everyStreamMeansTheSameToTheModel() {
+  void theReaderMatchesTheModelOnEveryStream() {
     for (long seed = 0; seed < 3_000; seed++) {
       assertThat(compareWithTheModel(seed, false)).isFalse();
     }
@@ -535,7 +540,7 @@ class ReplyReaderTest {
 
   @Tag("slow")
   @Test
-  void everyDamagedStreamMeansTheSameToTheModel() {
+  void theReaderMatchesTheModelOnEveryCorruptStream() {
     int broken = 0;
     for (long seed = 0; seed < 20_000; seed++) {
       broken += compareWithTheModel(seed, true) ? 1 : 0;
@@ -545,7 +550,7 @@ class ReplyReaderTest {
 
   @Test
   @Tag("nightly")
-  void aMillionDamagedStreamsMeanTheSameToTheModel() {
+  void theReaderMatchesTheModelOnAMillionCorruptStreams() {
     for (long seed = 1_000_000; seed < 2_000_000; seed++) {
       boolean _ = compareWithTheModel(seed, true);
     }

@@ -78,21 +78,21 @@ class SessionTerminationTest {
 
   private static NbdDevice connect(NbdUri uri, int node) throws IOException {
     NbdClientConfig config =
-        NbdClientConfig.DEFAULT.sharedBy(node(node, 6)).withRetryLimit(Duration.ofDays(1));
+        NbdClientConfig.DEFAULT.withNode(node(node, 6)).withRetryLimit(Duration.ofDays(1));
     return NbdDevice.connect(uri, config, StallTolerantClock.env());
   }
 
   private static DiskServerSessionRecovery sessions(NbdDevice device) {
-    return device.sessions().orElseThrow();
+    return device.sessionRecovery().orElseThrow();
   }
 
   private static LostSession awaitLost(NbdDevice device) {
-    return await().until(sessions(device)::lost, Optional::isPresent).orElseThrow();
+    return await().until(sessions(device)::lostSession, Optional::isPresent).orElseThrow();
   }
 
   /** A slow machine may need more than one attempt. */
   private static void cut(NbdDevice through, LostSession lost) {
-    await().ignoreExceptions().untilAsserted(() -> sessions(through).cut(lost));
+    await().ignoreExceptions().untilAsserted(() -> sessions(through).terminate(lost));
   }
 
   private static Future<Void> write(NbdDevice to, int value) {
@@ -126,8 +126,8 @@ class SessionTerminationTest {
   }
 
   @Test
-  void aCutIsConfirmedOnlyWhenNothingOfTheSessionCanReachTheDisk() throws Exception {
-    server = new FencedServer(directory, disk).waitingForRequests(Duration.ofMillis(50)).start();
+  void aTerminationIsConfirmedOnlyWhenNoRequestOfTheSessionCanReachTheDisk() throws Exception {
+    server = new FencedServer(directory, disk).withDrainTimeout(Duration.ofMillis(50)).start();
     holdWrites();
     try (RawClient lost = using(new SessionId(DEVICE, 1));
         NbdDevice other = connect(server.uri(), 2)) {
@@ -137,7 +137,7 @@ class SessionTerminationTest {
       hold.awaitHeld(1);
       var session = new LostSession(FencedServer.STORAGE, DEVICE, 2);
 
-      assertThatThrownBy(() -> sessions(other).cut(session)).isInstanceOf(IOException.class);
+      assertThatThrownBy(() -> sessions(other).terminate(session)).isInstanceOf(IOException.class);
       hold.release();
       cut(other, session);
 
@@ -149,7 +149,7 @@ class SessionTerminationTest {
   }
 
   @Test
-  void aCutEndsNeitherLaterSessionsNorThoseOfOtherDevices() throws Exception {
+  void aTerminationAffectsNeitherLaterSessionsNorOtherDevices() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (RawClient later = using(new SessionId(DEVICE, 3));
         RawClient another = using(new SessionId(new UUID(7, 9), 1));
@@ -161,7 +161,7 @@ class SessionTerminationTest {
   }
 
   @Test
-  void onlyANodeOfTheSameClusterCutsASession() throws Exception {
+  void onlyANodeOfTheSameClusterCanTerminateASession() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (RawClient user = using(new SessionId(DEVICE, 1));
         RawClient unknown = server.greeted();
@@ -177,7 +177,8 @@ class SessionTerminationTest {
   void anotherServerIsNotAsked() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (NbdDevice other = connect(server.uri(), 2)) {
-      assertThatThrownBy(() -> sessions(other).cut(new LostSession(new UUID(9, 9), DEVICE, 1)))
+      assertThatThrownBy(
+              () -> sessions(other).terminate(new LostSession(new UUID(9, 9), DEVICE, 1)))
           .hasMessageContaining("a different server");
     }
   }
@@ -186,7 +187,7 @@ class SessionTerminationTest {
   void requestsThatALaterSessionMayHaveSentAreNotAbandoned() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (NbdDevice device = connect(server.uri(), 1)) {
-      assertThat(sessions(device).lost()).isEmpty();
+      assertThat(sessions(device).lostSession()).isEmpty();
       server.close();
       LostSession first = awaitLost(device);
       server.start();
@@ -207,7 +208,7 @@ class SessionTerminationTest {
   void nothingIsAbandonedWhileTheServerAnswers() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (NbdDevice device = connect(server.uri(), 1)) {
-      device.setAdmission(_ -> {
+      device.setConnectionCheck(_ -> {
         throw new IOException("not yet");
       });
       server.close();
@@ -216,7 +217,7 @@ class SessionTerminationTest {
 
       assertThat(sessions(device).abandon(lost)).isFalse();
 
-      device.setAdmission(_ -> {});
+      device.setConnectionCheck(_ -> {});
       write(device, 1).get();
     }
   }
@@ -258,7 +259,7 @@ class SessionTerminationTest {
   @Test
   void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
     server = new FencedServer(directory, disk).start();
-    NbdClientConfig config = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
+    NbdClientConfig config = NbdClientConfig.DEFAULT.withNode(node(1, 6));
     var known = ClientSession.Setup.of(server.uri(), config, StallTolerantClock.env());
     var link = ReconnectingServerLink.open(known);
     try {
@@ -280,11 +281,11 @@ class SessionTerminationTest {
   @Test
   void anAbandonedWriteIsNotSentAgainWhenThePathIsRestored() throws Exception {
     try (OtherHost host = OtherHost.start()) {
-      server = new FencedServer(directory, disk).alsoAt(host.far());
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
       NbdUri cable = host.call(server::start).remoteUri();
       try (NbdDevice device = connect(cable, 1);
           NbdDevice other = connect(server.uri(), 2)) {
-        host.pullOut();
+        host.unplug();
         Future<Void> old = write(device, 1);
         LostSession lost = awaitLost(device);
 

@@ -51,7 +51,8 @@ class SwappedServersTest {
       try (Closeable _ = serve("first" + fill, remote, fill, knowsClients)) {
         NbdUri address = NbdUri.parse("nbd+unix:///disk?socket=" + address(fill));
         this.device =
-            NbdDevice.connect(address, NbdClientConfig.DEFAULT.as("a"), StallTolerantClock.env());
+            NbdDevice.connect(
+                address, NbdClientConfig.DEFAULT.withUser("a"), StallTolerantClock.env());
         this.mirror =
             LocalMirror.assemble(
                 "test", List.of(local, device), ArrayOptions.DEFAULT, StallTolerantClock.env());

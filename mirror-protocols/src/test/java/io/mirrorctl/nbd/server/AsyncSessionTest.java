@@ -45,7 +45,7 @@ class AsyncSessionTest {
     server =
         TestServer.start(config ->
                 config
-                    .withTimes(handshake, Duration.ofMinutes(1), Duration.ofSeconds(20))
+                    .withTimeouts(handshake, Duration.ofMinutes(1), Duration.ofSeconds(20))
                     .withLimits(8, 64, threads, 64 << 20))
             .with("vol", batched);
   }
@@ -53,7 +53,7 @@ class AsyncSessionTest {
   @AfterEach
   void stop() {
     thaw.countDown();
-    disk.hook(_ -> {});
+    disk.setHook(_ -> {});
     server.close();
     batched.stop();
   }

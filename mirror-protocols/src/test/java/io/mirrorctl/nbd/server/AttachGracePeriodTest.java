@@ -17,7 +17,7 @@ class AttachGracePeriodTest {
   private static final ExclusiveClientAttachLock.Client H1 =
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
 
-  private final AttachGracePeriod place = new AttachGracePeriod();
+  private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
   private final List<Runnable> later = new ArrayList<>();
   private long now = Long.MAX_VALUE - 5; // A ticker may overflow.
 
@@ -40,14 +40,14 @@ class AttachGracePeriodTest {
             }
           });
 
-  private void pass(int seconds) {
+  private void advanceSeconds(int seconds) {
     for (int i = 0; i < seconds; i++) {
-      passAtOnce(1);
+      jumpSeconds(1);
     }
   }
 
   /** Advances the clock in one jump, as a paused process would observe it. */
-  private void passAtOnce(long seconds) {
+  private void jumpSeconds(long seconds) {
     now += TimeUnit.SECONDS.toNanos(seconds);
     List<Runnable> due = List.copyOf(later);
     later.clear();
@@ -55,33 +55,33 @@ class AttachGracePeriodTest {
   }
 
   @Test
-  void aHostHasAMinuteToComeBackFromWhenItWasFirstMissed() {
+  void aHostHasAMinuteToReconnectAfterItsAbsenceIsDetected() {
     ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
 
-    assertThat(place.refusalReason(claim, env))
+    assertThat(gracePeriod.refusalReason(claim, env))
         .hasValueSatisfying(why -> assertThat(why).contains("h1").endsWith("in 60 s"));
-    pass(41);
-    assertThat(place.refusalReason(claim, env))
+    advanceSeconds(41);
+    assertThat(gracePeriod.refusalReason(claim, env))
         .hasValueSatisfying(why -> assertThat(why).endsWith("in 20 s"));
-    pass(18);
-    assertThat(place.refusalReason(claim, env)).isPresent();
-    pass(1);
-    assertThat(place.refusalReason(claim, env)).isEmpty();
+    advanceSeconds(18);
+    assertThat(gracePeriod.refusalReason(claim, env)).isPresent();
+    advanceSeconds(1);
+    assertThat(gracePeriod.refusalReason(claim, env)).isEmpty();
     assertThat(later).isEmpty();
   }
 
   @Test
   void aHostThatReconnectedMeanwhileGetsAnotherMinute() {
     ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
-    assertThat(place.refusalReason(claim, env)).isPresent();
+    assertThat(gracePeriod.refusalReason(claim, env)).isPresent();
     ExclusiveClientAttachLock.Claim next = claim.next(H1);
 
-    pass(60);
-    assertThat(place.refusalReason(next, env)).isPresent();
-    pass(59);
-    assertThat(place.refusalReason(next, env)).isPresent();
-    pass(1);
-    assertThat(place.refusalReason(next, env)).isEmpty();
+    advanceSeconds(60);
+    assertThat(gracePeriod.refusalReason(next, env)).isPresent();
+    advanceSeconds(59);
+    assertThat(gracePeriod.refusalReason(next, env)).isPresent();
+    advanceSeconds(1);
+    assertThat(gracePeriod.refusalReason(next, env)).isEmpty();
   }
 
   /**
@@ -91,12 +91,12 @@ class AttachGracePeriodTest {
   @Test
   void theGracePeriodPausesWhileTheNodeIsPaused() {
     ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
-    assertThat(place.refusalReason(claim, env)).isPresent();
+    assertThat(gracePeriod.refusalReason(claim, env)).isPresent();
 
-    passAtOnce(600);
-    assertThat(place.refusalReason(claim, env))
+    jumpSeconds(600);
+    assertThat(gracePeriod.refusalReason(claim, env))
         .hasValueSatisfying(why -> assertThat(why).endsWith("in 60 s"));
-    pass(58);
-    assertThat(place.refusalReason(claim, env)).isEmpty();
+    advanceSeconds(58);
+    assertThat(gracePeriod.refusalReason(claim, env)).isEmpty();
   }
 }

@@ -115,7 +115,7 @@ class AttachedClientTest {
       for (String export : List.of("vol", "batched")) {
         NbdUri uri = NbdUri.parse(server.uri(export));
         NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-        disk.hook(_ -> {
+        disk.setHook(_ -> {
           throw new DeviceException(ofDisk, "planted");
         });
 
@@ -137,7 +137,7 @@ class AttachedClientTest {
    */
   @Test
   void lackOfMemoryCausesALostConnectionInsteadOfAnError() throws Exception {
-    disk.hook(_ -> {
+    disk.setHook(_ -> {
       throw new OutOfMemoryError("planted");
     });
     try (TestServer server = TestServer.start().with("vol", disk)) {
@@ -202,7 +202,7 @@ class AttachedClientTest {
         NbdDevice device = attach(server, false);
         write(device, i);
         device.detach();
-        server.exports.find("vol").orElseThrow().awaitLeaving(TestTimeout.AFTER);
+        server.exports.find("vol").orElseThrow().awaitDisconnectedSessions(TestTimeout.AFTER);
         assertThat(server.exports.attachedBy("vol")).isEmpty();
         assertThat(server.exports.allowWrites("vol", false)).as("writers").hasSize(1);
         write(stays, i);
@@ -218,11 +218,11 @@ class AttachedClientTest {
   void aDetachIsRecordedEvenIfTheArrayIsStoppedNext() throws Exception {
     try (TestServer server = TestServer.start()) {
       for (int i = 0; i < 100; i++) {
-        ExclusiveClientAttachLock lock = ExclusiveClientAttachLock.ofThisProcess();
-        server.exports.add("vol", disk, "", false, lock, ExportWriteAccessLock.OPEN);
+        ExclusiveClientAttachLock lock = ExclusiveClientAttachLock.processLocal();
+        server.exports.add("vol", disk, "", false, lock, ExportWriteAccessLock.ALLOW_ALL);
         attach(server, false).detach();
         assertThat(server.exports.remove("vol")).isTrue();
-        assertThat(lock.last().hasActiveHolder()).isFalse();
+        assertThat(lock.lastClaim().hasActiveHolder()).isFalse();
       }
     }
   }

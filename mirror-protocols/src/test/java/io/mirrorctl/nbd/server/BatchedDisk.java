@@ -36,7 +36,7 @@ final class BatchedDisk extends ForwardingDevice {
       submitting.run();
       requests.execute(() -> {
         Transfer.Outcome outcome = run(offset, buffer.duplicate(), transfer);
-        ends.execute(() -> IoCompletionGroup.of(() -> transfer.ended(outcome)));
+        ends.execute(() -> IoCompletionGroup.deliver(() -> transfer.ended(outcome)));
       });
     });
     return true;

@@ -29,7 +29,7 @@ class BlockStatusDescriptorsTest {
   }
 
   @Test
-  void neighboursOfOneStateAreJoined() {
+  void adjacentExtentsWithTheSameStateAreMerged() {
     assertThat(of(1 << 20, 512, 9, DATA_4K, DATA_4K, HOLE_4K, HOLE_4K, HOLE_4K))
         .containsExactly(8192L, 0L, 12288L, 3L);
   }

@@ -87,7 +87,7 @@ class DiskFencingEnforcerTest {
   }
 
   @Test
-  void aFenceIsAnsweredWhenTheLastRequestOfTheVictimHasReturnedAndNoOtherBegins() throws Exception {
+  void aFenceBlocksNewRequestsAndCompletesWhenTheVictimsRequestsHaveDrained() throws Exception {
     hold =
         DiskOperationGate.uninterruptible(
             disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
@@ -116,9 +116,9 @@ class DiskFencingEnforcerTest {
     }
   }
 
-  private static OptionReply uncheckedFence(RawClient asker, NodeIdentity victim) {
+  private static OptionReply uncheckedFence(RawClient requester, NodeIdentity victim) {
     try {
-      return fence(asker, victim);
+      return fence(requester, victim);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -127,7 +127,7 @@ class DiskFencingEnforcerTest {
   @Test
   void aFenceThatTimesOutOnTheDiskIsUnconfirmedButEnforced() throws Exception {
     server.close();
-    server.waitingForRequests(Duration.ofMillis(50)).start();
+    server.withDrainTimeout(Duration.ofMillis(50)).start();
     hold =
         DiskOperationGate.uninterruptible(
             disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
@@ -268,7 +268,7 @@ class DiskFencingEnforcerTest {
   @Test
   void anyClientMayWriteToADiskThatNoNodeHasUsed() throws Exception {
     server.close();
-    server.waitingForRequests(Duration.ofMillis(50)).start();
+    server.withDrainTimeout(Duration.ofMillis(50)).start();
     try (RawClient client = anonymous(false)) {
       client.sendWrite(0, 1, 0, block(3));
       assertThat(client.error(1)).isZero();
@@ -299,7 +299,7 @@ class DiskFencingEnforcerTest {
 
   @Test
   void aNodeWaitsForAClientThatOnlyProbedTheDisk() throws Exception {
-    RawClient looker = anonymous(false);
+    RawClient prober = anonymous(false);
     CompletableFuture<RawClient> coming =
         CompletableFuture.supplyAsync(() -> {
           try {
@@ -308,7 +308,7 @@ class DiskFencingEnforcerTest {
             throw new UncheckedIOException(e);
           }
         });
-    looker.close();
+    prober.close();
     coming.get().close();
   }
 
@@ -319,8 +319,9 @@ class DiskFencingEnforcerTest {
       assertThatIOException()
           .isThrownBy(() -> server.using(foreign))
           .withMessageContaining("node 1 (incarnation 6) of cluster " + FencedServer.CLUSTER);
-      try (RawClient asker = server.identified(foreign)) {
-        assertThat(fence(asker, node(1, 6)).type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
+      try (RawClient requester = server.identified(foreign)) {
+        assertThat(fence(requester, node(1, 6)).type())
+            .isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       }
     }
   }
@@ -383,7 +384,7 @@ class DiskFencingEnforcerTest {
   }
 
   @Test
-  void aFileThatCannotBeUnderstoodKeepsTheServerFromStarting() throws Exception {
+  void aMalformedStateFilePreventsTheServerFromStarting() throws Exception {
     for (String text :
         List.of(
             "",

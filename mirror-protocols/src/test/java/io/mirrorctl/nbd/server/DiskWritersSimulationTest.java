@@ -41,7 +41,7 @@ import org.junit.jupiter.api.Timeout;
  */
 @Timeout(TestTimeout.SECONDS)
 class DiskWritersSimulationTest {
-  private static final int LIVES = 200;
+  private static final int RUNS = 200;
   private static final int STEPS = 60;
   private static final int HOSTS = 3;
   private static final int BLOCKS = 3;
@@ -66,38 +66,38 @@ class DiskWritersSimulationTest {
 
   @Test
   void noAcknowledgedWriteIsLost() throws Exception {
-    for (long seed : Seeds.of(LIVES).toArray()) {
-      assertThat(new Life(seed, Rules.ALL).lost()).as("seed %d", seed).isEmpty();
+    for (long seed : Seeds.of(RUNS).toArray()) {
+      assertThat(new Run(seed, Rules.ALL).lost()).as("seed %d", seed).isEmpty();
     }
   }
 
   /** In this run, a disconnected host dies during a write after another host has taken over. */
   @Test
   void aDisconnectedHostsLastWriteDoesNotReachTheDisks() throws Exception {
-    assertThat(new Life(184914452, Rules.ALL).lost()).isEmpty();
+    assertThat(new Run(184914452, Rules.ALL).lost()).isEmpty();
   }
 
   @Tag("slow")
   @Test
   void aWriteIsLostIfSeveralMayWrite() throws Exception {
-    assertThat(findsSomething(Rules.NO_RULE)).isTrue();
+    assertThat(findsLostWrite(Rules.NO_RULE)).isTrue();
   }
 
   @Tag("slow")
   @Test
   void aWriteIsLostIfADeadClientsLastWriteIsNotAwaited() throws Exception {
-    assertThat(findsSomething(Rules.OVER_WHEN_THE_CLIENT_IS)).isTrue();
+    assertThat(findsLostWrite(Rules.OVER_WHEN_THE_CLIENT_IS)).isTrue();
   }
 
   @Tag("slow")
   @Test
   void aWriteIsLostIfADisconnectedClientMayContinue() throws Exception {
-    assertThat(findsSomething(Rules.BACK_AS_IF_NOTHING_WAS)).isTrue();
+    assertThat(findsLostWrite(Rules.BACK_AS_IF_NOTHING_WAS)).isTrue();
   }
 
-  private static boolean findsSomething(Rules rules) throws Exception {
-    for (int seed = 0; seed < LIVES; seed++) {
-      if (new Life(seed, rules).lost().isPresent()) {
+  private static boolean findsLostWrite(Rules rules) throws Exception {
+    for (int seed = 0; seed < RUNS; seed++) {
+      if (new Run(seed, rules).lost().isPresent()) {
         return true;
       }
     }
@@ -115,15 +115,16 @@ class DiskWritersSimulationTest {
       this.rules = rules;
     }
 
-    Optional<Connection> open(DiskClientIdentity.Single client) {
+    Optional<Connection> open(DiskClientIdentity.Standalone client) {
       var connection = new Connection(this, client);
       return admits(connection, client) ? Optional.of(connection) : Optional.empty();
     }
 
-    synchronized boolean admits(Connection connection, DiskClientIdentity.Single client) {
+    synchronized boolean admits(Connection connection, DiskClientIdentity.Standalone client) {
       boolean refused =
           !users.conflictingWriters(client).isEmpty()
-              || (rules != Rules.BACK_AS_IF_NOTHING_WAS && users.successorOf(client).isPresent());
+              || (rules != Rules.BACK_AS_IF_NOTHING_WAS
+                  && users.interveningWriter(client).isPresent());
       if (refused && rules != Rules.NO_RULE) {
         return false;
       }
@@ -141,12 +142,12 @@ class DiskWritersSimulationTest {
    */
   private static final class Connection implements BlockDevice {
     private final Server server;
-    private final DiskClientIdentity.Single client;
+    private final DiskClientIdentity.Standalone client;
     private boolean dead;
     private boolean lost;
     private Optional<Runnable> last = Optional.empty();
 
-    Connection(Server server, DiskClientIdentity.Single client) {
+    Connection(Server server, DiskClientIdentity.Standalone client) {
       this.server = server;
       this.client = client;
     }
@@ -181,7 +182,7 @@ class DiskWritersSimulationTest {
 
     /** Reconnects if the connection was lost. Returns whether requests can reach the server. */
     private synchronized boolean connect() {
-      lost = lost && !server.admits(this, client.returning());
+      lost = lost && !server.admits(this, client.asReconnecting());
       return !lost;
     }
 
@@ -257,7 +258,7 @@ class DiskWritersSimulationTest {
     private Optional<MirrorArray> array = Optional.empty();
   }
 
-  private static final class Life {
+  private static final class Run {
     private final SplittableRandom random;
     private final Rules rules;
     private final List<Server> servers;
@@ -272,7 +273,7 @@ class DiskWritersSimulationTest {
 
     private int written;
 
-    Life(long seed, Rules rules) throws IOException {
+    Run(long seed, Rules rules) throws IOException {
       this.random = new SplittableRandom(seed);
       this.rules = rules;
       this.servers = List.of(new Server("a", rules), new Server("b", rules));
@@ -342,7 +343,7 @@ class DiskWritersSimulationTest {
 
     private void start(Host host) throws IOException {
       var client =
-          new DiskClientIdentity.Single(new UUID(1, random.nextLong()), true, false, "host");
+          new DiskClientIdentity.Standalone(new UUID(1, random.nextLong()), true, false, "host");
       List<Connection> opened = new ArrayList<>();
       for (Server server : servers) {
         server.open(client).ifPresent(opened::add);

@@ -74,7 +74,7 @@ class DiskWritersTest {
 
   /** Opens the disk as commands and standalone nodes do. */
   private NbdDevice open(String user) throws IOException {
-    return open(NbdClientConfig.DEFAULT.as(user));
+    return open(NbdClientConfig.DEFAULT.withUser(user));
   }
 
   private NbdDevice open(NbdClientConfig config) throws IOException {
@@ -99,21 +99,21 @@ class DiskWritersTest {
         .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.BUSY));
   }
 
-  private void waitShortly() throws IOException {
+  private void restartWithShortTimeout() throws IOException {
     server.close();
-    server.waitingForRequests(SHORT).start();
+    server.withDrainTimeout(SHORT).start();
   }
 
   @Test
   void theSecondWriterIsRefusedWithTheOwnersNameAndReadersAreAdmitted() throws Exception {
-    waitShortly();
+    restartWithShortTimeout();
     try (NbdDevice one = open("one")) {
       write(one, 0, 1);
       assertRefused("two", "one");
       assertThatIOException()
           .isThrownBy(() -> server.using(node(1, 6)))
           .withMessageContaining("one has the disk open for writing");
-      try (NbdDevice reader = open(NbdClientConfig.DEFAULT.as("r").withReadOnly(true))) {
+      try (NbdDevice reader = open(NbdClientConfig.DEFAULT.withUser("r").withReadOnly(true))) {
         ByteBuffer into = ByteBuffer.allocate(BLOCK);
         reader.read(0, into);
         assertThat(into.get(0)).isEqualTo((byte) 1);
@@ -127,8 +127,8 @@ class DiskWritersTest {
   }
 
   @Test
-  void aNodeThatIsRefusedLeavesNoTraceThatWouldKeepTheWriterOut() throws Exception {
-    waitShortly();
+  void aRejectedNodeLeavesNoStateThatBlocksTheWriter() throws Exception {
+    restartWithShortTimeout();
     try (NbdDevice one = open("one")) {
       try (RawClient node = server.identified(node(1, 6))) {
         OptionReply answer = FencedServer.fence(node, node(2, 5));
@@ -146,8 +146,8 @@ class DiskWritersTest {
 
   @Test
   void readersExcludeNoClient() throws Exception {
-    waitShortly();
-    NbdClientConfig reading = NbdClientConfig.DEFAULT.as("r").withReadOnly(true);
+    restartWithShortTimeout();
+    NbdClientConfig reading = NbdClientConfig.DEFAULT.withUser("r").withReadOnly(true);
     try (NbdDevice _ = open(reading);
         NbdDevice _ = open(reading);
         NbdDevice one = open("one")) {
@@ -164,8 +164,8 @@ class DiskWritersTest {
 
   @Test
   void oneClientMayHaveSeveralConnections() throws Exception {
-    waitShortly();
-    try (NbdDevice one = open(NbdClientConfig.DEFAULT.as("one").withConnections(4))) {
+    restartWithShortTimeout();
+    try (NbdDevice one = open(NbdClientConfig.DEFAULT.withUser("one").withConnections(4))) {
       awaitConnections(4);
       write(one, 0, 1);
       assertRefused("two", "one");
@@ -181,7 +181,7 @@ class DiskWritersTest {
 
   @Test
   void twoOpeningsInOneProcessAreTwoWriters() throws Exception {
-    waitShortly();
+    restartWithShortTimeout();
     try (NbdDevice _ = open("one")) {
       assertRefused("one", "one");
     }
@@ -239,7 +239,7 @@ class DiskWritersTest {
 
   @Test
   void theWriterReconnectsToAServerThatRestartsUnderLoad() throws Exception {
-    try (NbdDevice one = open(NbdClientConfig.DEFAULT.as("one").withConnections(2))) {
+    try (NbdDevice one = open(NbdClientConfig.DEFAULT.withUser("one").withConnections(2))) {
       CompletableFuture<Void> load =
           CompletableFuture.runAsync(() -> {
             for (int i = 0; i < 2000; i++) {
@@ -278,12 +278,12 @@ class DiskWritersTest {
   }
 
   @Test
-  void aDiskThatNodesHaveUsedIsKeptForThem() throws Exception {
+  void aDiskThatNodesHaveUsedIsReservedForThem() throws Exception {
     server.using(node(1, 6)).close();
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> open("create"))
         .withMessageContaining("start its server with --allow-anonymous");
-    open(NbdClientConfig.DEFAULT.as("r").withReadOnly(true)).close();
+    open(NbdClientConfig.DEFAULT.withUser("r").withReadOnly(true)).close();
     server.close();
     server.allowingAnonymousWriters().start();
     open("create").close();
@@ -294,26 +294,26 @@ class DiskWritersTest {
 
   @Test
   void aWriterThatWasDisconnectedWhileAnotherWroteMayNotContinue() throws Exception {
-    Path way = directory.resolve("way");
+    Path symlink = directory.resolve("way");
     Path socket = directory.resolve("socket");
-    Files.createSymbolicLink(way, socket);
+    Files.createSymbolicLink(symlink, socket);
     NbdClientConfig config =
-        NbdClientConfig.DEFAULT.as("one").withRetryLimit(Duration.ofMillis(300));
-    NbdUri uri = NbdUri.parse("nbd+unix:///disk?socket=" + way);
+        NbdClientConfig.DEFAULT.withUser("one").withRetryLimit(Duration.ofMillis(300));
+    NbdUri uri = NbdUri.parse("nbd+unix:///disk?socket=" + symlink);
     try (NbdDevice one = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
       write(one, 0, 1);
       one.flush();
-      Files.delete(way);
+      Files.delete(symlink);
       restart();
       try (NbdDevice two = open("two")) {
         write(two, 0, 2);
       }
-      Files.createSymbolicLink(way, socket);
+      Files.createSymbolicLink(symlink, socket);
       assertThatExceptionOfType(DeviceException.class).isThrownBy(() -> write(one, 0, 3));
       Awaitility.await()
           .until(() ->
               one.status()
-                  .trouble()
+                  .lastError()
                   .contains("two has written to the disk since one lost its connection"));
     }
     assertThat(onDisk(0)).isEqualTo((byte) 2);
@@ -392,7 +392,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void aReleasedNodeFindsAgainWhatItWasOfferedByAReleasedServer() throws Exception {
+  void aNodeOfAnEarlierReleaseGetsTheSameExportFlagsAsBefore() throws Exception {
     try (RawClient node = server.greeted()) {
       assertThat(
               flags(node, false)
@@ -403,7 +403,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void aReleasedNodeThatComesBackMayWriteThoughItsOldConnectionIsNotOverYet() throws Exception {
+  void aReconnectingNodeOfAnEarlierReleaseMayWriteWhileItsOldConnectionIsOpen() throws Exception {
     hold =
         DiskOperationGate.uninterruptible(
             disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
@@ -435,8 +435,9 @@ class DiskWritersTest {
     try (NbdDevice one = open("one")) {
       HostProgram.run("nbdcopy", "--connections=4", server.uri(), out);
       assertThat(Files.mismatch(in, out)).isEqualTo(-1);
-      assertThat(HostProgram.toAnyEnd("nbdcopy", in, server.uri()).status()).isNotZero();
-      assertThat(HostProgram.toAnyEnd("qemu-io", "-fraw", server.uri(), "-cwrite 0 4k").status())
+      assertThat(HostProgram.runUnchecked("nbdcopy", in, server.uri()).status()).isNotZero();
+      assertThat(
+              HostProgram.runUnchecked("qemu-io", "-fraw", server.uri(), "-cwrite 0 4k").status())
           .isNotZero();
       HostProgram.run("qemu-io", "-r", "-fraw", server.uri(), "-cread 0 4k");
       write(one, 0, 5);
@@ -451,23 +452,23 @@ class DiskWritersTest {
   void aWriterWhoseHostDiedIsNoticedSoonAndMayNotWriteWhenItIsBack() throws Exception {
     try (OtherHost host = OtherHost.start("qemu-io")) {
       server.close();
-      server.alsoAt(host.near()).start();
+      server.alsoAt(host.localAddress()).start();
       Process remote =
           host.program("qemu-io", "-fraw", server.remoteUri().toString())
               .redirectErrorStream(true)
               .start();
-      try (var said = remote.inputReader();
-          var tell = remote.outputWriter()) {
-        tell.write("write -P 1 0 512\n");
-        tell.flush();
-        awaitLine(said, "wrote 512/512");
-        host.pullOut();
+      try (var stdout = remote.inputReader();
+          var stdin = remote.outputWriter()) {
+        stdin.write("write -P 1 0 512\n");
+        stdin.flush();
+        awaitLine(stdout, "wrote 512/512");
+        host.unplug();
         try (NbdDevice two = open("two")) {
           write(two, 0, 3);
           host.plugIn();
-          tell.write("write -P 2 0 512\n");
-          tell.flush();
-          awaitLine(said, "write failed");
+          stdin.write("write -P 2 0 512\n");
+          stdin.flush();
+          awaitLine(stdout, "write failed");
         }
       } finally {
         remote.destroyForcibly().waitFor();
@@ -476,10 +477,10 @@ class DiskWritersTest {
     }
   }
 
-  private static void awaitLine(BufferedReader said, String words) throws IOException {
-    String line = said.readLine();
+  private static void awaitLine(BufferedReader stdout, String words) throws IOException {
+    String line = stdout.readLine();
     while (line != null && !line.contains(words)) {
-      line = said.readLine();
+      line = stdout.readLine();
     }
     assertThat(line).contains(words);
   }

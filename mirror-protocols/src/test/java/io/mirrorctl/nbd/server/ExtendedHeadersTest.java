@@ -51,7 +51,7 @@ class ExtendedHeadersTest {
     assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
   }
 
-  private Chunk ask(int flags, int type, long offset, long length, byte... data)
+  private Chunk exchange(int flags, int type, long offset, long length, byte... data)
       throws IOException {
     client.send(RawClient.extendedRequest(flags, type, 7, offset, length));
     client.send(data);
@@ -62,12 +62,12 @@ class ExtendedHeadersTest {
   }
 
   @Test
-  void whatIsWrittenIsReadAndEveryReplyIsAChunk() throws IOException {
+  void writtenDataIsReadBackAndEveryReplyIsAChunk() throws IOException {
     go();
     byte[] data = new byte[4096];
     Arrays.fill(data, (byte) 5);
     Chunk written =
-        ask(
+        exchange(
             PAYLOAD | NbdProtocolConstants.CMD_FLAG_FUA,
             NbdProtocolConstants.CMD_WRITE,
             8192,
@@ -76,11 +76,11 @@ class ExtendedHeadersTest {
     assertThat(written.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_NONE);
     assertThat(disk.log().getLast().operation().options()).containsExactly(WriteOption.DURABLE);
     // QEMU sends writes in this form.
-    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE, 8192, 4096, data).error()).isZero();
-    Chunk read = ask(0, NbdProtocolConstants.CMD_READ, 8192, 4096);
+    assertThat(exchange(0, NbdProtocolConstants.CMD_WRITE, 8192, 4096, data).error()).isZero();
+    Chunk read = exchange(0, NbdProtocolConstants.CMD_READ, 8192, 4096);
     assertThat(read.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA);
     assertThat(read.buffer()).isEqualTo(ByteBuffer.allocate(4104).putLong(8192).put(data).flip());
-    assertThat(ask(0, NbdProtocolConstants.CMD_FLUSH, 0, 0).type())
+    assertThat(exchange(0, NbdProtocolConstants.CMD_FLUSH, 0, 0).type())
         .isEqualTo(NbdProtocolConstants.REPLY_TYPE_NONE);
   }
 
@@ -88,9 +88,9 @@ class ExtendedHeadersTest {
   void oneRequestZeroesTrimsAndDescribesMoreThanFourGigabytes() throws IOException {
     go();
     int part = 65_536; // The disk allocates space in units of this size.
-    ask(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 5L << 30, part, new byte[part]);
-    ask(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 900L << 30, part, new byte[part]);
-    ByteBuffer map = ask(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer();
+    exchange(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 5L << 30, part, new byte[part]);
+    exchange(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 900L << 30, part, new byte[part]);
+    ByteBuffer map = exchange(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer();
     assertThat(map.getInt()).isEqualTo(NbdServerHandshake.CONTEXT_ID);
     assertThat(map.getInt()).isEqualTo(5);
     long[] pairs = new long[10];
@@ -99,10 +99,11 @@ class ExtendedHeadersTest {
         .containsExactly(
             5L << 30, 3, part, 0, (895L << 30) - part, 3, part, 0, (124L << 30) - part, 3);
 
-    assertThat(ask(0, NbdProtocolConstants.CMD_TRIM, 0, 6L << 30).error()).isZero();
-    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 6L << 30, SIZE - (6L << 30)).error())
+    assertThat(exchange(0, NbdProtocolConstants.CMD_TRIM, 0, 6L << 30).error()).isZero();
+    assertThat(
+            exchange(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 6L << 30, SIZE - (6L << 30)).error())
         .isZero();
-    map = ask(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer().position(4);
+    map = exchange(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer().position(4);
     assertThat(map).isEqualTo(ByteBuffer.allocate(20).putInt(1).putLong(SIZE).putLong(3).flip());
   }
 
@@ -110,15 +111,16 @@ class ExtendedHeadersTest {
   void anUnexpectedPayloadIsSkipped() throws IOException {
     go();
     long before = disk.count(SimOperation.Kind.WRITE);
-    assertThat(ask(PAYLOAD, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
+    assertThat(
+            exchange(PAYLOAD, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
         .isEqualTo(NbdProtocolConstants.EINVAL);
-    assertThat(ask(PAYLOAD, NbdProtocolConstants.CMD_READ, 0, 512, new byte[512]).error())
+    assertThat(exchange(PAYLOAD, NbdProtocolConstants.CMD_READ, 0, 512, new byte[512]).error())
         .isEqualTo(NbdProtocolConstants.EINVAL);
-    assertThat(ask(0, NbdProtocolConstants.CMD_READ, 0, -512).error())
+    assertThat(exchange(0, NbdProtocolConstants.CMD_READ, 0, -512).error())
         .isEqualTo(NbdProtocolConstants.EINVAL);
-    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 512, -512).error())
+    assertThat(exchange(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 512, -512).error())
         .isEqualTo(NbdProtocolConstants.ENOSPC);
-    assertThat(ask(0, NbdProtocolConstants.CMD_READ, 0, 512).error()).isZero();
+    assertThat(exchange(0, NbdProtocolConstants.CMD_READ, 0, 512).error()).isZero();
     assertThat(disk.count(SimOperation.Kind.WRITE)).isEqualTo(before);
     client.send(RawClient.extendedRequest(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 7, 0, -1));
     client.assertClosed();

@@ -57,20 +57,20 @@ class HostileClientsTest {
 
   @Test
   @Timeout(TestTimeout.SECONDS)
-  void manyStreams() throws Exception {
+  void theServerSurvivesManyMalformedStreams() throws Exception {
     run(Seeds.count(20_000));
   }
 
   @Test
   @Tag("nightly")
   @Timeout(value = 120, unit = TimeUnit.MINUTES)
-  void aMillionStreams() throws Exception {
+  void theServerSurvivesAMillionMalformedStreams() throws Exception {
     run(1_000_000);
   }
 
   @Test
   @Timeout(TestTimeout.SECONDS)
-  void manyStreamsWhereTlsShouldBegin(@TempDir Path directory) throws Exception {
+  void theServerSurvivesMalformedTlsHandshakes(@TempDir Path directory) throws Exception {
     var certificates = new Certificates(directory, "localhost");
     NbdTls tls =
         NbdTls.of(
@@ -84,7 +84,7 @@ class HostileClientsTest {
           assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
               .isEqualTo(NbdProtocolConstants.REP_ACK);
           client.send(HostileStream.likeTls(seed));
-          client.sendNoMore();
+          client.shutdownOutput();
           client.receiveAll();
         }
       }
@@ -101,7 +101,7 @@ class HostileClientsTest {
         int first = part;
         parts.add(
             threads.submit(() -> {
-              talk(first, streams);
+              sendAndCheck(first, streams);
               return null;
             }));
       }
@@ -111,12 +111,12 @@ class HostileClientsTest {
     }
   }
 
-  private static void talk(int first, int streams) throws Exception {
+  private static void sendAndCheck(int first, int streams) throws Exception {
     var device = new StrictDevice();
     try (var server = TestServer.start().with("", device)) {
       for (int seed = first; seed < streams; seed += THREADS) {
         try {
-          talk(server, device, new HostileStream(seed));
+          sendAndCheck(server, device, new HostileStream(seed));
         } catch (IOException | AssertionError e) {
           throw new AssertionError("seed " + seed, e);
         }
@@ -128,7 +128,7 @@ class HostileClientsTest {
     }
   }
 
-  private static void talk(TestServer server, StrictDevice device, HostileStream stream)
+  private static void sendAndCheck(TestServer server, StrictDevice device, HostileStream stream)
       throws IOException {
     byte[] answer;
     try (RawClient client = RawClient.connect(server.address())) {
@@ -136,7 +136,7 @@ class HostileClientsTest {
         client.greeting();
         client.send(stream.bytes());
         if (!stream.isWellFormed()) {
-          client.sendNoMore();
+          client.shutdownOutput();
         }
       } catch (IOException e) {
         // The server may close the connection before all data is sent.
@@ -147,7 +147,7 @@ class HostileClientsTest {
       Thread.onSpinWait();
     }
     assertThat(server.server.bytesInFlight()).isZero();
-    assertThat(device.offences()).isEmpty();
+    assertThat(device.violations()).isEmpty();
     Multiset<StrictDevice.Change> made = HashMultiset.create(device.takeChanges());
     Multiset<StrictDevice.Change> permitted = HashMultiset.create(stream.permitted());
     if (stream.isWellFormed()) {

@@ -77,9 +77,10 @@ class LimitsTest {
   void aClientThatDoesNotFinishItsHandshakeIsClosed() throws Exception {
     try (var server =
             TestServer.start(c ->
-                c.withTimes(Duration.ofMillis(300), Duration.ofMinutes(1), Duration.ofSeconds(1)));
+                c.withTimeouts(
+                    Duration.ofMillis(300), Duration.ofMinutes(1), Duration.ofSeconds(1)));
         RawClient silent = silent(server);
-        RawClient halfway = RawClient.inTime(() -> RawClient.greeted(server.address()))) {
+        RawClient halfway = RawClient.retryHandshake(() -> RawClient.greeted(server.address()))) {
       silent.assertClosed();
       halfway.assertClosed();
       await().until(() -> server.server.connections() == 0);
@@ -87,14 +88,14 @@ class LimitsTest {
   }
 
   private static RawClient silent(TestServer server) throws Exception {
-    return RawClient.inTime(() -> {
+    return RawClient.retryHandshake(() -> {
       RawClient client = RawClient.connect(server.address());
       client.greeting();
       return client;
     });
   }
 
-  private static RawClient asking(TestServer server) throws IOException {
+  private static RawClient afterFirstOption(TestServer server) throws IOException {
     RawClient client = RawClient.greeted(server.address());
     assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
         .isEqualTo(NbdProtocolConstants.REP_ACK);
@@ -105,10 +106,10 @@ class LimitsTest {
   void aClientMayPauseBetweenTwoOptions() throws Exception {
     try (var server =
             TestServer.start(c ->
-                    c.withTimes(
+                    c.withTimeouts(
                         Duration.ofMillis(300), Duration.ofMinutes(1), Duration.ofSeconds(1)))
                 .with("vol", disk);
-        RawClient person = RawClient.inTime(() -> asking(server))) {
+        RawClient person = RawClient.retryHandshake(() -> afterFirstOption(server))) {
       // Meanwhile, another client exceeds the timeout.
       try (RawClient silent = silent(server)) {
         silent.assertClosed();
@@ -121,10 +122,10 @@ class LimitsTest {
   void aSessionMayBeIdleForLongerThanAnyLimit() throws Exception {
     try (var server =
             TestServer.start(c ->
-                    c.withTimes(
+                    c.withTimeouts(
                         Duration.ofMillis(300), Duration.ofMillis(50), Duration.ofSeconds(1)))
                 .with("vol", disk);
-        RawClient idle = RawClient.inTime(() -> server.client("vol", true))) {
+        RawClient idle = RawClient.retryHandshake(() -> server.client("vol", true))) {
       // Meanwhile, another client exceeds all timeouts.
       try (RawClient silent = silent(server)) {
         silent.assertClosed();
@@ -135,7 +136,7 @@ class LimitsTest {
 
   @Test
   void aClientThatStopsInTheMiddleOfARequestIsClosed() throws Exception {
-    try (var server = stalling();
+    try (var server = shortTimeoutServer();
         RawClient inHeader = server.client("vol", true);
         RawClient inPayload = server.client("vol", true);
         RawClient inRefused = server.client("vol", true)) {
@@ -152,15 +153,15 @@ class LimitsTest {
     }
   }
 
-  private TestServer stalling() {
-    return TestServer.start(
-            c -> c.withTimes(Duration.ofMinutes(1), Duration.ofSeconds(3), Duration.ofSeconds(3)))
+  private TestServer shortTimeoutServer() {
+    return TestServer.start(c ->
+            c.withTimeouts(Duration.ofMinutes(1), Duration.ofSeconds(3), Duration.ofSeconds(3)))
         .with("vol", disk);
   }
 
   @Test
   void aClientThatDoesNotReadItsRepliesIsClosedAndOthersAreServed() throws Exception {
-    try (var server = stalling();
+    try (var server = shortTimeoutServer();
         RawClient greedy = server.client("vol", false);
         RawClient other = server.client("vol", true)) {
       for (int i = 0; i < 8; i++) {
@@ -174,7 +175,7 @@ class LimitsTest {
   }
 
   @Test
-  void payloadInMemoryIsBoundedAndEveryClientHasItsTurn() throws Exception {
+  void payloadMemoryIsBoundedAndNoClientStarves() throws Exception {
     long limit = 64L * MEBIBYTE;
     DiskOperationGate hold =
         DiskOperationGate.uninterruptible(disk, o -> o.kind() == SimOperation.Kind.READ);
@@ -244,7 +245,7 @@ class LimitsTest {
   }
 
   @Test
-  void aClientOfOneRequestAtATimeMayStillSendASecondOneBehindASlowOne() throws Exception {
+  void aSynchronousClientCanStillPipelineARequestBehindASlowOne() throws Exception {
     try (var server = TestServer.start().with("vol", disk);
         RawClient client = server.client("vol", false)) {
       for (int i = 0; i < 100; i++) {
@@ -262,7 +263,7 @@ class LimitsTest {
   }
 
   @Test
-  void aDeviceOfShortRequestsIsServedInPieces() throws Exception {
+  void requestsAreSplitToFitTheDevicesMaximumSize() throws Exception {
     var shortOnes = new Resized(disk, disk.sizeBytes(), 8192);
     try (var server = TestServer.start().with("vol", shortOnes);
         RawClient client = server.client("vol", true)) {
@@ -297,12 +298,12 @@ class LimitsTest {
   /** A disk that reports a different size and a different maximum request length. */
   private static final class Resized extends ForwardingDevice {
     private volatile long size;
-    private final int longest;
+    private final int maxRequestBytes;
 
-    Resized(SimDisk disk, long size, int longest) {
+    Resized(SimDisk disk, long size, int maxRequestBytes) {
       super(disk);
       this.size = size;
-      this.longest = longest;
+      this.maxRequestBytes = maxRequestBytes;
     }
 
     @Override
@@ -312,7 +313,7 @@ class LimitsTest {
 
     @Override
     public BlockSizes blockSizes() {
-      return new BlockSizes(512, 4096, longest);
+      return new BlockSizes(512, 4096, maxRequestBytes);
     }
   }
 }

@@ -35,18 +35,18 @@ class ManyConnectionsTest {
   /** The size of each client's private region. */
   private static final int REGION = BLOCKS * BLOCK;
 
-  private static final int MANY = 12;
+  private static final int CLIENTS = 12;
 
-  private final SimDisk disk = new SimDisk("disk", MANY * REGION);
+  private final SimDisk disk = new SimDisk("disk", CLIENTS * REGION);
   private final BatchedDisk batched = new BatchedDisk(disk);
   private final TestServer server =
-      TestServer.start(config -> config.withLimits(MANY + 4, 64, 64, 64 << 20), 0)
+      TestServer.start(config -> config.withLimits(CLIENTS + 4, 64, 64, 64 << 20), 0)
           .with("vol", batched);
   private final List<RawClient> clients = new ArrayList<>();
 
   @AfterEach
   void stop() throws IOException {
-    disk.hook(_ -> {});
+    disk.setHook(_ -> {});
     for (RawClient client : clients) {
       client.close();
     }
@@ -58,19 +58,19 @@ class ManyConnectionsTest {
     for (int i = 0; i < count; i++) {
       clients.add(server.client("vol", true));
     }
-    gather();
+    moveToSharedReader();
   }
 
   /**
    * Makes every client send one request at a time, until a single thread reads from all
    * connections.
    */
-  private void gather() throws IOException {
-    gather(0);
+  private void moveToSharedReader() throws IOException {
+    moveToSharedReader(0);
   }
 
-  /** Works like {@link #gather()} for the clients from the given index onward. */
-  private void gather(int from) throws IOException {
+  /** Works like {@link #moveToSharedReader()} for the clients from the given index onward. */
+  private void moveToSharedReader(int from) throws IOException {
     while (server.server.sharedReaderConnections() < clients.size() - from) {
       for (int i = from; i < clients.size(); i++) {
         write(clients.get(i), (long) i * REGION, 1);
@@ -141,7 +141,7 @@ class ManyConnectionsTest {
         Bytes.concat(
             RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, BLOCK, BLOCK), filled(7));
     for (int stop : new int[] {10, 28, 1000}) {
-      gather();
+      moveToSharedReader();
       clients.getFirst().send(Arrays.copyOf(request, stop));
       useAll(1);
       clients.getFirst().send(Arrays.copyOfRange(request, stop, request.length));
@@ -151,7 +151,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void aConnectionThatEndsInTheMiddleOfARequestIsGone() throws Exception {
+  void aConnectionThatClosesInMidRequestIsRemoved() throws Exception {
     for (int stop : new int[] {10, 28, 1000}) {
       connect(4);
       byte[] request = RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, BLOCK, BLOCK);
@@ -168,7 +168,7 @@ class ManyConnectionsTest {
   void aClientThatStallsInTheMiddleOfARequestIsClosed() throws Exception {
     var limit = Duration.ofSeconds(3);
     try (var strict =
-            TestServer.start(config -> config.withTimes(Duration.ofMinutes(1), limit, limit), 0)
+            TestServer.start(config -> config.withTimeouts(Duration.ofMinutes(1), limit, limit), 0)
                 .with("vol", batched);
         RawClient inHeader = strict.client("vol", true);
         RawClient inPayload = strict.client("vol", true);
@@ -195,7 +195,7 @@ class ManyConnectionsTest {
       clients.getFirst().sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 128 << 10);
     }
     useAll(1);
-    gather(1);
+    moveToSharedReader(1);
     useAll(1);
   }
 
@@ -238,10 +238,10 @@ class ManyConnectionsTest {
     RawClient client = clients.getFirst();
     client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 3, 0, 0);
     assertThat(client.error(3)).isZero();
-    gather();
+    moveToSharedReader();
     client.sendRequest(0, 99, 4, 0, 0);
     assertThat(client.error(4)).isEqualTo(NbdProtocolConstants.EINVAL);
-    gather();
+    moveToSharedReader();
     client.sendRequest(0, NbdProtocolConstants.CMD_DISC, 5, 0, 0);
     client.assertClosed();
     clients.removeFirst().close();
@@ -283,11 +283,11 @@ class ManyConnectionsTest {
 
   /** Clients perform all of these actions concurrently, and must read back what they wrote. */
   @Test
-  void everyClientFindsWhatItWrote() throws Exception {
+  void everyClientReadsBackItsWrites() throws Exception {
     connect(2);
     try (var threads = Executors.newCachedThreadPool()) {
       List<Future<?>> all = new ArrayList<>();
-      for (int i = 2; i < MANY; i++) {
+      for (int i = 2; i < CLIENTS; i++) {
         int region = i * REGION;
         all.add(
             threads.submit(() -> {
@@ -309,7 +309,7 @@ class ManyConnectionsTest {
 
   private void use(int region, Random random) throws IOException {
     byte[] expected = new byte[BLOCKS];
-    for (int life = 0; life < 3; life++) {
+    for (int connection = 0; connection < 3; connection++) {
       try (RawClient client = server.client("vol", true)) {
         for (int i = 0; i < 60; i++) {
           int block = random.nextInt(BLOCKS);
@@ -322,9 +322,9 @@ class ManyConnectionsTest {
             case 1 -> { // Send two requests at a time.
               int other = (block + 1) % BLOCKS;
               expected[block] = (byte) i;
-              expected[other] = (byte) life;
+              expected[other] = (byte) connection;
               client.sendWrite(0, i, offset, filled(i));
-              client.sendWrite(0, i, region + (long) other * BLOCK, filled(life));
+              client.sendWrite(0, i, region + (long) other * BLOCK, filled(connection));
               assertThat(client.chunk().error() + client.chunk().error()).isZero();
             }
             case 2, 3, 4, 5, 6, 7, 8, 9, 10 ->

@@ -36,11 +36,11 @@ class MultiConnectionReaderTest {
    * A device that, in some rounds, blocks each thread during submission, so that another thread
    * takes over reading.
    */
-  private static final class Holding extends ForwardingDevice {
+  private static final class BlockingSubmitDevice extends ForwardingDevice {
     private final BlockDevice disk;
     private int started;
 
-    Holding(BlockDevice disk) {
+    BlockingSubmitDevice(BlockDevice disk) {
       super(disk);
       this.disk = disk;
     }
@@ -50,7 +50,7 @@ class MultiConnectionReaderTest {
         Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
       boolean begins = disk.start(batch, offset, buffer, transfer);
       if (begins && started++ / CLIENTS % 2 == 0) {
-        batch.onSubmit(Holding::pause);
+        batch.onSubmit(BlockingSubmitDevice::pause);
       }
       return begins;
     }
@@ -74,7 +74,7 @@ class MultiConnectionReaderTest {
     // The file must not be sparse, or its writes would run on separate threads.
     Files.write(file, new byte[CLIENTS * BLOCK]);
     List<RawClient> clients = new ArrayList<>();
-    try (var disk = new Holding(FileDevice.open(file, new DeviceAccess.Exclusive()));
+    try (var disk = new BlockingSubmitDevice(FileDevice.open(file, new DeviceAccess.Exclusive()));
         var server = TestServer.start(config -> config, 0).with("vol", disk)) {
       for (int i = 0; i < CLIENTS; i++) {
         clients.add(server.client("vol", true));

@@ -21,7 +21,7 @@ class NbdExportsTest {
   }
 
   @Test
-  void aNameIsTakenOnce() {
+  void aDuplicateNameIsRejected() {
     exports.add("a", disk, "");
     assertThatThrownBy(() -> exports.add("a", disk, ""))
         .isInstanceOf(IllegalArgumentException.class)

@@ -75,7 +75,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void withoutZeroesTheAnswerToAnExportNameIsShort() throws IOException {
+  void noZeroesOmitsThePaddingOfTheExportNameReply() throws IOException {
     try (RawClient client = greeted()) {
       client.sendOption(
           NbdProtocolConstants.OPT_EXPORT_NAME, "vol0".getBytes(StandardCharsets.UTF_8));
@@ -175,7 +175,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void dataThatLiesAboutItsLengthsIsInvalidAndTheStreamStaysInStep() throws IOException {
+  void optionDataWithWrongLengthsIsInvalidAndTheStreamStaysInSync() throws IOException {
     byte[] good = RawClient.goData("vol0", NbdProtocolConstants.INFO_BLOCK_SIZE);
     byte[] longName = good.clone();
     longName[2] = 1;
@@ -319,7 +319,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void aSelectionHoldsForItsExportUntilTheNextOne() throws IOException {
+  void aContextSelectionAppliesToItsExportUntilItIsReplaced() throws IOException {
     server.with("vol1", new SimDisk("other", SIZE));
     assertThat(statusAfter(client -> {})).isEqualTo(NbdProtocolConstants.EINVAL);
     assertThat(statusAfter(client -> select(client, "vol0", "base:allocation"))).isZero();
@@ -349,7 +349,7 @@ class NbdServerHandshakeTest {
         .isEqualTo(NbdProtocolConstants.EINVAL);
   }
 
-  private interface Talk {
+  private interface Negotiation {
     void with(RawClient client) throws IOException;
   }
 
@@ -358,10 +358,10 @@ class NbdServerHandshakeTest {
     client.meta(NbdProtocolConstants.OPT_SET_META_CONTEXT, export, queries);
   }
 
-  private int statusAfter(Talk talk) throws IOException {
+  private int statusAfter(Negotiation negotiation) throws IOException {
     try (RawClient client = greeted()) {
       client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY);
-      talk.with(client);
+      negotiation.with(client);
       client.go("vol0");
       client.sendRequest(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 5, 0, 4096);
       return client.error(5);
@@ -369,7 +369,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void aClientThatDoesNotAskForBlockSizesIsServedWhatIsAligned() throws IOException {
+  void alignedRequestsAreServedWithoutBlockSizeNegotiation() throws IOException {
     server.with("big", new SimDisk("big", SIZE, 4096));
     try (RawClient client = greeted()) {
       List<OptionReply> replies =
@@ -391,7 +391,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void aClientThatDoesNotAskMayUseSectors() throws IOException {
+  void aClientMayUseSectorsWithoutBlockSizeNegotiation() throws IOException {
     try (RawClient client = greeted()) {
       assertThat(
               client.option(NbdProtocolConstants.OPT_GO, RawClient.goData("vol0")).getLast().type())
@@ -400,7 +400,7 @@ class NbdServerHandshakeTest {
   }
 
   @Test
-  void flagsSayWhatTheDeviceCanDo() throws IOException {
+  void flagsReflectTheDevicesFeatures() throws IOException {
     int always =
         NbdProtocolConstants.FLAG_HAS_FLAGS
             | NbdProtocolConstants.FLAG_SEND_FLUSH

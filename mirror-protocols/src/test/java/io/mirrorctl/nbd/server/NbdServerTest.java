@@ -157,7 +157,7 @@ class NbdServerTest {
   }
 
   @Test
-  void connectionsThatComeAndGoLeaveNoFileOpen() throws Exception {
+  void closedConnectionsLeakNoFileDescriptors() throws Exception {
     var disk = new SimDisk("disk", 4 << 20);
     exports.add("vol", disk, "");
     try (NbdServer server = start("unix:" + directory.resolve("s"))) {
@@ -189,7 +189,7 @@ class NbdServerTest {
   }
 
   @Test
-  void whenEverythingIsClosedNoThreadIsLeftAtWork() throws Exception {
+  void noThreadIsBusyAfterEverythingIsClosed() throws Exception {
     exports.add("vol", new SimDisk("disk", 8 << 20), "");
     Env system = StallTolerantClock.env();
     var threads = new ThreadPoolExecutor(0, 1000, 1, TimeUnit.SECONDS, new SynchronousQueue<>());

@@ -133,7 +133,7 @@ class NbdTlsTest {
   @Test
   void optionsNegotiatedInPlainTextAreResetByTls() throws Exception {
     SSLContext context = SSLContext.getInstance("TLSv1.3");
-    context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
+    context.init(null, TlsContexts.trustManagers(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.ALLOW));
         RawClient client = RawClient.greeted(server.address())) {
       assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
@@ -174,14 +174,14 @@ class NbdTlsTest {
     try (var server =
             TestServer.start(c ->
                 c.withTls(tls)
-                    .withTimes(
+                    .withTimeouts(
                         Duration.ofMillis(300), Duration.ofMinutes(1), Duration.ofSeconds(1)));
-        RawClient client = RawClient.inTime(() -> beginning(server))) {
+        RawClient client = RawClient.retryHandshake(() -> afterStartTls(server))) {
       client.assertClosed();
     }
   }
 
-  private static RawClient beginning(TestServer server) throws IOException {
+  private static RawClient afterStartTls(TestServer server) throws IOException {
     RawClient client = RawClient.greeted(server.address());
     assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
         .isEqualTo(NbdProtocolConstants.REP_ACK);
@@ -192,9 +192,9 @@ class NbdTlsTest {
   @ValueSource(strings = {"TLSv1.2", "TLSv1.3"})
   void bothTlsVersionsAreSupported(String version) throws Exception {
     SSLContext context = SSLContext.getInstance(version);
-    context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
+    context.init(null, TlsContexts.trustManagers(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.REQUIRE));
-        RawClient client = beginning(server)) {
+        RawClient client = afterStartTls(server)) {
       client.startTls(context);
       assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(client.simpleRead(0, 4096)).containsOnly(0);
@@ -222,8 +222,8 @@ class NbdTlsTest {
 
   private static boolean trusts(TestServer server, Certificates by) throws Exception {
     SSLContext context = SSLContext.getInstance("TLSv1.3");
-    context.init(null, TlsContexts.authorities(by.file("ca-cert.pem")), null);
-    try (RawClient client = beginning(server)) {
+    context.init(null, TlsContexts.trustManagers(by.file("ca-cert.pem")), null);
+    try (RawClient client = afterStartTls(server)) {
       client.startTls(context);
       return client.go("vol").getLast().type() == NbdProtocolConstants.REP_ACK;
     } catch (SSLException e) {
@@ -255,7 +255,7 @@ class NbdTlsTest {
       HostProgram.run("nbdcopy", tlsUri(server, pki), back);
       assertThat(Files.readAllBytes(back)).isEqualTo(data);
 
-      Result plain = HostProgram.toAnyEnd("nbdinfo", server.uri("vol"));
+      Result plain = HostProgram.runUnchecked("nbdinfo", server.uri("vol"));
       assertThat(plain.status()).isNotZero();
       assertThat(plain.out()).doesNotContain("8388608");
     }
@@ -287,7 +287,7 @@ class NbdTlsTest {
           target);
       assertThat(disk.peek(0, SIZE)).isEqualTo(data);
       Result compared =
-          HostProgram.toAnyEnd(
+          HostProgram.runUnchecked(
               "qemu-img",
               "compare",
               "--object",
@@ -300,12 +300,12 @@ class NbdTlsTest {
   }
 
   @Test
-  void clientsWithoutACertificateAreTurnedAwayWhereOneIsDemanded() throws Exception {
+  void clientsWithoutAValidCertificateAreRejectedIfOneIsRequired() throws Exception {
     NbdTls tls = tls(Mode.REQUIRE).withClientAuthority(certificates.file("ca-cert.pem"));
     try (var server = server(tls)) {
       assertThat(HostProgram.run("nbdinfo", "--size", tlsUri(server, certificates.dir())))
           .isEqualTo("" + SIZE);
-      Result refused = HostProgram.toAnyEnd("nbdinfo", "--size", tlsUri(server, anonymous()));
+      Result refused = HostProgram.runUnchecked("nbdinfo", "--size", tlsUri(server, anonymous()));
       assertThat(refused.status()).isNotZero();
       assertThat(refused.out()).isEmpty();
 
@@ -313,7 +313,7 @@ class NbdTlsTest {
       new Certificates(strangers, "localhost");
       Files.copy(
           certificates.file("ca-cert.pem"), strangers.resolve("ca-cert.pem"), REPLACE_EXISTING);
-      Result stranger = HostProgram.toAnyEnd("nbdinfo", "--size", tlsUri(server, strangers));
+      Result stranger = HostProgram.runUnchecked("nbdinfo", "--size", tlsUri(server, strangers));
       assertThat(stranger.status()).isNotZero();
       assertThat(stranger.out()).isEmpty();
     }
@@ -332,7 +332,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void badFilesAreNamedWithWhatIsWrong() throws Exception {
+  void invalidFilesAreReportedWithTheReason() throws Exception {
     Path certificate = certificates.file("server-cert.pem");
     Path key = certificates.file("server-key.pem");
     assertRefused(directory.resolve("none"), key, "none", "no such file");
@@ -353,7 +353,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void keysOfOtherFormsAreRefusedWithTheCommandThatChangesThem() throws Exception {
+  void keysInOtherFormatsAreRejectedWithAConversionCommand() throws Exception {
     Path old = directory.resolve("old");
     HostProgram.run(
         "openssl", "rsa", "-traditional", "-in", certificates.file("client-key.pem"), "-out", old);
@@ -383,7 +383,7 @@ class NbdTlsTest {
           "-c",
           "openssl req -x509 -newkey %s -nodes -days 2 -subj /CN=localhost -keyout %s -out %s"
               .formatted(kind, key, certificate));
-      assertThat(new ServerTls(NbdTls.of(Mode.ALLOW, certificate, key)).offered()).isTrue();
+      assertThat(new ServerTls(NbdTls.of(Mode.ALLOW, certificate, key)).isOffered()).isTrue();
     }
   }
 

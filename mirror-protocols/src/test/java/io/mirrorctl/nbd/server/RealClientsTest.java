@@ -214,7 +214,7 @@ class RealClientsTest {
   void libnbdReceivesRepliesOutOfOrderChunksAndContexts() throws Exception {
     disk.corrupt(0, random(65536, 5));
     var othersDone = new CountDownLatch(63);
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (operation.length() != 4096) {
         return;
       }

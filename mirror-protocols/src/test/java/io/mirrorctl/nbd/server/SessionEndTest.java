@@ -39,7 +39,7 @@ class SessionEndTest {
     server =
         TestServer.start(config ->
                 config
-                    .withTimes(handshake, Duration.ofMinutes(1), Duration.ofSeconds(20))
+                    .withTimeouts(handshake, Duration.ofMinutes(1), Duration.ofSeconds(20))
                     .withLimits(8, 4, 64, 64 << 20))
             .with("vol", disk);
   }
@@ -55,7 +55,7 @@ class SessionEndTest {
 
   @AfterEach
   void stop() {
-    disk.hook(_ -> {});
+    disk.setHook(_ -> {});
     server.close();
   }
 
@@ -126,7 +126,7 @@ class SessionEndTest {
   }
 
   @Test
-  void aNewConnectionComesInAsSoonAsTheWritesHaveEnded() throws Exception {
+  void aNewConnectionIsAdmittedAsSoonAsTheWritesComplete() throws Exception {
     DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
@@ -222,7 +222,7 @@ class SessionEndTest {
   @Test
   void aWriteNeverLandsAfterItsConnectionWasReplaced() throws Exception {
     var random = new Random(1);
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (isWrite(operation) && operation.options().isEmpty()) {
         // The requests of each round's first connection are slow.
         Uninterruptibles.sleepUninterruptibly(Duration.ofNanos(500_000 + operation.length()));

@@ -49,7 +49,7 @@ class ShutdownAnnouncerTest {
   @Test
   void aRebuildDelaysTheShutdownUntilTheNodeAgrees() throws Exception {
     vote(Vote.REBUILDING, REBUILD_WAIT.minusSeconds(1));
-    assertThat(Await.ends(shutdown, Duration.ofMillis(300))).isFalse();
+    assertThat(Await.completesWithin(shutdown, Duration.ofMillis(300))).isFalse();
 
     assertThat(announcer.poll("node", Vote.PROCEED)).isTrue();
     shutdown.get();
@@ -77,7 +77,7 @@ class ShutdownAnnouncerTest {
   @Test
   void theVoteOfAStoppedNodeIsDiscarded() throws Exception {
     vote(Vote.REBUILDING, Duration.ZERO);
-    announcer.disconnected("node");
+    announcer.onDisconnected("node");
     shutdown.get();
   }
 }

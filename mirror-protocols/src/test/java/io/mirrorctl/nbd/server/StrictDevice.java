@@ -15,7 +15,7 @@ import java.util.Set;
 public final class StrictDevice implements BlockDevice {
   public static final int SIZE = 1 << 20;
   public static final int BLOCK = 512;
-  private static final int LONGEST = 64 << 10;
+  private static final int MAX_REQUEST_BYTES = 64 << 10;
 
   /**
    * A change to the device.
@@ -25,7 +25,7 @@ public final class StrictDevice implements BlockDevice {
   public record Change(int command, long offset, long length, boolean durable, int hash) {}
 
   private final List<Change> changes = new ArrayList<>();
-  private final List<String> offences = new ArrayList<>();
+  private final List<String> violations = new ArrayList<>();
 
   /** Returns the changes since the last call. */
   public synchronized List<Change> takeChanges() {
@@ -34,8 +34,8 @@ public final class StrictDevice implements BlockDevice {
     return taken;
   }
 
-  public synchronized List<String> offences() {
-    return List.copyOf(offences);
+  public synchronized List<String> violations() {
+    return List.copyOf(violations);
   }
 
   private synchronized void check(String what, long offset, long length, boolean legal) {
@@ -44,13 +44,13 @@ public final class StrictDevice implements BlockDevice {
         || length <= 0
         || offset + length > SIZE
         || (offset | length) % BLOCK != 0) {
-      offences.add("%s of %d at %d".formatted(what, length, offset));
+      violations.add("%s of %d at %d".formatted(what, length, offset));
     }
   }
 
   private static boolean isDirectAndAligned(ByteBuffer buffer) {
     return buffer.isDirect()
-        && buffer.remaining() <= LONGEST
+        && buffer.remaining() <= MAX_REQUEST_BYTES
         && buffer.alignmentOffset(buffer.position(), BLOCK) == 0
         && buffer.capacity() >= AlignedBuffers.ALIGNMENT;
   }
@@ -108,7 +108,7 @@ public final class StrictDevice implements BlockDevice {
 
   @Override
   public BlockSizes blockSizes() {
-    return new BlockSizes(BLOCK, 4096, LONGEST);
+    return new BlockSizes(BLOCK, 4096, MAX_REQUEST_BYTES);
   }
 
   @Override

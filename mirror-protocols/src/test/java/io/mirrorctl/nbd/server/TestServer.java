@@ -20,14 +20,19 @@ public final class TestServer implements Closeable {
   public final NbdExports exports = new NbdExports();
   public final NbdServer server;
 
-  private TestServer(UnaryOperator<NbdServerConfig> changes, int many) throws IOException {
+  private TestServer(UnaryOperator<NbdServerConfig> changes, int sharedReaderThreshold)
+      throws IOException {
     directory = Files.createTempDirectory("nbd");
     NbdServerConfig config =
         NbdServerConfig.on(new Endpoint.Unix(directory.resolve("socket")))
-            .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
+            .withTimeouts(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
     server =
         NbdServer.start(
-            changes.apply(config), exports, Optional.empty(), StallTolerantClock.env(), many);
+            changes.apply(config),
+            exports,
+            Optional.empty(),
+            StallTolerantClock.env(),
+            sharedReaderThreshold);
   }
 
   public static TestServer start() {
@@ -41,12 +46,13 @@ public final class TestServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @param many the number of busy connections at which a single thread starts to read from all of
-   *     them
+   * @param sharedReaderThreshold the number of busy connections at which a single thread starts to
+   *     read from all of them
    */
-  public static TestServer start(UnaryOperator<NbdServerConfig> changes, int many) {
+  public static TestServer start(
+      UnaryOperator<NbdServerConfig> changes, int sharedReaderThreshold) {
     try {
-      return new TestServer(changes, many);
+      return new TestServer(changes, sharedReaderThreshold);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }

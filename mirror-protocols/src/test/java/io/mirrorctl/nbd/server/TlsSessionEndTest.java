@@ -64,7 +64,7 @@ class TlsSessionEndTest {
 
   private RawClient client(String version) throws Exception {
     SSLContext context = SSLContext.getInstance(version);
-    context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
+    context.init(null, TlsContexts.trustManagers(certificates.file("ca-cert.pem")), null);
     RawClient client = RawClient.greeted(server.address());
     assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
         .isEqualTo(NbdProtocolConstants.REP_ACK);

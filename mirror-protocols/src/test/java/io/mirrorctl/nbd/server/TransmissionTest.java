@@ -374,7 +374,7 @@ class TransmissionTest {
   }
 
   @Test
-  void anAbsurdWriteEndsTheConnection() throws IOException {
+  void aGrosslyOversizedWriteClosesTheConnection() throws IOException {
     try (RawClient client = client(true)) {
       client.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 0, 0xf0000000L);
       client.assertClosed();
@@ -472,7 +472,7 @@ class TransmissionTest {
   void aBugInTheDeviceFailsOnlyTheRequest() throws IOException {
     try (RawClient client = client(true)) {
       for (Throwable bug : List.of(new IllegalStateException("bug"), new AssertionError("bug"))) {
-        disk.hook(_ -> {
+        disk.setHook(_ -> {
           switch (bug) {
             case RuntimeException e -> throw e;
             case Error e -> throw e;
@@ -484,7 +484,7 @@ class TransmissionTest {
         client.sendRequest(0, NbdProtocolConstants.CMD_READ, 2, 0, 4096);
         assertThat(client.chunk().error()).isEqualTo(NbdProtocolConstants.EIO);
       }
-      disk.hook(_ -> {});
+      disk.setHook(_ -> {});
       assertThat(client.structuredRead(0, 4096)).containsOnly(0);
     }
   }
@@ -492,7 +492,7 @@ class TransmissionTest {
   @Test
   void aSlowRequestDoesNotHoldUpOthers() throws Exception {
     var gate = new CountDownLatch(1);
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (operation.offset() == 0) {
         awaitUninterruptibly(gate);
       }
@@ -534,7 +534,7 @@ class TransmissionTest {
   @Test
   void aDisconnectWaitsUntilAllRequestsAreAnswered() throws IOException {
     var gate = new CountDownLatch(1);
-    disk.hook(_ -> awaitUninterruptibly(gate));
+    disk.setHook(_ -> awaitUninterruptibly(gate));
     try (RawClient client = client(true)) {
       for (int i = 0; i < 10; i++) {
         client.sendWrite(0, i, 4096L * i, pattern(4096, i));

@@ -15,7 +15,7 @@ class ZeroRangeScannerTest {
   private static final ByteBuffer ZEROES = ByteBuffer.allocate(8 << 20);
 
   @Test
-  void nothingButZeroesIsOneHoleWhateverTheLength() {
+  void anAllZeroBufferOfAnyLengthIsOneHole() {
     for (int length : new int[] {1, 7, 512, 4096, 5000, 1 << 20}) {
       assertThat(ZeroRangeScanner.of(ByteBuffer.allocateDirect(length)))
           .containsExactly(new NbdRequestResult.Run(0, length, true));

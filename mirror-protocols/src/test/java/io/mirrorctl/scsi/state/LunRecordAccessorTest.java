@@ -1,10 +1,10 @@
 package io.mirrorctl.scsi.state;
 
-import static org.assertj.core.api.Assertions.assertThatCode;
 import static io.mirrorctl.scsi.state.LunRecords.ALICE;
 import static io.mirrorctl.scsi.state.LunRecords.BOB;
 import static io.mirrorctl.scsi.state.LunRecords.by;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
@@ -68,16 +68,17 @@ public class LunRecordAccessorTest {
 
   @Test
   void listenersAreNotifiedBeforeAnyCommandIsChecked() throws Exception {
-    List<String> heard = new ArrayList<>();
-    state.listen((old, now) ->
-        heard.add("%d to %d, closed: %s".formatted(old.version(), now.version(), closed(state))));
+    List<String> notifications = new ArrayList<>();
+    state.addListener((old, now) ->
+        notifications.add(
+            "%d to %d, closed: %s".formatted(old.version(), now.version(), closed(state))));
     register();
-    assertThat(heard).containsExactly("1 to 2, closed: true");
+    assertThat(notifications).containsExactly("1 to 2, closed: true");
   }
 
   @Test
   void aNoOpTransitionDoesNotWaitAndIsNotReported() throws Exception {
-    state.listen((old, now) -> {
+    state.addListener((old, now) -> {
       throw new AssertionError("nothing has changed");
     });
     LunRecord now = state.tryEnter();
@@ -107,7 +108,7 @@ public class LunRecordAccessorTest {
     assertThat(next.reservations()).isEqualTo(REGISTERED);
     assertThat(next.modes()).isEqualTo(saved);
     assertThat(next.savedModes()).isEqualTo(saved);
-    assertThat(next.holds()).isEqualTo(VolatileLunState.NONE);
+    assertThat(next.volatileState()).isEqualTo(VolatileLunState.NONE);
     assertThat(next.identity()).isEqualTo(IDENTITY);
   }
 
@@ -242,10 +243,11 @@ public class LunRecordAccessorTest {
                     Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty())));
     state.tryEnter(); // Another command is in flight at the device.
     var _ =
-        state.ended(LunRecords.session(ALICE.registrant().initiator().name(), 0x23d000000L, 99));
-    assertThat(state.record().holds().reserved()).contains(ALICE);
-    var _ = state.ended(ALICE);
-    assertThat(state.record().holds())
+        state.onSessionEnded(
+            LunRecords.session(ALICE.registrant().initiator().name(), 0x23d000000L, 99));
+    assertThat(state.record().volatileState().reserved()).contains(ALICE);
+    var _ = state.onSessionEnded(ALICE);
+    assertThat(state.record().volatileState())
         .isEqualTo(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 
@@ -294,12 +296,16 @@ public class LunRecordAccessorTest {
 
   @Test
   void aFullRecordRefusesAnotherPreventionButNotAReservation() throws Exception {
-    LunRecord full = LunRecord.first(1);
+    LunRecord full = LunRecord.initial(1);
     int limit = 12 << 10;
-    LunRecord prevented = full.with(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
-    LunRecord reserved = full.with(new VolatileLunState(Optional.of(BOB), ImmutableSet.of(), Optional.empty()));
+    LunRecord prevented =
+        full.with(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+    LunRecord reserved =
+        full.with(new VolatileLunState(Optional.of(BOB), ImmutableSet.of(), Optional.empty()));
 
-    assertThatThrownBy(() -> LunRecordSizeLimit.check(full, prevented, Cause.HOLD, limit)).isInstanceOf(CheckCondition.class);
-    assertThatCode(() -> LunRecordSizeLimit.check(full, reserved, Cause.HOLD, limit)).doesNotThrowAnyException();
+    assertThatThrownBy(() -> LunRecordSizeLimit.check(full, prevented, Cause.HOLD, limit))
+        .isInstanceOf(CheckCondition.class);
+    assertThatCode(() -> LunRecordSizeLimit.check(full, reserved, Cause.HOLD, limit))
+        .doesNotThrowAnyException();
   }
 }

@@ -37,7 +37,7 @@ class LunRecordCodecTest {
       """;
 
   @Test
-  void aRecordIsReadAsItWasWritten() throws IOException {
+  void aRecordRoundTrips() throws IOException {
     assertThat(LunRecordCodec.encode(FULL)).isEqualTo(TEXT);
     assertThat(LunRecordCodec.decode(TEXT)).isEqualTo(FULL);
     assertThat(LunRecordCodec.decode(LunRecordCodec.encode(FRESH))).isEqualTo(FRESH);
@@ -77,7 +77,9 @@ class LunRecordCodecTest {
     refused(TEXT + "colour blue\n", "line 18 was not expected: \"colour blue\"");
     refused(
         TEXT.replace("generation", "colour blue\ngeneration"), "line 7 should be \"generation\"");
-    refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: found 3 values, expected 2");
+    refused(
+        TEXT.replace("modes true false", "modes true false 3"),
+        "line 4: found 3 values, expected 2");
     refused(TEXT.replace("modes true false", "modes true maybe"), "is not in the format");
     refused(TEXT.replace("reservation 3", "reservation 4"), "reservation of unknown type 4");
     refused(TEXT.replace("change PREEMPT", "change PAINT"), "PAINT");

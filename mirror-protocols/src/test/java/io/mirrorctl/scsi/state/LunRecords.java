@@ -6,7 +6,7 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
-import io.mirrorctl.scsi.state.Reservations.Held;
+import io.mirrorctl.scsi.state.Reservations.Reservation;
 import java.util.Optional;
 
 /** Records and nexuses for tests. */
@@ -42,7 +42,8 @@ public final class LunRecords {
               -2,
               ImmutableMap.of(ALICE.registrant(), 0xabcL, BOB.registrant(), -1L),
               Optional.of(
-                  new Held(ReservationType.EXCLUSIVE_ACCESS, Optional.of(BOB.registrant())))),
+                  new Reservation(
+                      ReservationType.EXCLUSIVE_ACCESS, Optional.of(BOB.registrant())))),
           new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
           new LunMasterAssignment(
               Optional.of(2), Optional.of(new LunMasterAssignment.Master(1, 0x77))),

@@ -37,7 +37,7 @@ public abstract class LunStateContract {
   /** Returns whether the condition becomes true before any timeout expires. */
   protected abstract boolean until(BooleanSupplier condition);
 
-  private <T> T done(LunRecordAccessor at, Callable<T> work) throws Exception {
+  private <T> T runAndWait(LunRecordAccessor at, Callable<T> work) throws Exception {
     CompletableFuture<T> result = begin(at, work);
     assertThat(until(result::isDone)).as("answered").isTrue();
     return result.get();
@@ -60,7 +60,7 @@ public abstract class LunStateContract {
   void aChangeWaitsForAdmittedCommandsAndBlocksNewOnes() throws Exception {
     LunRecordAccessor here = here();
     LunRecordAccessor there = there();
-    LunRecord old = done(there, there::enter);
+    LunRecord old = runAndWait(there, there::enter);
     CompletableFuture<LunRecord> change = register(here);
     assertThat(until(() -> isClosed(there))).isTrue();
     CompletableFuture<LunRecord> late = begin(there, there::enter);
@@ -80,21 +80,21 @@ public abstract class LunStateContract {
     LunRecordAccessor here = here();
     LunRecordAccessor there = there();
     long first = there.record().version();
-    List<String> heard = new CopyOnWriteArrayList<>();
-    there.listen((old, now) ->
-        heard.add(
+    List<String> notifications = new CopyOnWriteArrayList<>();
+    there.addListener((old, now) ->
+        notifications.add(
             "%d to %d, closed: %s"
                 .formatted(old.version() - first, now.version() - first, isClosed(there))));
     for (int change = 0; change < 3; change++) {
       boolean descriptors = change % 2 == 0;
       var modes = new ModePageSettings(descriptors, false);
       LunRecord changed =
-          done(
+          runAndWait(
               here, () -> here.change(by(Cause.MODES, ALICE), record -> record.with(modes, modes)));
-      assertThat(done(there, there::enter)).isEqualTo(changed);
+      assertThat(runAndWait(there, there::enter)).isEqualTo(changed);
       there.leave();
     }
-    assertThat(heard)
+    assertThat(notifications)
         .containsExactly("0 to 1, closed: true", "1 to 2, closed: true", "2 to 3, closed: true");
   }
 
@@ -102,12 +102,13 @@ public abstract class LunStateContract {
   void aNoOpTransitionDoesNotWaitUnlessItIsAReset() throws Exception {
     LunRecordAccessor here = here();
     LunRecordAccessor there = there();
-    LunRecord now = done(there, there::enter);
-    assertThat(done(here, () -> here.change(by(Cause.RESERVE, ALICE), record -> record)))
+    LunRecord now = runAndWait(there, there::enter);
+    assertThat(runAndWait(here, () -> here.change(by(Cause.RESERVE, ALICE), record -> record)))
         .isEqualTo(now);
     assertThat(isClosed(there)).isFalse();
     there.leave();
-    assertThat(done(here, () -> here.change(by(Cause.RESET, ALICE), record -> record)).version())
+    assertThat(
+            runAndWait(here, () -> here.change(by(Cause.RESET, ALICE), record -> record)).version())
         .isEqualTo(now.version() + 1);
   }
 
@@ -116,7 +117,7 @@ public abstract class LunStateContract {
   void aChangeIsReevaluatedOnceCommandsHaveDrained() throws Exception {
     LunRecordAccessor here = here();
     LunRecordAccessor there = there();
-    LunRecord old = done(there, there::enter);
+    LunRecord old = runAndWait(there, there::enter);
     var connected = new AtomicBoolean(true);
     CompletableFuture<LunRecord> change =
         begin(
@@ -135,7 +136,7 @@ public abstract class LunStateContract {
     there.leave();
     assertThat(until(change::isDone)).isTrue();
     assertThatThrownBy(change::get).hasCauseInstanceOf(ScsiStatusException.class);
-    assertThat(done(there, there::enter)).isEqualTo(old);
+    assertThat(runAndWait(there, there::enter)).isEqualTo(old);
     there.leave();
   }
 
@@ -146,14 +147,14 @@ public abstract class LunStateContract {
     var holds =
         new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
     LunRecord held =
-        done(here, () -> here.change(by(Cause.HOLD, ALICE), record -> record.with(holds)));
-    assertThat(held.holds()).isEqualTo(holds);
-    assertThat(done(there, there::enter)).isEqualTo(held);
+        runAndWait(here, () -> here.change(by(Cause.HOLD, ALICE), record -> record.with(holds)));
+    assertThat(held.volatileState()).isEqualTo(holds);
+    assertThat(runAndWait(there, there::enter)).isEqualTo(held);
     there.leave();
 
-    var _ = here.ended(ALICE);
-    assertThat(until(() -> there.record().holds().reserved().isEmpty())).isTrue();
-    assertThat(there.record().holds())
+    var _ = here.onSessionEnded(ALICE);
+    assertThat(until(() -> there.record().volatileState().reserved().isEmpty())).isTrue();
+    assertThat(there.record().volatileState())
         .isEqualTo(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 }

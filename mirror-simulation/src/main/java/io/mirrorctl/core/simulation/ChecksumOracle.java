@@ -17,15 +17,16 @@ import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
- * A test oracle that checks invariant I13 on the raw bytes of the disks. I13 says that a
- * valid checksum must match the block on every in-sync member. The oracle shares no code with the
+ * A test oracle that checks invariant I13 on the raw bytes of the disks. I13 says that a valid
+ * checksum must match the block on every in-sync member. The oracle shares no code with the
  * implementation under test.
  *
  * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
- * checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as dirty or its checksum page as outdated. Third, the newest valid
- * copy of the checksum page contains the checksum.
+ * checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as
+ * dirty or its checksum page as outdated. Third, the newest valid copy of the checksum page
+ * contains the checksum.
  *
- * <p>The oracle caches disk contents until {@link #changed} reports a change.
+ * <p>The oracle caches disk contents until {@link #invalidate} reports a change.
  *
  * <p>Threading: one thread.
  */
@@ -55,39 +56,41 @@ public final class ChecksumOracle {
   /**
    * A block that was read from a disk.
    *
-   * @param value the checksum of the block, treating the block as array data
-   * @param kind the block's first line, if the block has a valid CRC in the format of the checksum
+   * @param checksum the checksum of the block, treating the block as array data
+   * @param magic the block's first line, if the block has a valid CRC in the format of the checksum
    *     area
    */
-  private record Block(ByteBuffer bytes, int value, String kind) {}
+  private record Block(ByteBuffer bytes, int checksum, String magic) {}
 
   private record Layout(int blocks, long label, int slots, int valuesPerPage) {
     int pages() {
       return Math.ceilDiv(blocks, valuesPerPage);
     }
 
-    long marks(int slot) {
+    long marksOffset(int slot) {
       return label + (1L + slot) * BLOCK;
     }
 
-    long page(int index) {
-      return marks(slots) + (long) index * BLOCK;
+    long pageOffset(int index) {
+      return marksOffset(slots) + (long) index * BLOCK;
     }
   }
 
-  private final Map<String, Map<Long, Block>> known = new HashMap<>();
+  private final Map<String, Map<Long, Block>> cache = new HashMap<>();
 
   /** Invalidates the cache for sectors of the disk that may have changed. */
-  public void changed(SimDisk disk, SectorRange range) {
-    Map<Long, Block> blocks = known.computeIfAbsent(disk.name(), _ -> new HashMap<>());
-    for (long at = range.startBytes() / BLOCK * BLOCK; at < range.end() * SECTOR; at += BLOCK) {
-      blocks.remove(at);
+  public void invalidate(SimDisk disk, SectorRange range) {
+    Map<Long, Block> blocks = cache.computeIfAbsent(disk.name(), _ -> new HashMap<>());
+    for (long offset = range.startBytes() / BLOCK * BLOCK;
+        offset < range.end() * SECTOR;
+        offset += BLOCK) {
+      blocks.remove(offset);
     }
   }
 
   /**
-   * Checks that every valid checksum matches its block on all in-sync members (I13). Otherwise, throws an error that names the block and
-   * the disk.
+   * Checks that every valid checksum matches its block on all in-sync members (I13). Otherwise,
+   * throws an error that names the block and the disk.
    */
   public void check(List<SimDisk> inSync) {
     check(inSync, (_, _) -> false);
@@ -96,16 +99,16 @@ public final class ChecksumOracle {
   /**
    * Checks the invariant for members that have bad-block logs.
    *
-   * @param isLogged returns whether a disk's bad-block log marks any part of a block
+   * @param isBadBlock returns whether a disk's bad-block log marks any part of a block
    */
-  public void check(List<SimDisk> inSync, BiPredicate<SimDisk, Integer> isLogged) {
-    int[] values = values(inSync);
+  public void check(List<SimDisk> inSync, BiPredicate<SimDisk, Integer> isBadBlock) {
+    int[] checksums = validChecksums(inSync);
     for (SimDisk disk : inSync) {
       long data = dataStart(disk);
-      for (int block = 0; block < values.length; block++) {
-        if (values[block] != 0
-            && values[block] != read(disk, data + (long) block * BLOCK).value
-            && !isLogged.test(disk, block)) {
+      for (int block = 0; block < checksums.length; block++) {
+        if (checksums[block] != 0
+            && checksums[block] != read(disk, data + (long) block * BLOCK).checksum
+            && !isBadBlock.test(disk, block)) {
           throw new AssertionError(
               "I13: among %s a checksum is valid for block %d, but %s holds different data"
                   .formatted(inSync, block, disk));
@@ -116,13 +119,14 @@ public final class ChecksumOracle {
 
   /** Returns whether the members have checksums, and every block has a valid checksum. */
   public boolean isCovered(List<SimDisk> inSync) {
-    int[] values = values(inSync);
-    return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
+    int[] checksums = validChecksums(inSync);
+    return checksums.length > 0 && Arrays.stream(checksums).allMatch(checksum -> checksum != 0);
   }
 
   /** Returns whether the first {@code blocks} blocks of the array all have valid checksums. */
   public boolean isCovered(List<SimDisk> inSync, int blocks) {
-    return Arrays.stream(Arrays.copyOf(values(inSync), blocks)).allMatch(value -> value != 0);
+    return Arrays.stream(Arrays.copyOf(validChecksums(inSync), blocks))
+        .allMatch(checksum -> checksum != 0);
   }
 
   /**
@@ -131,7 +135,8 @@ public final class ChecksumOracle {
    */
   public boolean isUnmarked(List<SimDisk> inSync) {
     return layout(inSync)
-        .filter(layout -> marked(inSync, layout).isEmpty() && dirty(inSync, layout).isEmpty())
+        .filter(layout ->
+            outdatedPages(inSync, layout).isEmpty() && dirtyBlocks(inSync, layout).isEmpty())
         .isPresent();
   }
 
@@ -139,25 +144,26 @@ public final class ChecksumOracle {
    * Returns the valid checksum of each block, or 0 for a block without a valid checksum. The result
    * is empty if the array has no checksums.
    */
-  private int[] values(List<SimDisk> inSync) {
+  private int[] validChecksums(List<SimDisk> inSync) {
     Layout layout = layout(inSync).orElse(null);
     if (layout == null) {
       return new int[0];
     }
-    int[] values = new int[layout.blocks];
-    BitSet marked = marked(inSync, layout);
-    BitSet dirty = dirty(inSync, layout);
+    int[] checksums = new int[layout.blocks];
+    BitSet marked = outdatedPages(inSync, layout);
+    BitSet dirty = dirtyBlocks(inSync, layout);
     for (int page = marked.nextClearBit(0);
         page < layout.pages();
         page = marked.nextClearBit(page + 1)) {
-      Optional<ByteBuffer> newest = newest(inSync, layout, page);
+      Optional<ByteBuffer> newest = newestPageCopy(inSync, layout, page);
       int first = page * layout.valuesPerPage;
       int end = Math.min(layout.blocks, first + layout.valuesPerPage);
       for (int block = first; newest.isPresent() && block < end; block++) {
-        values[block] = dirty.get(block) ? 0 : newest.get().getInt(CONTENT + 4 * (block - first));
+        checksums[block] =
+            dirty.get(block) ? 0 : newest.get().getInt(CONTENT + 4 * (block - first));
       }
     }
-    return values;
+    return checksums;
   }
 
   private Optional<Layout> layout(List<SimDisk> inSync) {
@@ -167,12 +173,14 @@ public final class ChecksumOracle {
       return Optional.empty();
     }
     long bytes = superblock(inSync.getFirst()).getLong(SIZE) * SECTOR;
-    long at = Math.ceilDiv(bytes, BLOCK) * BLOCK;
-    List<ByteBuffer> labels = copies(inSync, at, "MirrorSumsLabel\n", bytes);
-    Invariant.check(!labels.isEmpty(), "I13: %s have the checksum flag but no checksum label", inSync);
+    long offset = Math.ceilDiv(bytes, BLOCK) * BLOCK;
+    List<ByteBuffer> labels = validCopies(inSync, offset, "MirrorSumsLabel\n", bytes);
+    Invariant.check(
+        !labels.isEmpty(), "I13: %s have the checksum flag but no checksum label", inSync);
     ByteBuffer label = labels.getFirst();
     var layout =
-        new Layout((int) (bytes / BLOCK), at, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));
+        new Layout(
+            (int) (bytes / BLOCK), offset, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));
     Invariant.check(layout.pages() <= MARKS_PER_BLOCK, "too many pages for a simulation");
     return Optional.of(layout);
   }
@@ -181,11 +189,12 @@ public final class ChecksumOracle {
    * Returns the checksum pages that are marked as outdated. Each slot stores its own record of
    * outdated pages. If no member has a valid copy of a slot's record, all pages count as outdated.
    */
-  private BitSet marked(List<SimDisk> inSync, Layout layout) {
+  private BitSet outdatedPages(List<SimDisk> inSync, Layout layout) {
     var marked = new BitSet();
     for (int slot = 0; slot < layout.slots; slot++) {
       boolean isFound = false;
-      for (ByteBuffer copy : copies(inSync, layout.marks(slot), "MirrorSumsMarks\n", 0)) {
+      for (ByteBuffer copy :
+          validCopies(inSync, layout.marksOffset(slot), "MirrorSumsMarks\n", 0)) {
         if (copy.getLong(NUMBER) == slot) {
           marked.or(BitSet.valueOf(copy.slice(CONTENT, Math.ceilDiv(layout.pages(), 8))));
           isFound = true;
@@ -202,31 +211,32 @@ public final class ChecksumOracle {
    * Returns the blocks that belong to dirty chunks. The bitmap of each slot must fit into one
    * block.
    */
-  private BitSet dirty(List<SimDisk> inSync, Layout layout) {
+  private BitSet dirtyBlocks(List<SimDisk> inSync, Layout layout) {
     var dirty = new BitSet();
     for (SimDisk disk : inSync) {
       long bitmap = SUPERBLOCK + (long) superblock(disk).getInt(BITMAP_OFFSET) * SECTOR;
-      int inChunk = read(disk, bitmap).bytes.getInt(CHUNK_SIZE) / BLOCK;
-      int bytes = Math.ceilDiv(layout.blocks, 8 * inChunk);
+      int blocksPerChunk = read(disk, bitmap).bytes.getInt(CHUNK_SIZE) / BLOCK;
+      int bytes = Math.ceilDiv(layout.blocks, 8 * blocksPerChunk);
       for (int slot = 0; slot < layout.slots; slot++) {
         BitSet.valueOf(read(disk, bitmap + (long) slot * BLOCK).bytes.slice(BITS, bytes)).stream()
-            .forEach(chunk -> dirty.set(chunk * inChunk, (chunk + 1) * inChunk));
+            .forEach(chunk -> dirty.set(chunk * blocksPerChunk, (chunk + 1) * blocksPerChunk));
       }
     }
     return dirty.get(0, layout.blocks);
   }
 
-  private Optional<ByteBuffer> newest(List<SimDisk> inSync, Layout layout, int page) {
-    return copies(inSync, layout.page(page), "MirrorSumsValue\n", page).stream()
+  private Optional<ByteBuffer> newestPageCopy(List<SimDisk> inSync, Layout layout, int page) {
+    return validCopies(inSync, layout.pageOffset(page), "MirrorSumsValue\n", page).stream()
         .max(Comparator.comparingLong(copy -> copy.getLong(NUMBER)));
   }
 
   /** Returns the valid copies of the block at the given offset from the start of the data. */
-  private List<ByteBuffer> copies(List<SimDisk> inSync, long at, String kind, long index) {
+  private List<ByteBuffer> validCopies(
+      List<SimDisk> inSync, long offset, String magic, long index) {
     ByteBuffer uuid = superblock(inSync.getFirst()).slice(SET_UUID, 16);
     return inSync.stream()
-        .map(disk -> read(disk, dataStart(disk) + at))
-        .filter(block -> block.kind.equals(kind))
+        .map(disk -> read(disk, dataStart(disk) + offset))
+        .filter(block -> block.magic.equals(magic))
         .map(Block::bytes)
         .filter(bytes -> bytes.slice(ARRAY, 16).equals(uuid) && bytes.getLong(INDEX) == index)
         .toList();
@@ -240,20 +250,20 @@ public final class ChecksumOracle {
     return superblock(disk).getLong(DATA_OFFSET) * SECTOR;
   }
 
-  private Block read(SimDisk disk, long at) {
-    return known
+  private Block read(SimDisk disk, long offset) {
+    return cache
         .computeIfAbsent(disk.name(), _ -> new HashMap<>())
-        .computeIfAbsent(at, _ -> decode(disk.peek(at, BLOCK)));
+        .computeIfAbsent(offset, _ -> decode(disk.peek(offset, BLOCK)));
   }
 
   private static Block decode(byte[] content) {
     ByteBuffer bytes = ByteBuffer.wrap(content).order(ByteOrder.LITTLE_ENDIAN);
-    int value = crc(content);
+    int checksum = crc(content);
     int stored = bytes.getInt(CRC);
     boolean isValid = crc(bytes.putInt(CRC, 0).array()) == stored;
     return new Block(
         bytes.putInt(CRC, stored),
-        value == 0 ? 1 : value,
+        checksum == 0 ? 1 : checksum,
         isValid ? new String(content, 0, 16, US_ASCII) : "");
   }
 

@@ -82,17 +82,19 @@ public final class SectorOracle {
 
   /**
    * Records that a node died in the middle of writing this sector. If a member disk is also lost,
-   * the interrupted write may vanish even though a read has already returned its data. The guarantee that reads never go back to older data (I10) does not cover this double failure.
+   * the interrupted write may vanish even though a read has already returned its data. The
+   * guarantee that reads never go back to older data (I10) does not cover this double failure.
    */
-  public void torn(int sector) {
+  public void onTornWrite(int sector) {
     torn.set(sector, 1);
   }
 
   /**
    * Records that all or part of a member's data is lost. An unacknowledged write may disappear with
-   * the lost data, even if a read has already returned it. The guarantee that reads never go back to older data (I10) does not cover this case.
+   * the lost data, even if a read has already returned it. The guarantee that reads never go back
+   * to older data (I10) does not cover this case.
    */
-  public void memberLost() {
+  public void onMemberLost() {
     losses.incrementAndGet();
     for (int sector = 0; sector < sectors; sector++) {
       seen.set(sector, acknowledged.get(sector));
@@ -100,22 +102,22 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, but uses the members' contents to
+   * Records the loss of a member like {@link #onMemberLost()}, but uses the members' contents to
    * determine which sectors are affected. Call this method only after the process has died, when no
    * read is in flight. The oracle tolerates the loss of a sector's data only if the lost member had
    * that data and the remaining member does not.
    *
    * @param lost the contents of the lost member, from sector 0
-   * @param stays the contents of a remaining in-sync member, from sector 0
+   * @param survivor the contents of a remaining in-sync member, from sector 0
    */
-  public void memberLost(byte[] lost, byte[] stays) {
+  public void onMemberLost(byte[] lost, byte[] survivor) {
     for (int sector = 0; sector < sectors; sector++) {
       int at = sector * SECTOR;
-      int answered = acknowledged.get(sector);
-      if (seen.get(sector) > answered
-          && !Arrays.equals(lost, at, at + SECTOR, stays, at, at + SECTOR)
-          && version(sector, stays, at, answered) == answered) {
-        seen.set(sector, answered);
+      int acknowledgedVersion = acknowledged.get(sector);
+      if (seen.get(sector) > acknowledgedVersion
+          && !Arrays.equals(lost, at, at + SECTOR, survivor, at, at + SECTOR)
+          && version(sector, survivor, at, acknowledgedVersion) == acknowledgedVersion) {
+        seen.set(sector, acknowledgedVersion);
       }
     }
   }
@@ -131,11 +133,11 @@ public final class SectorOracle {
   /**
    * Returns, for each sector, the version that a flush must make durable if the flush starts now.
    */
-  public int[] beforeFlush() {
+  public int[] versionsToFlush() {
     return copy(acknowledged);
   }
 
-  public void flushed(int[] before) {
+  public void onFlushed(int[] before) {
     for (int sector = 0; sector < sectors; sector++) {
       raise(durable, sector, before[sector]);
     }
@@ -145,7 +147,7 @@ public final class SectorOracle {
    * Records a power failure on all hosts. Sectors whose writes were not durable may have reverted
    * to older versions.
    */
-  public void lostPower() {
+  public void onPowerCut() {
     losses.incrementAndGet();
     for (int sector = 0; sector < sectors; sector++) {
       acknowledged.set(sector, durable.get(sector));
@@ -158,31 +160,31 @@ public final class SectorOracle {
    * the newer data even though it had acknowledged a flush. The array cannot detect a loss of
    * flushed data.
    */
-  public void lostDespiteFlush(int sector, byte[] data) {
+  public void onFlushedDataLost(int sector, byte[] data) {
     int held = version(sector, data, 0);
-    for (AtomicIntegerArray least : List.of(acknowledged, durable, seen)) {
-      least.accumulateAndGet(sector, held, Math::min);
+    for (AtomicIntegerArray versions : List.of(acknowledged, durable, seen)) {
+      versions.accumulateAndGet(sector, held, Math::min);
     }
   }
 
   /** Returns, for each sector, the oldest version that a read may return if the read starts now. */
-  public int[] beforeRead(int first, int count) {
-    int[] least = new int[count];
+  public int[] minReadVersions(int first, int count) {
+    int[] minVersions = new int[count];
     for (int i = 0; i < count; i++) {
-      least[i] = Math.max(acknowledged.get(first + i), seen.get(first + i));
+      minVersions[i] = Math.max(acknowledged.get(first + i), seen.get(first + i));
     }
-    return least;
+    return minVersions;
   }
 
   /**
    * Checks the data that a read returned. The oracle also records the version of each sector, and
    * rejects older versions in later reads.
    */
-  public void checkRead(int first, byte[] data, int[] least) {
-    for (int i = 0; i < least.length; i++) {
+  public void checkRead(int first, byte[] data, int[] minVersions) {
+    for (int i = 0; i < minVersions.length; i++) {
       int sector = first + i;
       if (torn.get(sector) == 0) {
-        raise(seen, sector, version(sector, data, i * SECTOR, least[i]));
+        raise(seen, sector, version(sector, data, i * SECTOR, minVersions[i]));
       } else {
         seen.set(sector, acknowledged.get(sector));
       }
@@ -193,20 +195,20 @@ public final class SectorOracle {
    * Checks the data after a crash in which no disk lost its cache. Every write that was
    * acknowledged or seen by a read must be present.
    */
-  public void checkAfterProgramDied(byte[] data) {
-    check(data, beforeRead(0, sectors));
+  public void checkAfterCrash(byte[] data) {
+    check(data, minReadVersions(0, sectors));
   }
 
   /** Checks that all flushed data is present after a power failure. */
   public void checkAfterPowerCut(byte[] data) {
-    check(data, promised());
+    check(data, durableVersions());
   }
 
   /**
    * Returns, for each sector, the oldest version that the sector may contain if the power fails
    * now.
    */
-  public int[] promised() {
+  public int[] durableVersions() {
     return copy(durable);
   }
 
@@ -214,10 +216,10 @@ public final class SectorOracle {
    * Returns a text that describes which data {@link #check} accepts. Two oracles that accept the
    * same data return equal texts.
    */
-  public String accepted(int[] least) {
+  public String describeAccepted(int[] minVersions) {
     StringBuilder accepted = new StringBuilder();
     for (int sector = 0; sector < sectors; sector++) {
-      for (int version = least[sector]; version <= issued.get(sector); version++) {
+      for (int version = minVersions[sector]; version <= issued.get(sector); version++) {
         accepted.append(isZero(sector, version) ? "0" : version).append(' ');
       }
       accepted.append(',');
@@ -238,9 +240,9 @@ public final class SectorOracle {
   /**
    * Checks that each sector holds one complete version that is not older than the given minimum.
    */
-  public void check(byte[] data, int[] least) {
+  public void check(byte[] data, int[] minVersions) {
     for (int sector = 0; sector < sectors; sector++) {
-      int _ = version(sector, data, sector * SECTOR, least[sector]);
+      int _ = version(sector, data, sector * SECTOR, minVersions[sector]);
     }
   }
 
@@ -250,9 +252,10 @@ public final class SectorOracle {
   }
 
   /**
-   * Returns the lowest version of the sector that matches the data and is at least {@code least}.
+   * Returns the lowest version of the sector that matches the data and is at least {@code
+   * minVersion}.
    */
-  private int version(int sector, byte[] data, int at, int least) {
+  private int version(int sector, byte[] data, int at, int minVersion) {
     ByteBuffer found = ByteBuffer.wrap(data, at, SECTOR).order(ByteOrder.LITTLE_ENDIAN);
     long magic = found.getLong(at);
     long version = found.getLong(at + 8);
@@ -265,22 +268,25 @@ public final class SectorOracle {
     }
     int newest = issued.get(sector);
     if (magic == 0) {
-      int zero = least;
+      int zero = minVersion;
       while (zero <= newest && !isZero(sector, zero)) {
         zero++;
       }
       Invariant.check(
-          zero <= newest, "sector %d reads as zeroes; at least version %d is due", sector, least);
+          zero <= newest,
+          "sector %d reads as zeroes; at least version %d is due",
+          sector,
+          minVersion);
       return zero;
     }
     Invariant.check(
         magic == (MAGIC ^ ((long) sector << 20)), "sector %d holds foreign data", sector);
     Invariant.check(
-        version >= least && version <= newest,
+        version >= minVersion && version <= newest,
         "sector %d holds version %d; %d to %d may be read",
         sector,
         version,
-        least,
+        minVersion,
         newest);
     return (int) version;
   }

@@ -58,7 +58,7 @@ public final class SimDisk implements BlockDevice {
   }
 
   /** The state that all handles of one disk share. The monitor of this object guards all fields. */
-  private static final class Shared {
+  private static final class SharedState {
     private final SimStorage storage;
     private final List<SimFault> faults = new ArrayList<>();
     private final Deque<SimOperation.Logged> log = new ArrayDeque<>();
@@ -76,7 +76,7 @@ public final class SimDisk implements BlockDevice {
 
     private long failedFlushes;
 
-    private Shared(int sector) {
+    private SharedState(int sector) {
       storage = new SimStorage(sector);
     }
   }
@@ -84,15 +84,15 @@ public final class SimDisk implements BlockDevice {
   private enum State {
     OPEN,
     CLOSED,
-    CUT
+    CRASHED
   }
 
   /** A write that has been issued but has not yet taken effect. */
-  private static final class Write {
+  private static final class PendingWrite {
     private final long offset;
     private final byte[] data;
 
-    private Write(long offset, byte[] data) {
+    private PendingWrite(long offset, byte[] data) {
       this.offset = offset;
       this.data = data;
     }
@@ -101,12 +101,12 @@ public final class SimDisk implements BlockDevice {
   private final String name;
   private final long sizeBytes;
   private final BlockSizes sizes;
-  private final Shared shared;
+  private final SharedState shared;
 
   // Guarded by shared.
   private State state = State.OPEN;
   private int inFlight;
-  private final Set<Write> pending = new LinkedHashSet<>();
+  private final Set<PendingWrite> pending = new LinkedHashSet<>();
 
   /** Creates a zero-filled disk with 512-byte sectors. */
   public SimDisk(String name, long sizeBytes) {
@@ -123,11 +123,11 @@ public final class SimDisk implements BlockDevice {
         name,
         sizeBytes,
         new BlockSizes(minimum, Math.max(minimum, 4096), 32 << 20),
-        new Shared(minimum));
+        new SharedState(minimum));
     checkArgument(sizeBytes > 0 && sizeBytes % minimum == 0, "size %s", sizeBytes);
   }
 
-  private SimDisk(String name, long sizeBytes, BlockSizes sizes, Shared shared) {
+  private SimDisk(String name, long sizeBytes, BlockSizes sizes, SharedState shared) {
     this.name = name;
     this.sizeBytes = sizeBytes;
     this.sizes = sizes;
@@ -139,7 +139,7 @@ public final class SimDisk implements BlockDevice {
   /** Injects a fault. Several faults can be active at the same time. */
   public void inject(SimFault fault) {
     synchronized (shared) {
-      shared.faults.add(fault.injected());
+      shared.faults.add(fault.markInjected());
     }
   }
 
@@ -151,7 +151,7 @@ public final class SimDisk implements BlockDevice {
   }
 
   /** Sets the hook for all handles, replacing the previous hook. */
-  public void hook(Hook hook) {
+  public void setHook(Hook hook) {
     synchronized (shared) {
       shared.hook = hook;
     }
@@ -174,7 +174,7 @@ public final class SimDisk implements BlockDevice {
    */
   public void powerCut(RandomGenerator random) {
     synchronized (shared) {
-      die(random);
+      invalidateHandle(random);
       shared.storage.powerCut(random);
     }
   }
@@ -184,16 +184,16 @@ public final class SimDisk implements BlockDevice {
    * handle becomes invalid, and any part of a write in flight may have been written. Data from
    * completed writes is not lost.
    */
-  public void crashProgram(RandomGenerator random) {
+  public void crashProcess(RandomGenerator random) {
     synchronized (shared) {
-      die(random);
+      invalidateHandle(random);
     }
   }
 
-  private void die(RandomGenerator random) {
+  private void invalidateHandle(RandomGenerator random) {
     checkState(state == State.OPEN, "%s is not open", name);
-    state = State.CUT;
-    for (Write write : pendingInOrder()) {
+    state = State.CRASHED;
+    for (PendingWrite write : pendingInOrder()) {
       tear(write, random);
     }
     pending.clear();
@@ -236,7 +236,7 @@ public final class SimDisk implements BlockDevice {
    * range must consist of whole sectors. Unlike {@link #corrupt}, this method does not change the
    * content that {@link #peek} returns.
    */
-  public void misread(long offset, byte[] data) {
+  public void injectMisread(long offset, byte[] data) {
     int unit = sizes.minimum();
     checkArgument((offset | data.length) % unit == 0, "the range must consist of whole sectors");
     synchronized (shared) {
@@ -249,8 +249,8 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Returns whether any sector is still affected by {@link #misread}. */
-  public boolean misreads() {
+  /** Returns whether any sector is still affected by {@link #injectMisread}. */
+  public boolean hasMisreads() {
     synchronized (shared) {
       return !shared.misread.isEmpty();
     }
@@ -291,9 +291,9 @@ public final class SimDisk implements BlockDevice {
    * Returns the sectors that a failed flush did not persist, in ascending order. A power cut could
    * change the returned sectors even after a later flush succeeds.
    */
-  public List<Long> doubtfulSectors() {
+  public List<Long> failedFlushSectors() {
     synchronized (shared) {
-      return shared.storage.doubtful();
+      return shared.storage.failedFlushSectors();
     }
   }
 
@@ -395,9 +395,9 @@ public final class SimDisk implements BlockDevice {
       shared.storage.zero(offset, length, false);
     } else if (shared.features.contains(DeviceFeature.DISCARD)) {
       for (long at = offset; at < offset + length; at += sizes.minimum()) {
-        byte[] rubbish = new byte[sizes.minimum()];
-        Arrays.fill(rubbish, (byte) 0xd5);
-        shared.storage.write(at, rubbish);
+        byte[] garbage = new byte[sizes.minimum()];
+        Arrays.fill(garbage, (byte) 0xd5);
+        shared.storage.write(at, garbage);
       }
     }
   }
@@ -464,7 +464,7 @@ public final class SimDisk implements BlockDevice {
 
   private void run(SimOperation operation, byte[] data, Runnable effect) throws IOException {
     checkRange(operation.kind().name(), operation.offset(), operation.length());
-    Write waiting = data == null ? null : new Write(operation.offset(), data);
+    PendingWrite pendingWrite = data == null ? null : new PendingWrite(operation.offset(), data);
     Hook hook;
     synchronized (shared) {
       checkOpen();
@@ -473,23 +473,23 @@ public final class SimDisk implements BlockDevice {
       }
       checkAllowed(operation);
       inFlight++;
-      if (waiting != null) {
-        pending.add(waiting);
+      if (pendingWrite != null) {
+        pending.add(pendingWrite);
       }
       hook = shared.hook;
     }
     try {
       hook.before(operation);
       synchronized (shared) {
-        if (state == State.CUT) {
+        if (state == State.CRASHED) {
           throw new DeviceException(IoFailure.CLOSED, name + ": power was cut");
         }
-        pending.remove(waiting);
+        pending.remove(pendingWrite);
         apply(operation, data, effect);
       }
     } finally {
       synchronized (shared) {
-        pending.remove(waiting);
+        pending.remove(pendingWrite);
         inFlight--;
         shared.notifyAll();
       }
@@ -498,12 +498,12 @@ public final class SimDisk implements BlockDevice {
 
   private void apply(SimOperation operation, byte[] data, Runnable effect) throws DeviceException {
     shared.counts.merge(operation.kind(), 1L, Long::sum);
-    Optional<SimFault> fault = faultOf(operation, operation.kind());
+    Optional<SimFault> fault = consumeFault(operation, operation.kind());
     if (fault.isEmpty()) {
       effect.run();
       healRewritten(operation);
       if (operation.options().contains(WriteOption.DURABLE)) {
-        fault = faultOf(operation, SimOperation.Kind.FLUSH);
+        fault = consumeFault(operation, SimOperation.Kind.FLUSH);
         if (fault.isEmpty()) {
           shared.storage.makeDurable(operation.offset(), operation.length());
         }
@@ -514,7 +514,7 @@ public final class SimDisk implements BlockDevice {
     log(operation, fault.map(SimFault::failure));
     if (fault.isPresent()) {
       if (operation.kind() == SimOperation.Kind.FLUSH) {
-        shared.storage.flushFailed();
+        shared.storage.onFlushFailed();
         shared.failedFlushes++;
       }
       throw new DeviceException(
@@ -524,11 +524,11 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  private Optional<SimFault> faultOf(SimOperation operation, SimOperation.Kind kind) {
+  private Optional<SimFault> consumeFault(SimOperation operation, SimOperation.Kind kind) {
     for (SimFault fault : shared.faults) {
       if (fault.appliesTo(kind)
           && (kind == SimOperation.Kind.FLUSH || operation.touches(fault.range()))) {
-        fault.used();
+        fault.countHit();
         return Optional.of(fault);
       }
     }
@@ -567,7 +567,7 @@ public final class SimDisk implements BlockDevice {
     shared.log.addLast(new SimOperation.Logged(operation, failure));
   }
 
-  private List<Write> pendingInOrder() {
+  private List<PendingWrite> pendingInOrder() {
     return pending.stream().sorted(Comparator.comparingLong(write -> write.offset)).toList();
   }
 
@@ -575,7 +575,7 @@ public final class SimDisk implements BlockDevice {
    * Simulates a torn write by storing a random subset of the write's sectors. Used for writes that
    * are in flight during a crash or power cut.
    */
-  private void tear(Write write, RandomGenerator random) {
+  private void tear(PendingWrite write, RandomGenerator random) {
     int unit = sizes.minimum();
     for (int done = 0; done < write.data.length; done += unit) {
       if (random.nextBoolean()) {
@@ -586,12 +586,12 @@ public final class SimDisk implements BlockDevice {
   }
 
   private void checkRange(String what, long offset, long length) throws DeviceException {
-    int longest = what.equals("READ") || what.equals("WRITE") ? sizes.maximum() : -1;
+    int maxLength = what.equals("READ") || what.equals("WRITE") ? sizes.maximum() : -1;
     if (offset < 0
         || length < 0
         || offset > sizeBytes - length
         || (offset | length) % sizes.minimum() != 0
-        || (longest > 0 && length > longest)) {
+        || (maxLength > 0 && length > maxLength)) {
       throw new DeviceException(
           IoFailure.INVALID, "%s %d bytes at %d of %s".formatted(what, length, offset, name));
     }

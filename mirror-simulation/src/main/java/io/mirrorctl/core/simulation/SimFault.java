@@ -16,7 +16,7 @@ import java.util.Set;
  * <p>Threading: configure a fault before injecting it; afterwards the disk's lock guards the fault.
  */
 public final class SimFault {
-  private static final SectorRange EVERYWHERE = new SectorRange(0, Long.MAX_VALUE / 512);
+  private static final SectorRange WHOLE_DISK = new SectorRange(0, Long.MAX_VALUE / 512);
 
   private final Set<SimOperation.Kind> kinds;
   private final SectorRange range;
@@ -53,12 +53,12 @@ public final class SimFault {
    * the risk.
    */
   public static SimFault flushes(IoFailure failure) {
-    return new SimFault(EnumSet.of(SimOperation.Kind.FLUSH), EVERYWHERE, failure);
+    return new SimFault(EnumSet.of(SimOperation.Kind.FLUSH), WHOLE_DISK, failure);
   }
 
   /** Returns a fault that fails every request, as if the disk were offline. */
   public static SimFault everything(IoFailure failure) {
-    return new SimFault(EnumSet.allOf(SimOperation.Kind.class), EVERYWHERE, failure);
+    return new SimFault(EnumSet.allOf(SimOperation.Kind.class), WHOLE_DISK, failure);
   }
 
   /** Limits the fault to the next {@code count} matching requests. */
@@ -99,10 +99,10 @@ public final class SimFault {
     SimFault copy = new SimFault(kinds, part, failure);
     copy.remaining = remaining;
     copy.healedByRewrite = healedByRewrite;
-    return copy.injected();
+    return copy.markInjected();
   }
 
-  SimFault injected() {
+  SimFault markInjected() {
     injected = true;
     return this;
   }
@@ -115,7 +115,7 @@ public final class SimFault {
     return healedByRewrite;
   }
 
-  void used() {
+  void countHit() {
     if (remaining != Long.MAX_VALUE) {
       remaining--;
     }

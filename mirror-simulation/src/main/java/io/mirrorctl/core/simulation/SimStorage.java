@@ -11,8 +11,9 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk. It holds the current data, which reads return. For each unflushed sector, it also holds older versions that a power cut may restore. This class
- * is not thread-safe; {@link SimDisk} guards it.
+ * The content of a simulated disk. It holds the current data, which reads return. For each
+ * unflushed sector, it also holds older versions that a power cut may restore. This class is not
+ * thread-safe; {@link SimDisk} guards it.
  */
 final class SimStorage {
   static final int PAGE = 65536;
@@ -24,7 +25,7 @@ final class SimStorage {
    */
   private static final int MAX_VERSIONS = 4;
 
-  private final int sector;
+  private final int sectorBytes;
 
   /** The current content, by page number. An absent page is a hole. */
   private final Map<Long, byte[]> pages = new HashMap<>();
@@ -39,15 +40,15 @@ final class SimStorage {
    * The sectors that a failed flush did not persist. Later flushes also skip the sectors in this
    * set.
    */
-  private final Set<Long> doubtful = new HashSet<>();
+  private final Set<Long> failedFlushSectors = new HashSet<>();
 
   /**
    * Creates empty storage.
    *
-   * @param sector the number of bytes that are written atomically; must divide the page size
+   * @param sectorBytes the number of bytes that are written atomically; must divide the page size
    */
-  SimStorage(int sector) {
-    this.sector = sector;
+  SimStorage(int sectorBytes) {
+    this.sectorBytes = sectorBytes;
   }
 
   void read(long offset, byte[] into) {
@@ -61,8 +62,9 @@ final class SimStorage {
   }
 
   void write(long offset, byte[] data) {
-    for (int done = 0; done < data.length; done += sector) {
-      writeSector((offset + done) / sector, Arrays.copyOfRange(data, done, done + sector));
+    for (int done = 0; done < data.length; done += sectorBytes) {
+      writeSector(
+          (offset + done) / sectorBytes, Arrays.copyOfRange(data, done, done + sectorBytes));
     }
   }
 
@@ -72,8 +74,8 @@ final class SimStorage {
   void zero(long offset, long length, boolean keepAllocated) {
     long end = offset + length;
     if (keepAllocated) {
-      for (long at = offset; at < end; at += sector) {
-        writeSector(at / sector, new byte[sector]);
+      for (long at = offset; at < end; at += sectorBytes) {
+        writeSector(at / sectorBytes, new byte[sectorBytes]);
       }
       return;
     }
@@ -99,8 +101,8 @@ final class SimStorage {
     return Math.min(limit, number * PAGE);
   }
 
-  private Stream<Long> pagesFrom(long least) {
-    return pages.keySet().stream().filter(number -> number >= least).sorted();
+  private Stream<Long> pagesFrom(long firstPage) {
+    return pages.keySet().stream().filter(number -> number >= firstPage).sorted();
   }
 
   boolean isHole(long offset) {
@@ -109,23 +111,23 @@ final class SimStorage {
 
   /** Makes all written data durable, except for the sectors that a failed flush did not persist. */
   void flush() {
-    olderVersions.keySet().retainAll(doubtful);
+    olderVersions.keySet().retainAll(failedFlushSectors);
   }
 
   /** Returns the sectors that a failed flush did not persist, in ascending order. */
-  List<Long> doubtful() {
-    return doubtful.stream().sorted().toList();
+  List<Long> failedFlushSectors() {
+    return failedFlushSectors.stream().sorted().toList();
   }
 
-  void flushFailed() {
-    doubtful.addAll(olderVersions.keySet());
+  void onFlushFailed() {
+    failedFlushSectors.addAll(olderVersions.keySet());
   }
 
   /** Makes the given sectors durable. */
   void makeDurable(long offset, long length) {
-    for (long s = offset / sector; s < (offset + length) / sector; s++) {
+    for (long s = offset / sectorBytes; s < (offset + length) / sectorBytes; s++) {
       olderVersions.remove(s);
-      doubtful.remove(s);
+      failedFlushSectors.remove(s);
     }
   }
 
@@ -153,7 +155,7 @@ final class SimStorage {
       }
     }
     olderVersions.clear();
-    doubtful.clear();
+    failedFlushSectors.clear();
   }
 
   /** Returns a copy of the current content, by page number. */
@@ -168,7 +170,7 @@ final class SimStorage {
     pages.clear();
     copy.forEach((number, page) -> pages.put(number, page.clone()));
     olderVersions.clear();
-    doubtful.clear();
+    failedFlushSectors.clear();
   }
 
   /**
@@ -181,20 +183,20 @@ final class SimStorage {
   }
 
   private void writeSector(long number, byte[] data) {
-    byte[] before = new byte[sector];
-    read(number * sector, before);
+    byte[] before = new byte[sectorBytes];
+    read(number * sectorBytes, before);
     List<byte[]> versions = olderVersions.computeIfAbsent(number, _ -> new ArrayList<>(1));
     if (versions.size() == MAX_VERSIONS) {
       versions.remove(1);
     }
     versions.add(before);
-    doubtful.remove(number);
+    failedFlushSectors.remove(number);
     put(number, data);
   }
 
   private void put(long number, byte[] data) {
-    long offset = number * sector;
+    long offset = number * sectorBytes;
     byte[] page = pages.computeIfAbsent(offset / PAGE, _ -> new byte[PAGE]);
-    System.arraycopy(data, 0, page, (int) (offset % PAGE), sector);
+    System.arraycopy(data, 0, page, (int) (offset % PAGE), sectorBytes);
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -28,7 +28,7 @@ final class AllHostsCrashScenario {
   private static final Duration CHANGE_TIME = Duration.ofMillis(300);
   private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
-  private final SimulatedCluster world;
+  private final SimulatedCluster cluster;
   private final Simulation simulation;
   private final Consumer<SimulatedHost> failMember;
   private boolean crashAtCommit;
@@ -38,17 +38,17 @@ final class AllHostsCrashScenario {
    *
    * @param failMember simulates an operator who fails an arbitrary member from the given host
    */
-  AllHostsCrashScenario(SimulatedCluster world, Consumer<SimulatedHost> failMember) {
-    this.world = world;
-    this.simulation = world.simulation();
+  AllHostsCrashScenario(SimulatedCluster cluster, Consumer<SimulatedHost> failMember) {
+    this.cluster = cluster;
+    this.simulation = cluster.simulation();
     this.failMember = failMember;
-    world.servers().onCommit(this::committed);
+    cluster.zooKeeper().onCommit(this::onCommit);
   }
 
-  private void committed(SimulatedZooKeeper.Done commit) {
+  private void onCommit(SimulatedZooKeeper.Commit commit) {
     if (crashAtCommit && commit.ops().stream().anyMatch(op -> op.path().startsWith("/in-sync/"))) {
       crashAtCommit = false;
-      world.trace().log("FAULT: all hosts crash at the commit of the in-sync record");
+      cluster.trace().log("FAULT: all hosts crash at the commit of the in-sync record");
       simulation.after(Duration.ZERO, this::crashAll);
     }
   }
@@ -59,24 +59,25 @@ final class AllHostsCrashScenario {
         simulation.random().nextInt(3) == 0 ? backUpWhileDegraded() : null;
     crashAroundChange();
     recover(backup);
-    world.hosts().forEach(SimulatedHost::restart);
+    cluster.hosts().forEach(SimulatedHost::restart);
   }
 
   private SimulatedZooKeeperBackup backUpWhileDegraded() {
-    world.await("all members are in sync before a backup", world::isInSyncOnAllNodes);
-    failMember.accept(any(world.hosts()));
+    cluster.await("all members are in sync before a backup", cluster::isInSyncOnAllNodes);
+    failMember.accept(pickRandom(cluster.hosts()));
     simulation.run(CHANGE_TIME);
-    return new SimulatedZooKeeperBackup(world.servers());
+    return new SimulatedZooKeeperBackup(cluster.zooKeeper());
   }
 
   private void crashAroundChange() {
-    world.await("all members are in sync before a blackout", world::isInSyncOnAllNodes);
+    cluster.await("all members are in sync before a blackout", cluster::isInSyncOnAllNodes);
     switch (simulation.random().nextInt(3)) {
       case 0 -> crashAtCommit = true;
-      case 1 -> world.moments().await(Optional.empty(), Moment.CHANGE, 1, _ -> crashAll());
+      case 1 ->
+          cluster.triggers().schedule(Optional.empty(), TriggerPoint.CHANGE, 1, _ -> crashAll());
       default -> simulation.after(CHANGE_TIME, this::crashAll);
     }
-    failMember.accept(any(world.hosts()));
+    failMember.accept(pickRandom(cluster.hosts()));
     await("all hosts have crashed", this::areAllDown);
     simulation.run(DOWNTIME);
   }
@@ -85,13 +86,13 @@ final class AllHostsCrashScenario {
     if (backup == null) {
       checkStaleDisks();
     } else {
-      world.trace().log("FAULT: ZooKeeper is restored from a backup");
+      cluster.trace().log("FAULT: ZooKeeper is restored from a backup");
       backup.restore();
     }
     if (simulation.random().nextInt(4) == 0) {
       return; // All disks return together.
     }
-    SimulatedSharedDisk current = any(world.bitmaps().inSync());
+    SimulatedSharedDisk current = pickRandom(cluster.bitmapChecker().inSync());
     crashAtCommit = simulation.random().nextInt(4) == 0;
     Optional<String> refusal = startFrom(current);
     crashAtCommit = false;
@@ -104,7 +105,7 @@ final class AllHostsCrashScenario {
   }
 
   private void checkStaleDisks() {
-    for (SimulatedSharedDisk disk : world.disks()) {
+    for (SimulatedSharedDisk disk : cluster.disks()) {
       if (lacksWrites(disk)) {
         Invariant.check(
             startFrom(disk).isPresent(),
@@ -116,10 +117,12 @@ final class AllHostsCrashScenario {
 
   private boolean lacksWrites(SimulatedSharedDisk disk) {
     try {
-      world
+      cluster
           .oracle()
           .checkMember(
-              0, disk.storage().peek(SimulatedCluster.DATA, 512 * SimulatedCluster.ARRAY_SECTORS));
+              0,
+              disk.storage()
+                  .peek(SimulatedCluster.DATA_OFFSET, 512 * SimulatedCluster.ARRAY_SECTORS));
       return false;
     } catch (AssertionError _) {
       return true;
@@ -131,10 +134,10 @@ final class AllHostsCrashScenario {
    * reason if the start was refused.
    */
   private Optional<String> startFrom(SimulatedSharedDisk disk) {
-    SimulatedHost host = any(world.hosts());
-    world.trace().log("%s returns with only %s", host.toString(), disk.name());
+    SimulatedHost host = pickRandom(cluster.hosts());
+    cluster.trace().log("%s returns with only %s", host.toString(), disk.name());
     host.restartWithOnly(disk);
-    host.beginToServe();
+    host.resetServed();
     await(
         "the start succeeds or fails",
         () -> host.hasServed() || host.refusal().isPresent() || areAllDown());
@@ -145,11 +148,13 @@ final class AllHostsCrashScenario {
   }
 
   private void crashAll() {
-    world.hosts().stream().filter(host -> !host.process().isKilled()).forEach(SimulatedHost::crash);
+    cluster.hosts().stream()
+        .filter(host -> !host.process().isKilled())
+        .forEach(SimulatedHost::crash);
   }
 
   private boolean areAllDown() {
-    return world.hosts().stream().allMatch(host -> host.process().isKilled());
+    return cluster.hosts().stream().allMatch(host -> host.process().isKilled());
   }
 
   private void await(String what, BooleanSupplier condition) {
@@ -157,7 +162,7 @@ final class AllHostsCrashScenario {
         simulation.runUntil(condition, START_TIMEOUT), "I9: timed out waiting until %s", what);
   }
 
-  private <T> T any(List<T> all) {
+  private <T> T pickRandom(List<T> all) {
     return all.get(simulation.random().nextInt(all.size()));
   }
 }

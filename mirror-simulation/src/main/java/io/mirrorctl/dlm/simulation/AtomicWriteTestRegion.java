@@ -26,29 +26,30 @@ record AtomicWriteTestRegion(SectorLinearizabilityChecker history) {
   /** Returns the number of sectors that the redo area occupies at the end of the array. */
   static int redoSectors() {
     long array = SimulatedCluster.ARRAY_SECTORS * 512L;
-    return (int) (array - RedoArea.startIn(array, SimulatedCluster.SLOTS, MAX_BYTES)) / 512;
+    return (int) (array - RedoArea.startOffsetFor(array, SimulatedCluster.SLOTS, MAX_BYTES)) / 512;
   }
 
   /** Initializes the redo area on a member that is not yet in use. */
   static void prepare(SimDisk disk) {
     ByteBuffer block =
-        ByteBuffer.wrap(disk.peek(SimulatedCluster.SUPERBLOCK, SuperblockCodec.BLOCK_BYTES));
+        ByteBuffer.wrap(disk.peek(SimulatedCluster.SUPERBLOCK_OFFSET, SuperblockCodec.BLOCK_BYTES));
     SuperblockReadResult read =
-        SuperblockCodec.decode(block, SimulatedCluster.SUPERBLOCK / 512, disk.sizeBytes() / 512);
+        SuperblockCodec.decode(
+            block, SimulatedCluster.SUPERBLOCK_OFFSET / 512, disk.sizeBytes() / 512);
     Invariant.check(read instanceof SuperblockReadResult.Valid, "%s", read);
     Superblock superblock = ((SuperblockReadResult.Valid) read).superblock();
     long array = SimulatedCluster.ARRAY_SECTORS * 512L;
     var area =
         new RedoArea(
-            RedoArea.startIn(array, SimulatedCluster.SLOTS, MAX_BYTES),
+            RedoArea.startOffsetFor(array, SimulatedCluster.SLOTS, MAX_BYTES),
             SimulatedCluster.SLOTS,
             MAX_BYTES);
     ByteBuffer label = AlignedBuffers.shared().acquire(RedoArea.BLOCK_BYTES);
     RedoRecordCodec.encodeInto(label, area, superblock.setUuid());
-    disk.corrupt(SimulatedCluster.DATA + area.label(), bytes(label));
+    disk.corrupt(SimulatedCluster.DATA_OFFSET + area.labelOffset(), bytes(label));
     AlignedBuffers.shared().release(label);
     disk.corrupt(
-        SimulatedCluster.SUPERBLOCK,
+        SimulatedCluster.SUPERBLOCK_OFFSET,
         bytes(SuperblockCodec.encode(superblock.toBuilder().keepsRedo(true).build())));
   }
 
@@ -58,7 +59,7 @@ record AtomicWriteTestRegion(SectorLinearizabilityChecker history) {
     return bytes;
   }
 
-  int first() {
+  int firstSector() {
     return history.sector();
   }
 
@@ -67,16 +68,16 @@ record AtomicWriteTestRegion(SectorLinearizabilityChecker history) {
    * region have the same version. The region starts at offset {@code at} in {@code data}.
    */
   int version(SectorOracle oracle, byte[] data, int at) {
-    int version = oracle.version(first(), data, at);
+    int version = oracle.version(firstSector(), data, at);
     for (int i = 1; i < SECTORS; i++) {
-      int other = oracle.version(first() + i, data, at + 512 * i);
+      int other = oracle.version(firstSector() + i, data, at + 512 * i);
       Invariant.check(
           version == other,
           "an atomic write is only partly applied: sector %d has version %d, and sector"
               + " %d has %d",
-          first(),
+          firstSector(),
           version,
-          first() + i,
+          firstSector() + i,
           other);
     }
     return version;

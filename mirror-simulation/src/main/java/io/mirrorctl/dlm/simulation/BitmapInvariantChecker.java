@@ -24,11 +24,11 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * A checker that verifies the data and bitmap invariants (I1 and I2) against the disk contents each time a write takes
- * effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a
- * chunk, the chunk's bit must be set on each of them, in at least one bitmap slot. The bit may be
- * missing on a member that has had a failure since it was last brought into sync. The checker
- * assumes that a member has no data for the sectors in its bad-block log.
+ * A checker that verifies the data and bitmap invariants (I1 and I2) against the disk contents each
+ * time a write takes effect. Each in-sync member must hold all acknowledged writes. If in-sync
+ * members differ in a chunk, the chunk's bit must be set on each of them, in at least one bitmap
+ * slot. The bit may be missing on a member that has had a failure since it was last brought into
+ * sync. The checker assumes that a member has no data for the sectors in its bad-block log.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -39,7 +39,7 @@ final class BitmapInvariantChecker {
      * Reports a change to the set of members, and throws if such a change is not allowed at this
      * time.
      */
-    void membersChanged(String what, Predicate<SimulatedSharedDisk> leavesOut);
+    void onMembersChanged(String what, Predicate<SimulatedSharedDisk> isExcluded);
   }
 
   private final List<SimulatedSharedDisk> disks;
@@ -80,13 +80,13 @@ final class BitmapInvariantChecker {
   }
 
   /** Checks the invariants after the given sectors of a disk may have changed. */
-  void changed(SimulatedSharedDisk disk, SectorRange range) {
+  void onSectorsChanged(SimulatedSharedDisk disk, SectorRange range) {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
       superblocks.remove(disk);
       checkRoles();
       compare(inSync(), 0, SimulatedCluster.ARRAY_SECTORS);
-      superblock(disk).ifPresent(after -> superblockChanged(disk, before, after));
+      superblock(disk).ifPresent(after -> onSuperblockChanged(disk, before, after));
     }
     Optional<Superblock> own = superblock(disk);
     if (own.isEmpty()) {
@@ -96,7 +96,7 @@ final class BitmapInvariantChecker {
     if (inSync.contains(disk)) {
       long data = own.get().dataOffset();
       if (range.end() <= data) {
-        checkMarked(inSync);
+        checkDifferencesMarked(inSync);
       } else if (range.start() < data + SimulatedCluster.ARRAY_SECTORS) {
         int start = (int) Math.max(0, range.start() - data);
         int end = (int) Math.min(SimulatedCluster.ARRAY_SECTORS, range.end() - data);
@@ -120,7 +120,7 @@ final class BitmapInvariantChecker {
                     && own.settled().devRoles().equals(after.devRoles()));
   }
 
-  private void superblockChanged(
+  private void onSuperblockChanged(
       SimulatedSharedDisk disk, Optional<Superblock> before, Superblock after) {
     removed.remove(disk);
     for (SimulatedSharedDisk other : disks) {
@@ -134,25 +134,25 @@ final class BitmapInvariantChecker {
           });
     }
     if (isInSync(after) && before.filter(BitmapInvariantChecker::isInSync).isEmpty()) {
-      disk.recovered();
+      disk.onRecovered();
       inSyncSinceEvents.put(disk, after.events());
     }
     if (before.filter(own -> isAnyMemberRemoved(own, after)).isPresent()) {
-      oracle.memberLost();
+      oracle.onMemberLost();
     }
     boolean isAnnounced = after.devRoles().isEmpty(); // The disk is marked as about to be added.
     // Requests sent to the disk earlier may arrive at any time.
-    boolean isOut = removed.contains(disk);
+    boolean wasRemoved = removed.contains(disk);
     if (!isAnnounced
-        && !isOut
+        && !wasRemoved
         && !isCatchingUp(disk, after)
         && before.filter(own -> own.devRoles().equals(after.devRoles())).isEmpty()) {
-      onChange.membersChanged(
+      onChange.onMembersChanged(
           "a different set of members is written to %s".formatted(disk.name()), excludedBy(after));
     }
     List<SimulatedSharedDisk> inSync = inSync();
-    boolean news = before.filter(own -> own.events() == after.events()).isEmpty();
-    if (news
+    boolean eventCountChanged = before.filter(own -> own.events() == after.events()).isEmpty();
+    if (eventCountChanged
         && inSync.stream()
             .anyMatch(one -> after.events() == inSyncSinceEvents.getOrDefault(one, -1L))) {
       Invariant.check(
@@ -167,11 +167,12 @@ final class BitmapInvariantChecker {
    * Returns a predicate that matches the disks that this superblock excludes from the array.
    * Earlier requests to an excluded disk may still be in flight.
    */
-  private Predicate<SimulatedSharedDisk> excludedBy(Superblock told) {
+  private Predicate<SimulatedSharedDisk> excludedBy(Superblock written) {
     return disk ->
         superblock(disk)
             .map(Superblock::devNumber)
-            .filter(number -> told.roleOf(number) >= told.raidDisks() || told.isLeaving(number))
+            .filter(number ->
+                written.roleOf(number) >= written.raidDisks() || written.isLeaving(number))
             .isPresent();
   }
 
@@ -219,11 +220,12 @@ final class BitmapInvariantChecker {
     byte[][] holder = new byte[end - start][];
     for (SimulatedSharedDisk disk : inSync) {
       byte[] data = data(disk, start, end);
-      for (SectorRange part : held(disk, start, end)) {
+      for (SectorRange part : validRanges(disk, start, end)) {
         int known = Math.clamp(oracle.sectors(), (int) part.start(), (int) part.end());
         // The redo area follows the sectors that the oracle knows.
         int at = 512 * (int) (part.start() - start);
-        checkHeld(disk, (int) part.start(), Arrays.copyOfRange(data, at, 512 * (known - start)));
+        checkHasAcknowledgedWrites(
+            disk, (int) part.start(), Arrays.copyOfRange(data, at, 512 * (known - start)));
         for (int i = (int) part.start() - start; i < part.end() - start; i++) {
           holder[i] = holder[i] == null ? data : holder[i];
           if (!Arrays.equals(holder[i], 512 * i, 512 * i + 512, data, 512 * i, 512 * i + 512)) {
@@ -232,25 +234,25 @@ final class BitmapInvariantChecker {
         }
       }
     }
-    checkMarked(inSync);
+    checkDifferencesMarked(inSync);
   }
 
   /**
    * Returns the array sectors from {@code start} to {@code end}, excluding the sectors in the
    * disk's bad-block log.
    */
-  List<SectorRange> held(SimulatedSharedDisk disk, int start, int end) {
+  List<SectorRange> validRanges(SimulatedSharedDisk disk, int start, int end) {
     Superblock own = superblock(disk).orElseThrow();
     BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
     if (!own.has(SuperblockFeature.BAD_BLOCKS)) {
       return all.ranges();
     }
-    long place = (own.superOffset() + own.bblogOffset()) * 512;
-    ByteBuffer bytes = ByteBuffer.wrap(disk.storage().peek(place, own.bblogSize() * 512));
+    long logOffset = (own.superOffset() + own.bblogOffset()) * 512;
+    ByteBuffer bytes = ByteBuffer.wrap(disk.storage().peek(logOffset, own.bblogSize() * 512));
     BadBlockLogReadResult read =
         BadBlockLog.decode(bytes, own.bblogShift(), disk.storage().sizeBytes() / 512);
     if (read instanceof BadBlockLogReadResult.Valid(BadBlockLog log)) {
-      return all.without(log.moved(-own.dataOffset())).ranges();
+      return all.without(log.shifted(-own.dataOffset())).ranges();
     }
     throw new AssertionError("%s has no valid bad-block log: %s".formatted(disk.name(), read));
   }
@@ -275,12 +277,12 @@ final class BitmapInvariantChecker {
   }
 
   /** Returns whether the disk is a current or former member according to its own superblock. */
-  boolean isKnown(SimulatedSharedDisk disk) {
+  boolean wasEverMember(SimulatedSharedDisk disk) {
     return superblock(disk).filter(own -> !own.devRoles().isEmpty()).isPresent();
   }
 
   /** Returns whether all bits of all slots are clear on every in-sync member. */
-  boolean areClear() {
+  boolean areAllBitsClear() {
     return inSync().stream()
         .allMatch(disk ->
             IntStream.range(0, SimulatedCluster.ARRAY_SECTORS * 512 / (int) chunkBytes)
@@ -288,11 +290,11 @@ final class BitmapInvariantChecker {
   }
 
   /** Checks the members after a write to this sector has been acknowledged to the client. */
-  void acknowledged(int sector) {
+  void onWriteAcknowledged(int sector) {
     List<SimulatedSharedDisk> holders =
-        inSync().stream().filter(disk -> !held(disk, sector, sector + 1).isEmpty()).toList();
+        inSync().stream().filter(disk -> !validRanges(disk, sector, sector + 1).isEmpty()).toList();
     for (SimulatedSharedDisk disk : holders) {
-      checkHeld(disk, sector, data(disk, sector, sector + 1));
+      checkHasAcknowledgedWrites(disk, sector, data(disk, sector, sector + 1));
     }
     Invariant.check(
         !holders.isEmpty() || inSync().isEmpty(),
@@ -300,7 +302,7 @@ final class BitmapInvariantChecker {
         sector);
   }
 
-  private void checkHeld(SimulatedSharedDisk disk, int first, byte[] data) {
+  private void checkHasAcknowledgedWrites(SimulatedSharedDisk disk, int first, byte[] data) {
     try {
       oracle.checkMember(first, data);
     } catch (AssertionError e) {
@@ -309,12 +311,12 @@ final class BitmapInvariantChecker {
     }
   }
 
-  private void checkMarked(List<SimulatedSharedDisk> inSync) {
-    int inChunk = (int) (chunkBytes / 512);
+  private void checkDifferencesMarked(List<SimulatedSharedDisk> inSync) {
+    int sectorsPerChunk = (int) (chunkBytes / 512);
     for (int at = differing.nextSetBit(0);
         at >= 0;
-        at = differing.nextSetBit((at / inChunk + 1) * inChunk)) {
-      int chunk = at / inChunk;
+        at = differing.nextSetBit((at / sectorsPerChunk + 1) * sectorsPerChunk)) {
+      int chunk = at / sectorsPerChunk;
       boolean marked = false;
       for (SimulatedSharedDisk disk : inSync) {
         boolean here = isMarked(disk, chunk);

@@ -24,21 +24,22 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * A checker that verifies the checksum invariants (I13 and I14) when a simulation runs an array with checksums.
- * Each time a write takes effect, every valid checksum must match its data. The checker tests this
- * condition for the in-sync members as a group, and again for each member individually. No node may
- * report correct data as corrupt.
+ * A checker that verifies the checksum invariants (I13 and I14) when a simulation runs an array
+ * with checksums. Each time a write takes effect, every valid checksum must match its data. The
+ * checker tests this condition for the in-sync members as a group, and again for each member
+ * individually. No node may report correct data as corrupt.
  *
  * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting any
  * other block would test nothing, because the array is allowed to return or copy data that it
- * cannot verify. During the run, the checker corrupts only blocks that no client writes. It injects further corruption when the run {@linkplain #end ends}.
+ * cannot verify. During the run, the checker corrupts only blocks that no client writes. It injects
+ * further corruption when the run {@linkplain #runFinalPhase ends}.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
       new ChecksumArea(SimulatedCluster.ARRAY_SECTORS * 512L, SimulatedCluster.SLOTS, 12);
 
   /** The space after the array's data, for the checksums and for {@link #grow}. */
-  static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
+  static final long RESERVED_BYTES = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
    * The number of blocks at the start of the array that clients never write. Client writes do not
@@ -47,7 +48,7 @@ final class ChecksumInvariantChecker {
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
-  private final SimulatedCluster world;
+  private final SimulatedCluster cluster;
   private final SplittableRandom random;
   private final ChecksumOracle oracle = new ChecksumOracle();
 
@@ -55,24 +56,24 @@ final class ChecksumInvariantChecker {
   private String corruptDisk = "";
 
   /** The content of a member shortly before the clients stopped. */
-  private byte[] older = new byte[0];
+  private byte[] savedContent = new byte[0];
 
-  private int checks;
+  private int completedChecks;
 
-  ChecksumInvariantChecker(SimulatedCluster world) {
-    this.world = world;
-    this.random = world.simulation().random().split();
+  ChecksumInvariantChecker(SimulatedCluster cluster) {
+    this.cluster = cluster;
+    this.random = cluster.simulation().random().split();
   }
 
   /** Reduces the checksum page size of a new array, so that the array has several pages. */
   static void prepare(SimDisk member, UUID array) {
     ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
     ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false));
-    member.corrupt(SimulatedCluster.DATA + AREA.arrayBytes(), label.array());
+    member.corrupt(SimulatedCluster.DATA_OFFSET + AREA.arrayBytes(), label.array());
   }
 
   private List<SimulatedSharedDisk> inSync() {
-    return world.bitmaps().inSync();
+    return cluster.bitmapChecker().inSync();
   }
 
   private List<SimDisk> members() {
@@ -80,31 +81,34 @@ final class ChecksumInvariantChecker {
   }
 
   /** Checks the invariants after the given sectors of a disk may have changed. */
-  void changed(SimulatedSharedDisk disk, SectorRange range) {
-    oracle.changed(disk.storage(), range);
-    oracle.check(members(), this::isLogged);
+  void onSectorsChanged(SimulatedSharedDisk disk, SectorRange range) {
+    oracle.invalidate(disk.storage(), range);
+    oracle.check(members(), this::isBadBlock);
     if (inSync().contains(disk) && !disk.hasFailed()) {
-      oracle.check(List.of(disk.storage()), this::isLogged);
+      oracle.check(List.of(disk.storage()), this::isBadBlock);
     }
   }
 
-  private boolean isLogged(SimDisk storage, int block) {
+  private boolean isBadBlock(SimDisk storage, int block) {
     SimulatedSharedDisk disk = inSync().get(members().indexOf(storage));
     SectorRange all = SectorRange.ofLength(8L * block, 8);
-    return !world.bitmaps().held(disk, (int) all.start(), (int) all.end()).equals(List.of(all));
+    return !cluster
+        .bitmapChecker()
+        .validRanges(disk, (int) all.start(), (int) all.end())
+        .equals(List.of(all));
   }
 
   /** Checks the invariants after a power cut, which may have changed any sector. */
-  void lostPower() {
-    for (SimulatedSharedDisk disk : world.disks()) {
-      oracle.changed(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
+  void onPowerCut() {
+    for (SimulatedSharedDisk disk : cluster.disks()) {
+      oracle.invalidate(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
     }
-    inSync().forEach(disk -> changed(disk, new SectorRange(0, 0)));
+    inSync().forEach(disk -> onSectorsChanged(disk, new SectorRange(0, 0)));
   }
 
   /** Starts to monitor an array that a node has just assembled. */
   void watch(SimulatedHost host, ClusterArray array) {
-    if (array.array().checksums().status().isEmpty() && !isSwitched()) {
+    if (array.array().checksums().status().isEmpty() && !isToggleFaultEnabled()) {
       fail("I13: %s does not maintain checksums".formatted(host));
     }
     array
@@ -125,16 +129,17 @@ final class ChecksumInvariantChecker {
   }
 
   private void fail(String what) {
-    world.simulation().fail(new AssertionError(what));
+    cluster.simulation().fail(new AssertionError(what));
   }
 
   /** Starts a check that repairs corrupt copies. Runs on a thread of the node. */
   void startRepairingCheck(ClusterArray array) throws IOException {
-    BackgroundTasks.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
+    BackgroundTasks.onSuccess(
+        array.sync().scrub(new Scrubbing.Correction.Mend()), this::onScrubReport);
   }
 
-  private void reported(ScrubReport report) {
-    checks += report.complete() ? 1 : 0;
+  private void onScrubReport(ScrubReport report) {
+    completedChecks += report.complete() ? 1 : 0;
     for (Mismatch mismatch : report.mismatches()) {
       if (!mismatch.wrong().stream().allMatch(corruptDisk::equals)) {
         fail("I14: a check reports correct data as corrupt: " + mismatch);
@@ -142,8 +147,8 @@ final class ChecksumInvariantChecker {
     }
   }
 
-  private boolean isSwitched() {
-    return world.profile().faults().contains(SimulatedFaultType.SWITCH_CHECKSUMS);
+  private boolean isToggleFaultEnabled() {
+    return cluster.profile().faults().contains(SimulatedFaultType.TOGGLE_CHECKSUMS);
   }
 
   /**
@@ -171,7 +176,7 @@ final class ChecksumInvariantChecker {
    */
   boolean corrupt() {
     var _ =
-        world
+        cluster
             .simulation()
             .runUntil(() -> oracle.isCovered(members(), UNWRITTEN_BLOCKS), Duration.ofSeconds(2));
     if (members().size() < 2 || !oracle.isCovered(members(), UNWRITTEN_BLOCKS)) {
@@ -180,7 +185,7 @@ final class ChecksumInvariantChecker {
     if (corruptDisk.isEmpty()) {
       corruptDisk = members().get(random.nextInt(members().size())).name();
     }
-    world.trace().log("FAULT: %s has corrupt blocks", corruptDisk);
+    cluster.trace().log("FAULT: %s has corrupt blocks", corruptDisk);
     byte[] garbage = new byte[512];
     random.nextBytes(garbage);
     members().stream()
@@ -188,7 +193,8 @@ final class ChecksumInvariantChecker {
         .forEach(disk ->
             random
                 .longs(3, 0, 8 * UNWRITTEN_BLOCKS)
-                .forEach(sector -> disk.misread(SimulatedCluster.DATA + 512 * sector, garbage)));
+                .forEach(sector ->
+                    disk.injectMisread(SimulatedCluster.DATA_OFFSET + 512 * sector, garbage)));
     return true;
   }
 
@@ -204,22 +210,22 @@ final class ChecksumInvariantChecker {
 
   /** Corrupts a checksum page on this disk, simulating bit rot or a misdirected write. */
   void corruptPage(SimulatedSharedDisk disk) {
-    long at = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
-    long from = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
-    world.trace().log("FAULT: %s has a wrong page of checksums at %d", disk.name(), at);
+    long at = SimulatedCluster.DATA_OFFSET + AREA.pageOffset(random.nextInt(AREA.pages()));
+    long from = SimulatedCluster.DATA_OFFSET + AREA.pageOffset(random.nextInt(AREA.pages()));
+    cluster.trace().log("FAULT: %s has a wrong page of checksums at %d", disk.name(), at);
     byte[] wrong = disk.storage().peek(from, BLOCK_BYTES);
     wrong[100] ^= (byte) random.nextInt(2);
     disk.storage().corrupt(at, wrong);
-    changed(disk, SectorRange.coveringBytes(at, BLOCK_BYTES));
+    onSectorsChanged(disk, SectorRange.coveringBytes(at, BLOCK_BYTES));
   }
 
   /**
    * Saves a member's content while all members are in sync, and then lets the clients run briefly.
    * The saved content is later used to simulate lost writes.
    */
-  void beforeClientsEnd() {
-    older = members().getFirst().peek(SimulatedCluster.DATA, (int) AREA.end());
-    world.simulation().run(Duration.ofMillis(300));
+  void saveContent() {
+    savedContent = members().getFirst().peek(SimulatedCluster.DATA_OFFSET, (int) AREA.end());
+    cluster.simulation().run(Duration.ofMillis(300));
   }
 
   /**
@@ -227,16 +233,16 @@ final class ChecksumInvariantChecker {
    * waits until all blocks have checksums, corrupts one disk, and verifies that the disk is
    * repaired.
    */
-  void end(SimulationFaultInjector faults) {
-    if (isSwitched() || !corruptDisk.isEmpty()) {
+  void runFinalPhase(SimulationFaultInjector faults) {
+    if (isToggleFaultEnabled() || !corruptDisk.isEmpty()) {
       endWithoutNewCorruption(faults);
       return;
     }
-    SimulatedHost leaver = world.hosts().get(random.nextInt(world.hosts().size()));
+    SimulatedHost stoppingHost = cluster.hosts().get(random.nextInt(cluster.hosts().size()));
     // If the node stops, it leaves checksum pages marked as outdated, but no bitmap bits set.
-    leaver.want(random.nextBoolean());
-    world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
-    leaver.want(true);
+    stoppingHost.setArrayWanted(random.nextBoolean());
+    cluster.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
+    stoppingHost.setArrayWanted(true);
     // Checksums are missing if a checksum page was corrupted, or if the members differed when the
     // page was computed.
     if (!oracle.isCovered(members())) {
@@ -245,20 +251,20 @@ final class ChecksumInvariantChecker {
     }
     SimDisk disk = members().get(random.nextInt(members().size()));
     corruptDisk = disk.name();
-    world.trace().log("FAULT: %s has lost writes, misdirected writes and bit rot", corruptDisk);
+    cluster.trace().log("FAULT: %s has lost writes, misdirected writes and bit rot", corruptDisk);
     loseWrites(disk);
-    disk.misread(anyBlock(), disk.peek(anyBlock(), BLOCK_BYTES));
+    disk.injectMisread(randomBlockOffset(), disk.peek(randomBlockOffset(), BLOCK_BYTES));
     byte[] rot = new byte[512];
     random.nextBytes(rot);
-    disk.misread(anyBlock() + 512L * random.nextInt(8), rot);
-    faults.disturbWhileDataIsWrong();
+    disk.injectMisread(randomBlockOffset() + 512L * random.nextInt(8), rot);
+    faults.injectFaultDuringCorruption();
     awaitCheck(faults);
     checkRepaired();
   }
 
   private void endWithoutNewCorruption(SimulationFaultInjector faults) {
     List<Boolean> enabled =
-        world.hosts().stream()
+        cluster.hosts().stream()
             .flatMap(host -> host.array().stream())
             .map(array -> array.array().checksums().isEnabled())
             .distinct()
@@ -272,12 +278,12 @@ final class ChecksumInvariantChecker {
 
   private void checkRepaired() {
     for (SimDisk member : members()) {
-      Invariant.check(!member.misreads(), "I14: %s still has wrong data after a check", member);
+      Invariant.check(!member.hasMisreads(), "I14: %s still has wrong data after a check", member);
     }
   }
 
-  private long anyBlock() {
-    return SimulatedCluster.DATA + random.nextLong(AREA.blocks()) * BLOCK_BYTES;
+  private long randomBlockOffset() {
+    return SimulatedCluster.DATA_OFFSET + random.nextLong(AREA.blocks()) * BLOCK_BYTES;
   }
 
   /**
@@ -285,27 +291,29 @@ final class ChecksumInvariantChecker {
    * Because both are restored together, the disk's checksums still match its outdated data.
    */
   private void loseWrites(SimDisk disk) {
-    for (int at = 0; at < older.length; at += BLOCK_BYTES) {
-      if (at < AREA.arrayBytes() || at >= AREA.pageAt(0)) {
-        disk.misread(SimulatedCluster.DATA + at, Arrays.copyOfRange(older, at, at + BLOCK_BYTES));
+    for (int at = 0; at < savedContent.length; at += BLOCK_BYTES) {
+      if (at < AREA.arrayBytes() || at >= AREA.pageOffset(0)) {
+        disk.injectMisread(
+            SimulatedCluster.DATA_OFFSET + at,
+            Arrays.copyOfRange(savedContent, at, at + BLOCK_BYTES));
       }
     }
   }
 
   /** Waits until a node has checked the whole array and stored its checksum pages. */
   private void awaitCheck(SimulationFaultInjector faults) {
-    world.await("all members are in sync again", world::isInSyncOnAllNodes);
-    int before = checks;
-    world.await(
+    cluster.await("all members are in sync again", cluster::isInSyncOnAllNodes);
+    int before = completedChecks;
+    cluster.await(
         "a check has ended",
         () -> {
-          if (checks == before && world.isInSyncOnAllNodes()) {
+          if (completedChecks == before && cluster.isInSyncOnAllNodes()) {
             faults.startRepairingCheck();
           }
-          return checks > before;
+          return completedChecks > before;
         });
-    world.await(
+    cluster.await(
         "the check's pages are stored",
-        () -> world.isInSyncOnAllNodes() && oracle.isUnmarked(members()));
+        () -> cluster.isInSyncOnAllNodes() && oracle.isUnmarked(members()));
   }
 }

@@ -12,12 +12,12 @@ import java.util.Set;
 /** The state of the paths from one simulated host to the disks. */
 final class HostConnectivity {
   private final Set<String> cut = new HashSet<>();
-  private final Set<String> unconnected = new HashSet<>();
-  private final Set<String> inDisk = new HashSet<>();
+  private final Set<String> disconnected = new HashSet<>();
+  private final Set<String> busyDisks = new HashSet<>();
   private final Multiset<String> reconnects = HashMultiset.create();
 
   /** The requests that are queued on each blocked path, by disk name. */
-  private final Map<String, List<Runnable>> stuck = new HashMap<>();
+  private final Map<String, List<Runnable>> queuedRequests = new HashMap<>();
 
   /** Makes requests to the disk fail until {@link #restore} is called. */
   void cut(SimulatedSharedDisk disk) {
@@ -25,8 +25,8 @@ final class HostConnectivity {
   }
 
   /** Blocks the path, so that requests reach the disk only after {@link #restore} is called. */
-  void clog(SimulatedSharedDisk disk) {
-    stuck.putIfAbsent(disk.name(), new ArrayList<>());
+  void stall(SimulatedSharedDisk disk) {
+    queuedRequests.putIfAbsent(disk.name(), new ArrayList<>());
   }
 
   /**
@@ -34,13 +34,13 @@ final class HostConnectivity {
    * detect the outage.
    */
   void detectDisconnection(SimulatedSharedDisk disk) {
-    if (isClogged(disk)) {
-      unconnected.add(disk.name());
+    if (isStalled(disk)) {
+      disconnected.add(disk.name());
     }
   }
 
   boolean isConnected(SimulatedSharedDisk disk) {
-    return !unconnected.contains(disk.name());
+    return !disconnected.contains(disk.name());
   }
 
   /** Returns the number of times that the host has reconnected to the disk's server. */
@@ -49,23 +49,23 @@ final class HostConnectivity {
   }
 
   /** Sets whether the disk itself is still processing requests that this host has sent. */
-  void inDisk(SimulatedSharedDisk disk, boolean still) {
-    boolean _ = still ? inDisk.add(disk.name()) : inDisk.remove(disk.name());
+  void setDiskBusy(SimulatedSharedDisk disk, boolean busy) {
+    boolean _ = busy ? busyDisks.add(disk.name()) : busyDisks.remove(disk.name());
   }
 
-  boolean isInDisk(SimulatedSharedDisk disk) {
-    return inDisk.contains(disk.name());
+  boolean isDiskBusy(SimulatedSharedDisk disk) {
+    return busyDisks.contains(disk.name());
   }
 
   void restore(SimulatedSharedDisk disk) {
-    if (unconnected.remove(disk.name())) {
+    if (disconnected.remove(disk.name())) {
       reconnects.add(disk.name());
     }
-    inDisk.remove(disk.name());
+    busyDisks.remove(disk.name());
     cut.remove(disk.name());
-    List<Runnable> late = stuck.remove(disk.name());
-    if (late != null) {
-      late.forEach(Runnable::run);
+    List<Runnable> queued = queuedRequests.remove(disk.name());
+    if (queued != null) {
+      queued.forEach(Runnable::run);
     }
   }
 
@@ -73,19 +73,19 @@ final class HostConnectivity {
     return cut.contains(disk.name());
   }
 
-  boolean isClogged(SimulatedSharedDisk disk) {
-    return stuck.containsKey(disk.name());
+  boolean isStalled(SimulatedSharedDisk disk) {
+    return queuedRequests.containsKey(disk.name());
   }
 
   /**
    * Runs the request immediately, or queues it until the path is restored if the path is blocked.
    */
   void deliver(SimulatedSharedDisk disk, Runnable request) {
-    List<Runnable> before = stuck.get(disk.name());
-    if (before == null) {
+    List<Runnable> queued = queuedRequests.get(disk.name());
+    if (queued == null) {
       request.run();
     } else {
-      before.add(request);
+      queued.add(request);
     }
   }
 }

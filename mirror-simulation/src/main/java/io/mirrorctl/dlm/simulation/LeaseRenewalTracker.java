@@ -7,17 +7,17 @@ import java.util.Map;
 import java.util.function.LongConsumer;
 
 /**
- * A tracker of the time at which each session last renewed its lease. It records each
- * renewal as the ZooKeeper servers see it, using the simulation's exact clock.
+ * A tracker of the time at which each session last renewed its lease. It records each renewal as
+ * the ZooKeeper servers see it, using the simulation's exact clock.
  */
 final class LeaseRenewalTracker {
-  private static final String RENEWED = "/leases/";
+  private static final String LEASES_PATH = "/leases/";
 
   /**
    * The limit on clock drift, expressed as a divisor. A simulated clock drifts by less than {@code
    * 1/DRIFT} of the elapsed time.
    */
-  private static final int DRIFT = 200;
+  private static final int DRIFT_DIVISOR = 200;
 
   private final Simulation simulation;
   private final Map<Long, Long> renewals = new HashMap<>();
@@ -25,21 +25,21 @@ final class LeaseRenewalTracker {
   /**
    * Creates the tracker.
    *
-   * @param renewed called with the session ID on each renewal, before the session's node learns of
-   *     the renewal
+   * @param onRenewal called with the session ID on each renewal, before the session's node learns
+   *     of the renewal
    */
-  LeaseRenewalTracker(Simulation simulation, SimulatedZooKeeper servers, LongConsumer renewed) {
+  LeaseRenewalTracker(Simulation simulation, SimulatedZooKeeper servers, LongConsumer onRenewal) {
     this.simulation = simulation;
-    servers.onCommit(done -> {
-      if (done.ops().stream().anyMatch(LeaseRenewalTracker::isRenewal)) {
-        renewals.put(done.session(), simulation.nanos());
-        renewed.accept(done.session());
+    servers.onCommit(commit -> {
+      if (commit.ops().stream().anyMatch(LeaseRenewalTracker::isRenewal)) {
+        renewals.put(commit.session(), simulation.nanos());
+        onRenewal.accept(commit.session());
       }
     });
   }
 
   private static boolean isRenewal(StoreOp op) {
-    return !(op instanceof StoreOp.Delete) && op.path().contains(RENEWED);
+    return !(op instanceof StoreOp.Delete) && op.path().contains(LEASES_PATH);
   }
 
   /**
@@ -47,15 +47,15 @@ final class LeaseRenewalTracker {
    * maximum clock drift. If the result is true, the lease has expired according to every correct
    * clock, even if the node still considers it valid.
    */
-  boolean isOver(long session, Duration length) {
-    return isOlder(session, length.plus(length.dividedBy(DRIFT)));
+  boolean hasExpired(long session, Duration length) {
+    return isRenewalOlderThan(session, length.plus(length.dividedBy(DRIFT_DIVISOR)));
   }
 
   /**
    * Returns whether the session's last renewal is older than the given duration, according to the
    * simulation's exact clock.
    */
-  boolean isOlder(long session, Duration time) {
+  boolean isRenewalOlderThan(long session, Duration time) {
     return simulation.nanos() - renewals.getOrDefault(session, 0L) > time.toNanos();
   }
 }

@@ -8,8 +8,8 @@ import java.util.Set;
 
 /**
  * A linearizability checker for a sector that all clients write concurrently. The checker records
- * the versions that clients observe, and then verifies that the requests could have taken
- * effect one at a time. Each request must take effect between its start and its response.
+ * the versions that clients observe, and then verifies that the requests could have taken effect
+ * one at a time. Each request must take effect between its start and its response.
  *
  * <p>Because every write stores unique data, the checker needs only the times at which each write
  * was first and last observed. See Gibbons and Korach, Testing Shared Memories, SIAM Journal on
@@ -33,7 +33,7 @@ final class SectorLinearizabilityChecker {
     private boolean durable;
 
     /** Whether a power cut has certainly destroyed this version. */
-    private boolean gone;
+    private boolean destroyed;
 
     private Version(long begin) {
       this.begin = begin;
@@ -44,11 +44,11 @@ final class SectorLinearizabilityChecker {
      * Returns whether the recorded reads and writes prove that the sector held this version over an
      * interval, not just at one instant.
      */
-    private boolean stayed() {
+    private boolean spansInterval() {
       return firstEnd < lastBegin;
     }
 
-    private void seen(long begin, long end) {
+    private void recordObservation(long begin, long end) {
       firstEnd = Math.min(firstEnd, end);
       lastBegin = Math.max(lastBegin, begin);
     }
@@ -69,7 +69,7 @@ final class SectorLinearizabilityChecker {
   private final Set<Integer> replaced = new HashSet<>();
 
   private long now;
-  private long lastCut;
+  private long lastPowerCut;
 
   /**
    * Creates the history of a sector that initially holds version 0.
@@ -78,7 +78,7 @@ final class SectorLinearizabilityChecker {
    */
   SectorLinearizabilityChecker(int sector) {
     this.sector = sector;
-    written(write(), true);
+    onWritten(beginWrite(), true);
   }
 
   int sector() {
@@ -91,7 +91,7 @@ final class SectorLinearizabilityChecker {
   }
 
   /** Records the start of a write and returns its version, which is the next unused number. */
-  int write() {
+  int beginWrite() {
     versions.add(new Version(begin()));
     return versions.size() - 1;
   }
@@ -102,45 +102,45 @@ final class SectorLinearizabilityChecker {
    *
    * @param durable whether the write was requested to be durable
    */
-  void written(int version, boolean durable) {
+  void onWritten(int version, boolean durable) {
     Version written = versions.get(version);
-    read(written.begin, version);
-    written.durable |= durable && written.begin > lastCut;
+    onRead(written.begin, version);
+    written.durable |= durable && written.begin > lastPowerCut;
   }
 
   /**
    * Records that a read-modify-write update was acknowledged. The parameter {@code before} is the
    * version that the update read.
    */
-  void updated(int before, int version, boolean durable) {
+  void onUpdated(int before, int version, boolean durable) {
     long begin = versions.get(version).begin;
-    read(begin, before);
-    written(version, durable);
+    onRead(begin, before);
+    onWritten(version, durable);
     Invariant.check(
-        begin < lastCut || replaced.add(before),
+        begin < lastPowerCut || replaced.add(before),
         "sector %d: two updates were based on version %d, and one of them is lost",
         sector,
         before);
   }
 
   /** Records that a read returned the given version. The read started at the time {@code begin}. */
-  void read(long begin, int version) {
-    if (begin < lastCut) {
+  void onRead(long begin, int version) {
+    if (begin < lastPowerCut) {
       return; // It is unknown whether the response came before the power cut.
     }
     Version found = versions.get(version);
     Invariant.check(
-        !found.gone,
+        !found.destroyed,
         "sector %d: version %d reappeared after a power cut, although a durable write had"
             + " replaced it",
         sector,
         version);
-    found.seen(begin, ++now);
+    found.recordObservation(begin, ++now);
   }
 
   /** Records that a flush was acknowledged. The flush started at the time {@code begin}. */
-  void flushed(long begin) {
-    if (begin > lastCut) {
+  void onFlushed(long begin) {
+    if (begin > lastPowerCut) {
       versions.stream()
           .filter(version -> version.firstEnd < begin)
           .forEach(version -> version.durable = true);
@@ -148,10 +148,10 @@ final class SectorLinearizabilityChecker {
   }
 
   /** Records a power cut. Requests that are in flight can no longer take effect. */
-  void powerCut() {
+  void onPowerCut() {
     check();
     List<Version> durable = versions.stream().filter(version -> version.durable).toList();
-    lastCut = ++now;
+    lastPowerCut = ++now;
     replaced.clear();
     versions =
         new ArrayList<>(versions.stream().map(version -> afterCut(version, durable)).toList());
@@ -159,9 +159,10 @@ final class SectorLinearizabilityChecker {
 
   private Version afterCut(Version version, List<Version> durable) {
     var left = new Version(version.begin);
-    left.seen(lastCut, lastCut);
+    left.recordObservation(lastPowerCut, lastPowerCut);
     left.durable = true;
-    left.gone = version.gone || durable.stream().anyMatch(later -> isReplaced(version, later));
+    left.destroyed =
+        version.destroyed || durable.stream().anyMatch(later -> isReplaced(version, later));
     return left;
   }
 
@@ -179,7 +180,7 @@ final class SectorLinearizabilityChecker {
   void check() {
     for (int a = 0; a < versions.size(); a++) {
       Version one = versions.get(a);
-      for (int b = 0; one.stayed() && b < versions.size(); b++) {
+      for (int b = 0; one.spansInterval() && b < versions.size(); b++) {
         Version other = versions.get(b);
         boolean isWithin = other.lastBegin > one.firstEnd && other.firstEnd < one.lastBegin;
         Invariant.check(

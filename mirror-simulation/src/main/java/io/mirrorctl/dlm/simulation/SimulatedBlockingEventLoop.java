@@ -13,23 +13,25 @@ import java.util.concurrent.TimeUnit;
  * lock.
  */
 final class SimulatedBlockingEventLoop implements Loop {
-  private final Executor sequence;
+  private final Executor serialExecutor;
   private final ScheduledExecutorService timer;
-  private final Thread.UncaughtExceptionHandler broken;
+  private final Thread.UncaughtExceptionHandler errorHandler;
   private Thread current;
   private boolean closed;
 
   SimulatedBlockingEventLoop(
-      Executor threads, ScheduledExecutorService timer, Thread.UncaughtExceptionHandler broken) {
-    this.sequence = MoreExecutors.newSequentialExecutor(threads);
+      Executor threads,
+      ScheduledExecutorService timer,
+      Thread.UncaughtExceptionHandler errorHandler) {
+    this.serialExecutor = MoreExecutors.newSequentialExecutor(threads);
     this.timer = timer;
-    this.broken = broken;
+    this.errorHandler = errorHandler;
   }
 
   @Override
   public void execute(Runnable task) {
     if (!closed) {
-      sequence.execute(() -> run(task));
+      serialExecutor.execute(() -> run(task));
     }
   }
 
@@ -40,7 +42,7 @@ final class SimulatedBlockingEventLoop implements Loop {
     try {
       task.run();
     } catch (RuntimeException | Error e) {
-      broken.uncaughtException(current, e);
+      errorHandler.uncaughtException(current, e);
     } finally {
       current = null;
     }

@@ -29,20 +29,20 @@ final class SimulatedClient {
   private static final int SECTOR = 512;
 
   private final int number;
-  private final SimulatedCluster world;
+  private final SimulatedCluster cluster;
   private final Env env;
   private final SplittableRandom random;
   private final SectorOracle oracle;
   private final SimulationProfile.Load load;
   private boolean idle;
 
-  SimulatedClient(int number, SimulatedCluster world) {
+  SimulatedClient(int number, SimulatedCluster cluster) {
     this.number = number;
-    this.world = world;
-    this.env = world.simulation().node("client" + number).threadedEnv();
-    this.random = world.simulation().random().split();
-    this.oracle = world.oracle();
-    this.load = world.profile().load();
+    this.cluster = cluster;
+    this.env = cluster.simulation().node("client" + number).threadedEnv();
+    this.random = cluster.simulation().random().split();
+    this.oracle = cluster.oracle();
+    this.load = cluster.profile().load();
     env.io().execute(this::work);
   }
 
@@ -53,25 +53,26 @@ final class SimulatedClient {
 
   private void work() {
     try {
-      while (!world.isEnding()) {
-        int longest = world.isCalm() ? 5 * load.restMicros() : load.restMicros();
-        sleepMicros(random.nextInt(random.nextInt(200) == 0 ? 3_000_000 : longest));
-        boolean follows = load.where().isCopying() && random.nextInt(4) > 0;
-        SimulatedHost.Life node = node(follows);
+      while (!cluster.isEnding()) {
+        int maxPauseMicros =
+            cluster.isFinalPhase() ? 5 * load.maxPauseMicros() : load.maxPauseMicros();
+        sleepMicros(random.nextInt(random.nextInt(200) == 0 ? 3_000_000 : maxPauseMicros));
+        boolean followsCopy = load.pattern().isCopying() && random.nextInt(4) > 0;
+        SimulatedHost.Incarnation node = pickNode(followsCopy);
         int stripes =
             random.nextInt(4) == 0
                 ? SimulatedCluster.REGION_SECTORS / SimulatedCluster.CLIENTS
                 : load.hotStripes();
-        OptionalInt copied = follows ? world.copied() : OptionalInt.empty();
+        OptionalInt copyPosition = followsCopy ? cluster.copyPosition() : OptionalInt.empty();
         int first =
-            copied.orElse(world.regionStart(node.host()))
+            copyPosition.orElse(cluster.regionStart(node.host()))
                 + random.nextInt(stripes) * SimulatedCluster.CLIENTS;
         int request = random.nextInt(100);
-        if (!world.disputed().isEmpty() && random.nextBoolean()) {
+        if (!cluster.contendedSectors().isEmpty() && random.nextBoolean()) {
           accessContended(node);
-        } else if (world.atomic().isPresent() && random.nextBoolean()) {
-          accessContendedAtomically(node, world.atomic().get());
-        } else if (request < load.flushes()) {
+        } else if (cluster.atomicRegion().isPresent() && random.nextBoolean()) {
+          accessContendedAtomically(node, cluster.atomicRegion().get());
+        } else if (request < load.flushPercent()) {
           flush(node);
         } else if (request < 40) {
           read(node, first, 1 + random.nextInt(8));
@@ -85,46 +86,47 @@ final class SimulatedClient {
     }
   }
 
-  private SimulatedHost.Life node(boolean follows) throws InterruptedException {
-    if (load.where() == SimulationProfile.AccessPattern.AT_HOME) {
-      return ownNode();
+  private SimulatedHost.Incarnation pickNode(boolean followsCopy) throws InterruptedException {
+    if (load.pattern() == SimulationProfile.AccessPattern.HOME_NODE) {
+      return homeNode();
     }
-    return follows && random.nextBoolean() ? newestNode() : anyNode();
+    return followsCopy && random.nextBoolean() ? newestNode() : randomNode();
   }
 
   private void sleepMicros(int micros) throws InterruptedException {
     env.sleep(Duration.ofNanos(1000L * micros));
   }
 
-  private SimulatedHost.Life anyNode() throws InterruptedException {
-    List<SimulatedHost.Life> nodes = nodes();
+  private SimulatedHost.Incarnation randomNode() throws InterruptedException {
+    List<SimulatedHost.Incarnation> nodes = awaitServingNodes();
     return nodes.get(random.nextInt(nodes.size()));
   }
 
   /** Returns the node that joined most recently. */
-  private SimulatedHost.Life newestNode() throws InterruptedException {
-    return Collections.max(nodes(), Comparator.comparingLong(SimulatedHost.Life::since));
+  private SimulatedHost.Incarnation newestNode() throws InterruptedException {
+    return Collections.max(
+        awaitServingNodes(), Comparator.comparingLong(SimulatedHost.Incarnation::startedAt));
   }
 
   /** Returns this client's home node, waiting until it serves the array. */
-  private SimulatedHost.Life ownNode() throws InterruptedException {
-    SimulatedHost host = world.hosts().get(number % world.hosts().size());
+  private SimulatedHost.Incarnation homeNode() throws InterruptedException {
+    SimulatedHost host = cluster.hosts().get(number % cluster.hosts().size());
     while (host.array().isEmpty()) {
-      if (world.isEnding()) {
-        return anyNode();
+      if (cluster.isEnding()) {
+        return randomNode();
       }
       sleepMicros(5000);
     }
-    return host.life().orElseThrow();
+    return host.incarnation().orElseThrow();
   }
 
   /** Returns the nodes that serve the array, waiting until there is at least one. */
-  private List<SimulatedHost.Life> nodes() throws InterruptedException {
+  private List<SimulatedHost.Incarnation> awaitServingNodes() throws InterruptedException {
     while (true) {
-      List<SimulatedHost.Life> nodes =
-          world.hosts().stream()
+      List<SimulatedHost.Incarnation> nodes =
+          cluster.hosts().stream()
               .filter(host -> host.array().isPresent())
-              .flatMap(host -> host.life().stream())
+              .flatMap(host -> host.incarnation().stream())
               .toList();
       if (!nodes.isEmpty()) {
         return nodes;
@@ -133,26 +135,26 @@ final class SimulatedClient {
     }
   }
 
-  private interface OnDevice<T> {
+  private interface DeviceRequest<T> {
     T run(BlockDevice device) throws IOException;
   }
 
   /** Sends a request to a node and returns the response, or empty if the request failed. */
-  private <T> Optional<T> ask(SimulatedHost.Life node, OnDevice<T> request)
+  private <T> Optional<T> sendRequest(SimulatedHost.Incarnation node, DeviceRequest<T> request)
       throws InterruptedException {
     Optional<ClusterArray> array = node.array();
     if (array.isEmpty()) {
       return Optional.empty();
     }
-    return awaitResponse(node, node.ask(() -> request.run(array.get().device())));
+    return awaitResponse(node, node.submit(() -> request.run(array.get().device())));
   }
 
-  private <T> Optional<T> awaitResponse(SimulatedHost.Life node, CompletableFuture<T> answer)
-      throws InterruptedException {
+  private <T> Optional<T> awaitResponse(
+      SimulatedHost.Incarnation node, CompletableFuture<T> response) throws InterruptedException {
     try {
-      return Optional.of(answer.get());
+      return Optional.of(response.get());
     } catch (ExecutionException e) {
-      world
+      cluster
           .trace()
           .log(
               "client %d: %s fails a request: %s",
@@ -165,14 +167,14 @@ final class SimulatedClient {
    * Returns whether the next read or write should be started asynchronously, in a batch with other
    * requests.
    */
-  private boolean starts() {
-    return world.profile().startsRequests() && random.nextInt(4) > 0;
+  private boolean shouldBatch() {
+    return cluster.profile().batchesRequests() && random.nextInt(4) > 0;
   }
 
-  private Optional<byte[]> ask(SimulatedHost.Life node, int first, int count)
+  private Optional<byte[]> sendRequest(SimulatedHost.Incarnation node, int first, int count)
       throws InterruptedException {
-    if (!starts()) {
-      return ask(node, device -> read(device, first, count));
+    if (!shouldBatch()) {
+      return sendRequest(node, device -> read(device, first, count));
     }
     if (node.array().isEmpty()) {
       return Optional.empty();
@@ -182,16 +184,17 @@ final class SimulatedClient {
         node, node.start((long) first * SECTOR, into, false, false).thenApply(_ -> into.array()));
   }
 
-  private void read(SimulatedHost.Life node, int first, int count) throws InterruptedException {
-    int[] least = oracle.beforeRead(first, count);
+  private void read(SimulatedHost.Incarnation node, int first, int count)
+      throws InterruptedException {
+    int[] minVersions = oracle.minReadVersions(first, count);
     int losses = oracle.losses();
-    Optional<byte[]> data = ask(node, first, count);
+    Optional<byte[]> data = sendRequest(node, first, count);
     if (data.isPresent() && losses == oracle.losses()) {
-      world
+      cluster
           .trace()
           .log(
               "client %d reads %d sectors at %d through %s", number, count, first, node.toString());
-      oracle.checkRead(first, data.get(), least);
+      oracle.checkRead(first, data.get(), minVersions);
     }
   }
 
@@ -201,45 +204,46 @@ final class SimulatedClient {
     return into.array();
   }
 
-  private void flush(SimulatedHost.Life node) throws InterruptedException {
-    int[] before = oracle.beforeFlush();
-    int powerCuts = world.powerCuts();
-    List<Long> begins = world.disputed().stream().map(SectorLinearizabilityChecker::begin).toList();
+  private void flush(SimulatedHost.Incarnation node) throws InterruptedException {
+    int[] before = oracle.versionsToFlush();
+    int powerCuts = cluster.powerCuts();
+    List<Long> begins =
+        cluster.contendedSectors().stream().map(SectorLinearizabilityChecker::begin).toList();
     Optional<Boolean> done =
-        ask(
+        sendRequest(
             node,
             device -> {
               device.flush();
               return true;
             });
-    if (done.isPresent() && powerCuts == world.powerCuts()) {
-      world.trace().log("client %d has flushed through %s", number, node.toString());
-      oracle.flushed(before);
+    if (done.isPresent() && powerCuts == cluster.powerCuts()) {
+      cluster.trace().log("client %d has flushed through %s", number, node.toString());
+      oracle.onFlushed(before);
       for (int i = 0; i < begins.size(); i++) {
-        world.disputed().get(i).flushed(begins.get(i));
+        cluster.contendedSectors().get(i).onFlushed(begins.get(i));
       }
     }
   }
 
   /** Reads, writes or updates a sector that other clients write concurrently. */
-  private void accessContended(SimulatedHost.Life node) throws InterruptedException {
+  private void accessContended(SimulatedHost.Incarnation node) throws InterruptedException {
     SectorLinearizabilityChecker history =
-        world.disputed().get(random.nextInt(world.disputed().size()));
+        cluster.contendedSectors().get(random.nextInt(cluster.contendedSectors().size()));
     if (random.nextInt(4) == 0) {
       update(node, history);
       return;
     }
     if (random.nextBoolean()) {
       long begin = history.begin();
-      Optional<byte[]> data = ask(node, history.sector(), 1);
-      data.ifPresent(found -> history.read(begin, oracle.version(history.sector(), found, 0)));
+      Optional<byte[]> data = sendRequest(node, history.sector(), 1);
+      data.ifPresent(found -> history.onRead(begin, oracle.version(history.sector(), found, 0)));
       return;
     }
-    boolean durable = isDurable();
+    boolean durable = shouldWriteDurably();
     ByteBuffer data = oracle.issue(history.sector(), 1, false);
-    int version = history.write();
-    if (isWritten(node, history.sector(), data, durable)) {
-      history.written(version, durable);
+    int version = history.beginWrite();
+    if (tryWrite(node, history.sector(), data, durable)) {
+      history.onWritten(version, durable);
     }
   }
 
@@ -247,8 +251,8 @@ final class SimulatedClient {
    * Decides at random whether the next write to a contended sector should be a durable write. The
    * result is always false in runs without power cuts.
    */
-  private boolean isDurable() {
-    return world.profile().faults().contains(SimulatedFaultType.POWER_CUT)
+  private boolean shouldWriteDurably() {
+    return cluster.profile().faults().contains(SimulatedFaultType.POWER_CUT)
         && random.nextInt(4) == 0;
   }
 
@@ -256,37 +260,37 @@ final class SimulatedClient {
    * Reads the whole contended block or writes it atomically, while other clients write the same
    * block.
    */
-  private void accessContendedAtomically(SimulatedHost.Life node, AtomicWriteTestRegion block)
-      throws InterruptedException {
+  private void accessContendedAtomically(
+      SimulatedHost.Incarnation node, AtomicWriteTestRegion block) throws InterruptedException {
     SectorLinearizabilityChecker history = block.history();
     if (random.nextBoolean()) {
       long begin = history.begin();
-      Optional<byte[]> data = ask(node, block.first(), AtomicWriteTestRegion.SECTORS);
-      data.ifPresent(found -> history.read(begin, block.version(oracle, found, 0)));
+      Optional<byte[]> data = sendRequest(node, block.firstSector(), AtomicWriteTestRegion.SECTORS);
+      data.ifPresent(found -> history.onRead(begin, block.version(oracle, found, 0)));
       return;
     }
-    ByteBuffer data = oracle.issue(block.first(), AtomicWriteTestRegion.SECTORS, false);
-    int version = history.write();
+    ByteBuffer data = oracle.issue(block.firstSector(), AtomicWriteTestRegion.SECTORS, false);
+    int version = history.beginWrite();
     Optional<Boolean> written =
-        ask(
+        sendRequest(
             node,
             device -> {
-              device.writeAtomically((long) block.first() * SECTOR, data.duplicate());
+              device.writeAtomically((long) block.firstSector() * SECTOR, data.duplicate());
               return true;
             });
     if (written.isPresent()) {
-      history.written(version, true);
+      history.onWritten(version, true);
     }
   }
 
-  private void update(SimulatedHost.Life node, SectorLinearizabilityChecker history)
+  private void update(SimulatedHost.Incarnation node, SectorLinearizabilityChecker history)
       throws InterruptedException {
-    boolean durable = isDurable();
+    boolean durable = shouldWriteDurably();
     ByteBuffer data = oracle.issue(history.sector(), 1, false);
-    int version = history.write();
+    int version = history.beginWrite();
     byte[] before = new byte[SECTOR];
     Optional<Boolean> written =
-        ask(
+        sendRequest(
             node,
             device ->
                 device.update(
@@ -299,19 +303,20 @@ final class SimulatedClient {
                     },
                     durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE));
     if (written.isPresent()) {
-      history.updated(oracle.version(history.sector(), before, 0), version, durable);
+      history.onUpdated(oracle.version(history.sector(), before, 0), version, durable);
     }
   }
 
   /** Writes a sector, and returns whether the node acknowledged the write. */
-  private boolean isWritten(SimulatedHost.Life node, int sector, ByteBuffer data, boolean durable)
+  private boolean tryWrite(
+      SimulatedHost.Incarnation node, int sector, ByteBuffer data, boolean durable)
       throws InterruptedException {
-    boolean starts = starts();
+    boolean batched = shouldBatch();
     Optional<ClusterArray> array = node.array();
     if (array.isEmpty()) {
       return false;
     }
-    SimulatedCluster.Request<Void> byThread =
+    SimulatedCluster.Request<Void> blockingWrite =
         () -> {
           array
               .get()
@@ -322,29 +327,31 @@ final class SimulatedClient {
                   durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
           return null;
         };
-    ByteBuffer own = ByteBuffer.allocate(SECTOR).put(data.duplicate()).flip();
-    List<CompletableFuture<Void>> answers = new ArrayList<>();
-    answers.add(
-        starts ? node.start((long) sector * SECTOR, own, true, durable) : node.ask(byThread));
-    if (load.where() == SimulationProfile.AccessPattern.TWICE) {
+    ByteBuffer buffer = ByteBuffer.allocate(SECTOR).put(data.duplicate()).flip();
+    List<CompletableFuture<Void>> responses = new ArrayList<>();
+    responses.add(
+        batched
+            ? node.start((long) sector * SECTOR, buffer, true, durable)
+            : node.submit(blockingWrite));
+    if (load.pattern() == SimulationProfile.AccessPattern.DUPLICATE_WRITES) {
       sleepMicros(random.nextInt(1000));
-      if (!answers
+      if (!responses
           .getFirst()
           .isDone()) { // An incomplete request implies that the node is still alive.
-        answers.add(node.ask(byThread));
+        responses.add(node.submit(blockingWrite));
       }
     }
     boolean written = true;
-    for (CompletableFuture<Void> answer : answers) {
-      written &= awaitResponse(node, answer.thenApply(_ -> true)).isPresent();
+    for (CompletableFuture<Void> response : responses) {
+      written &= awaitResponse(node, response.thenApply(_ -> true)).isPresent();
     }
-    Arrays.fill(own.array(), (byte) 0xaa); // The client may reuse the buffer now.
+    Arrays.fill(buffer.array(), (byte) 0xaa); // The client may reuse the buffer now.
     return written;
   }
 
-  private boolean isDiscarded(SimulatedHost.Life node, int sector, boolean durable)
+  private boolean tryDiscard(SimulatedHost.Incarnation node, int sector, boolean durable)
       throws InterruptedException {
-    return ask(
+    return sendRequest(
             node,
             device -> {
               device.discard(
@@ -356,32 +363,32 @@ final class SimulatedClient {
         .isPresent();
   }
 
-  private void write(SimulatedHost.Life first, int sector) throws InterruptedException {
+  private void write(SimulatedHost.Incarnation first, int sector) throws InterruptedException {
     boolean durable = random.nextInt(4) == 0;
     boolean zero = random.nextInt(8) == 0;
     ByteBuffer data = oracle.issue(sector, 1, zero);
-    SimulatedHost.Life node = first;
+    SimulatedHost.Incarnation node = first;
     while (true) {
-      int powerCuts = world.powerCuts();
+      int powerCuts = cluster.powerCuts();
       boolean done =
-          zero ? isDiscarded(node, sector, durable) : isWritten(node, sector, data, durable);
-      if (done && powerCuts == world.powerCuts()) {
-        world
+          zero ? tryDiscard(node, sector, durable) : tryWrite(node, sector, data, durable);
+      if (done && powerCuts == cluster.powerCuts()) {
+        cluster
             .trace()
             .log("client %d has written sector %d through %s", number, sector, node.toString());
         oracle.acknowledge(sector, 1, durable);
-        node.host().serve();
-        world.bitmaps().acknowledged(sector);
+        node.host().markServed();
+        cluster.bitmapChecker().onWriteAcknowledged(sector);
         return;
       }
-      while (!node.isSilent()) {
+      while (!node.isDrained()) {
         sleepMicros(10_000);
       }
       if (random.nextBoolean()) {
         return; // The sector may now hold either the old or the new data.
       }
       sleepMicros(random.nextInt(10_000));
-      node = anyNode();
+      node = randomNode();
     }
   }
 }

@@ -9,7 +9,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -52,17 +52,17 @@ final class SimulatedCluster {
    * The number of sectors at the end of the array that all clients write concurrently. These shared
    * sectors are never assigned to a single client.
    */
-  private static final int DISPUTED_SECTORS = 2;
+  private static final int CONTENDED_SECTORS = 2;
 
   static final int SLOTS = 4;
   static final int CHUNK = 4096;
 
   /** The byte offset of the superblock on a disk. The bitmap slots and the data follow it. */
-  static final long SUPERBLOCK = 4096;
+  static final long SUPERBLOCK_OFFSET = 4096;
 
   static final long SLOT_0 = 8192;
   static final long SLOT_BYTES = 4096;
-  static final long DATA = 1 << 20;
+  static final long DATA_OFFSET = 1 << 20;
 
   /**
    * The offset near the end of the disk at which other md metadata versions store their superblock.
@@ -71,7 +71,7 @@ final class SimulatedCluster {
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
   /** The latency in the final phase, when the members only have to be synchronized. */
-  private static final int CALM_MICROS = 500;
+  private static final int FINAL_LATENCY_MICROS = 500;
 
   private static final Duration START_TIMEOUT = Duration.ofSeconds(10);
   private static final long RECENT_COPY_NANOS = 300_000_000;
@@ -83,7 +83,7 @@ final class SimulatedCluster {
   private final SimulationProfile profile;
   private final Simulation simulation;
   private final SimulationEventTrace trace;
-  private final SimulatedZooKeeper servers;
+  private final SimulatedZooKeeper zooKeeper;
   private final LeaseRenewalTracker leases;
 
   /** The size of the array as clients see it. */
@@ -91,7 +91,7 @@ final class SimulatedCluster {
 
   private final SectorOracle oracle;
   private final List<SimulatedSharedDisk> disks = new ArrayList<>();
-  private final BitmapInvariantChecker bitmaps;
+  private final BitmapInvariantChecker bitmapChecker;
   private final List<SimulatedHost> hosts = new ArrayList<>();
   private final List<SimulatedClient> clients = new ArrayList<>();
 
@@ -99,19 +99,19 @@ final class SimulatedCluster {
    * The request history of each sector that is shared by all clients. Only a coherent array has
    * such shared sectors.
    */
-  private final List<SectorLinearizabilityChecker> disputed = new ArrayList<>();
+  private final List<SectorLinearizabilityChecker> contendedSectors = new ArrayList<>();
 
   /** The block that all clients write atomically, if the profile has one. */
-  private Optional<AtomicWriteTestRegion> atomic = Optional.empty();
+  private Optional<AtomicWriteTestRegion> atomicRegion = Optional.empty();
 
   private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
 
-  private final SimulationFaultTriggers moments;
+  private final SimulationFaultTriggers triggers;
   private final SimulationFaultInjector faults;
-  private boolean calm;
-  private volatile boolean commandDied;
+  private boolean finalPhase;
+  private volatile boolean commandInterrupted;
   private boolean ending;
-  private int copied;
+  private int copyPosition;
   private long copiedAt = Long.MIN_VALUE;
   private int powerCuts;
 
@@ -124,19 +124,20 @@ final class SimulatedCluster {
     this.profile = profile;
     this.simulation = simulation;
     this.trace = trace;
-    boolean isAtomic = profile.load().where() == SimulationProfile.AccessPattern.ATOMIC;
+    boolean isAtomic = profile.load().pattern() == SimulationProfile.AccessPattern.ATOMIC;
     this.sectors = ARRAY_SECTORS - (isAtomic ? AtomicWriteTestRegion.redoSectors() : 0);
     this.oracle = new SectorOracle(sectors);
-    this.bitmaps =
+    this.bitmapChecker =
         new BitmapInvariantChecker(
             disks,
             CHUNK,
             SLOTS,
             oracle,
-            (change, leavesOut) -> hosts().forEach(host -> host.checkHeld(change, leavesOut)));
-    this.servers = new SimulatedZooKeeper(simulation);
-    this.leases = new LeaseRenewalTracker(simulation, servers, this::renewed);
-    this.moments = new SimulationFaultTriggers(simulation);
+            (change, isExcluded) ->
+                hosts().forEach(host -> host.checkQuiesced(change, isExcluded)));
+    this.zooKeeper = new SimulatedZooKeeper(simulation);
+    this.leases = new LeaseRenewalTracker(simulation, zooKeeper, this::onLeaseRenewed);
+    this.triggers = new SimulationFaultTriggers(simulation);
     this.faults = new SimulationFaultInjector(this);
   }
 
@@ -148,8 +149,8 @@ final class SimulatedCluster {
     return trace;
   }
 
-  SimulatedZooKeeper servers() {
-    return servers;
+  SimulatedZooKeeper zooKeeper() {
+    return zooKeeper;
   }
 
   SectorOracle oracle() {
@@ -174,53 +175,56 @@ final class SimulatedCluster {
   }
 
   /** Records that a node died while it was executing an operator's command. */
-  void commandDied() {
-    commandDied = true;
+  void onCommandInterrupted() {
+    commandInterrupted = true;
   }
 
-  /** Returns whether the simulated operator may force a degraded start. This is allowed in the final phase if a node died during an operator's command (docs/evidence.md). */
+  /**
+   * Returns whether the simulated operator may force a degraded start. This is allowed in the final
+   * phase if a node died during an operator's command (docs/evidence.md).
+   */
   boolean needsOperator() {
-    return calm && commandDied;
+    return finalPhase && commandInterrupted;
   }
 
   /**
    * Returns whether the simulation is in its final phase. That phase does not need heavy client
    * load or artificially slow copying.
    */
-  boolean isCalm() {
-    return calm;
+  boolean isFinalPhase() {
+    return finalPhase;
   }
 
   LeaseRenewalTracker leases() {
     return leases;
   }
 
-  SimulationFaultTriggers moments() {
-    return moments;
+  SimulationFaultTriggers triggers() {
+    return triggers;
   }
 
   /** Returns the first sector of the region that clients currently use on the given host. */
   int regionStart(SimulatedHost host) {
     SimulationProfile.Load load = profile.load();
-    long stay = simulation.nanos() / 1_000_000 / load.stayMillis();
-    if (load.where() == SimulationProfile.AccessPattern.APART) {
-      stay = stay * hosts.size() + hosts.indexOf(host);
+    long period = simulation.nanos() / 1_000_000 / load.regionMillis();
+    if (load.pattern() == SimulationProfile.AccessPattern.SEPARATE_REGIONS) {
+      period = period * hosts.size() + hosts.indexOf(host);
     }
     int places = (sectors - REGION_SECTORS) / CLIENTS;
-    return stay == 0
+    return period == 0
         ? INITIAL_REGION_START
-        : new SplittableRandom(simulation.seed() ^ stay).nextInt(places) * CLIENTS;
+        : new SplittableRandom(simulation.seed() ^ period).nextInt(places) * CLIENTS;
   }
 
-  private void renewed(long session) {
+  private void onLeaseRenewed(long session) {
     hosts.stream()
-        .filter(host -> host.life().filter(life -> life.session() == session).isPresent())
-        .forEach(host -> moments.happens(host, Moment.RENEWAL));
+        .filter(host -> host.incarnation().filter(life -> life.session() == session).isPresent())
+        .forEach(host -> triggers.onReached(host, TriggerPoint.RENEWAL));
   }
 
   /** Records that a node is copying, starting at the given sector. */
   void recordCopy(int sector) {
-    copied = sector;
+    copyPosition = sector;
     copiedAt = simulation.nanos();
   }
 
@@ -228,19 +232,19 @@ final class SimulatedCluster {
    * Returns a sector at or just before the position at which a node is copying between members, or
    * empty if no node is copying.
    */
-  OptionalInt copied() {
+  OptionalInt copyPosition() {
     return copiedAt + RECENT_COPY_NANOS < simulation.nanos()
         ? OptionalInt.empty()
-        : OptionalInt.of(Math.min(copied, sectors - REGION_SECTORS) / CLIENTS * CLIENTS);
+        : OptionalInt.of(Math.min(copyPosition, sectors - REGION_SECTORS) / CLIENTS * CLIENTS);
   }
 
   /** Returns a linearizability checker for each sector that all clients may write concurrently. */
-  List<SectorLinearizabilityChecker> disputed() {
-    return disputed;
+  List<SectorLinearizabilityChecker> contendedSectors() {
+    return contendedSectors;
   }
 
-  Optional<AtomicWriteTestRegion> atomic() {
-    return atomic;
+  Optional<AtomicWriteTestRegion> atomicRegion() {
+    return atomicRegion;
   }
 
   /** Returns the checker for checksums, or empty if the array has no checksums. */
@@ -248,8 +252,8 @@ final class SimulatedCluster {
     return checksums;
   }
 
-  BitmapInvariantChecker bitmaps() {
-    return bitmaps;
+  BitmapInvariantChecker bitmapChecker() {
+    return bitmapChecker;
   }
 
   /** Cuts the power to all hosts and disks. */
@@ -257,31 +261,31 @@ final class SimulatedCluster {
     trace.log("FAULT: all hosts and disks lose power");
     powerCuts++;
     hosts.forEach(SimulatedHost::kill);
-    Map<SimulatedSharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
+    Map<SimulatedSharedDisk, List<Long>> failedFlushSectors = new LinkedHashMap<>();
     for (SimulatedSharedDisk disk : disks) {
-      if (bitmaps.isInSync(disk)) {
-        doubtful.put(disk, disk.storage().doubtfulSectors());
+      if (bitmapChecker.isInSync(disk)) {
+        failedFlushSectors.put(disk, disk.storage().failedFlushSectors());
       }
     }
     disks.forEach(SimulatedSharedDisk::powerCut);
-    oracle.lostPower();
-    disputed.forEach(SectorLinearizabilityChecker::powerCut);
-    doubtful.forEach(this::recordLossDespiteFlush);
+    oracle.onPowerCut();
+    contendedSectors.forEach(SectorLinearizabilityChecker::onPowerCut);
+    failedFlushSectors.forEach(this::recordLossDespiteFlush);
     var everything = new SectorRange(0, DISK_BYTES / 512);
-    disks.forEach(disk -> bitmaps.changed(disk, everything));
-    checksums.ifPresent(ChecksumInvariantChecker::lostPower);
+    disks.forEach(disk -> bitmapChecker.onSectorsChanged(disk, everything));
+    checksums.ifPresent(ChecksumInvariantChecker::onPowerCut);
   }
 
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The power was cut before that node could warn the others. The
-   * sectors are lost as if the disk had acknowledged a flush without performing it.
+   * nodes. The power was cut before that node could warn the others. The sectors are lost as if the
+   * disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
-      int number = (int) (sector - DATA / 512);
+      int number = (int) (sector - DATA_OFFSET / 512);
       if (number >= 0 && number < this.sectors) {
-        oracle.lostDespiteFlush(number, disk.storage().peek(sector * 512, 512));
+        oracle.onFlushedDataLost(number, disk.storage().peek(sector * 512, 512));
       }
     }
   }
@@ -291,20 +295,20 @@ final class SimulatedCluster {
   }
 
   /** Creates the array and starts all hosts and clients. */
-  void begin() throws IOException {
+  void start() throws IOException {
     int members = 2 + simulation.random().nextInt(2);
     int all = profile.faults().contains(SimulatedFaultType.ADD) ? members + 1 : members;
-    Duration timeout = Duration.ofMillis(profile.pace().diskTimeoutMillis());
-    if (profile.faults().contains(SimulatedFaultType.MEND)) {
+    Duration timeout = Duration.ofMillis(profile.timing().diskTimeoutMillis());
+    if (profile.faults().contains(SimulatedFaultType.REPAIRING_CHECK)) {
       checksums = Optional.of(new ChecksumInvariantChecker(this));
     }
-    long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.ROOM : 0);
+    long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.RESERVED_BYTES : 0);
     for (int i = 0; i < all; i++) {
       disks.add(
-          new SimulatedSharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
+          new SimulatedSharedDisk("disk" + i, bytes, timeout, simulation, oracle::onMemberLost));
     }
-    latencies(profile.pace().diskMicros(), profile.pace().serverMicros());
-    disks.forEach(disk -> disk.onChange(range -> changed(disk, range)));
+    setLatencies(profile.timing().diskMicros(), profile.timing().serverMicros());
+    disks.forEach(disk -> disk.onChange(range -> onSectorsChanged(disk, range)));
     List<SimDisk> storage =
         disks.stream().limit(members).map(SimulatedSharedDisk::storage).toList();
     int size = checksums.isPresent() ? ARRAY_SECTORS : 0;
@@ -330,39 +334,39 @@ final class SimulatedCluster {
     if (checksums.isPresent()) {
       storage.forEach(member -> ChecksumInvariantChecker.prepare(member, creation.setUuid()));
     }
-    disks.forEach(SimulatedCluster::clearBitsOften);
+    disks.forEach(SimulatedCluster::shortenSweepInterval);
     int nodes = 2 + simulation.random().nextInt(3);
     for (int i = 1; i <= nodes; i++) {
       hosts.add(new SimulatedHost(i, this));
     }
-    if (profile.load().where() == SimulationProfile.AccessPattern.ATOMIC) {
+    if (profile.load().pattern() == SimulationProfile.AccessPattern.ATOMIC) {
       storage.forEach(AtomicWriteTestRegion::prepare);
-      atomic =
+      atomicRegion =
           Optional.of(
               new AtomicWriteTestRegion(
                   new SectorLinearizabilityChecker(sectors - AtomicWriteTestRegion.SECTORS)));
     }
-    for (int i = DISPUTED_SECTORS;
-        profile.load().where() == SimulationProfile.AccessPattern.DISPUTED && i > 0;
+    for (int i = CONTENDED_SECTORS;
+        profile.load().pattern() == SimulationProfile.AccessPattern.CONTENDED && i > 0;
         i--) {
-      disputed.add(new SectorLinearizabilityChecker(sectors - i));
+      contendedSectors.add(new SectorLinearizabilityChecker(sectors - i));
     }
     for (int i = 0; i < CLIENTS; i++) {
       clients.add(new SimulatedClient(i, this));
     }
   }
 
-  private void changed(SimulatedSharedDisk disk, SectorRange range) {
-    bitmaps.changed(disk, range);
-    checksums.ifPresent(check -> check.changed(disk, range));
+  private void onSectorsChanged(SimulatedSharedDisk disk, SectorRange range) {
+    bitmapChecker.onSectorsChanged(disk, range);
+    checksums.ifPresent(check -> check.onSectorsChanged(disk, range));
   }
 
-  private void latencies(int diskMicros, int serverMicros) {
-    disks.forEach(disk -> disk.latency(diskMicros));
-    servers.latency(Duration.ofNanos(25L * serverMicros), Duration.ofNanos(1000L * serverMicros));
+  private void setLatencies(int diskMicros, int serverMicros) {
+    disks.forEach(disk -> disk.setMaxLatency(diskMicros));
+    zooKeeper.latency(Duration.ofNanos(25L * serverMicros), Duration.ofNanos(1000L * serverMicros));
   }
 
-  private static void clearBitsOften(SimulatedSharedDisk disk) {
+  private static void shortenSweepInterval(SimulatedSharedDisk disk) {
     SimDisk storage = disk.storage();
     for (int at = 4096; at < storage.sizeBytes(); at += 4096) {
       byte[] block = storage.peek(at, 512);
@@ -379,36 +383,36 @@ final class SimulatedCluster {
         simulation.runUntil(
             () -> hosts.stream().allMatch(host -> host.array().isPresent()), START_TIMEOUT);
     simulation.run(Duration.ofMillis(simulation.random().nextInt(300)));
-    int wanted = 3 + simulation.random().nextInt(1 + simulation.random().nextInt(6));
-    boolean deadStay = simulation.random().nextBoolean();
-    for (int i = 0; i < wanted; i++) {
-      if (deadStay && i == wanted - 1) {
-        faults.deadStay();
+    int faultCount = 3 + simulation.random().nextInt(1 + simulation.random().nextInt(6));
+    boolean disableRestarts = simulation.random().nextBoolean();
+    for (int i = 0; i < faultCount; i++) {
+      if (disableRestarts && i == faultCount - 1) {
+        faults.disableRestarts();
       }
-      faults.next();
+      faults.injectNext();
       simulation.run(Duration.ofMillis(1L << simulation.random().nextInt(12)));
     }
-    simulation.run(Duration.ofMillis(profile.pace().lastMillis()));
+    simulation.run(Duration.ofMillis(profile.timing().tailMillis()));
   }
 
-  int faults() {
+  int faultCount() {
     return faults.count();
   }
 
   /** Ends all faults, waits for the cluster to recover, and checks that no data was lost. */
-  void end() {
+  void recoverAndVerify() {
     trace.log("fault injection has ended");
     faults.heal();
-    calm = true;
+    finalPhase = true;
     if (hosts.stream().anyMatch(host -> !host.process().isKilled())) {
       await(
           "the surviving nodes serve requests without the dead nodes",
           () -> hosts.stream().allMatch(host -> host.process().isKilled() || host.hasServed()));
     }
     hosts.forEach(SimulatedHost::restart);
-    latencies(CALM_MICROS, CALM_MICROS);
+    setLatencies(FINAL_LATENCY_MICROS, FINAL_LATENCY_MICROS);
     await("all members are in sync again while clients write", this::isInSyncOnAllNodes);
-    checksums.ifPresent(ChecksumInvariantChecker::beforeClientsEnd);
+    checksums.ifPresent(ChecksumInvariantChecker::saveContent);
     ending = true;
     await(
         "all client requests have completed",
@@ -416,9 +420,9 @@ final class SimulatedCluster {
     await("all members are in sync again", this::isInSyncOnAllNodes);
     checkMembers();
     if (disks.stream().noneMatch(SimulatedSharedDisk::hasEverFailed)) {
-      await("all bits are clear", bitmaps::areClear);
+      await("all bits are clear", bitmapChecker::areAllBitsClear);
       if (checksums.isPresent()) {
-        checksums.get().end(faults);
+        checksums.get().runFinalPhase(faults);
         checkMembers();
       }
     }
@@ -444,7 +448,8 @@ final class SimulatedCluster {
         hosts.stream()
             .flatMap(host ->
                 host.array().stream()
-                    .map(array -> host.life().orElseThrow().ask(() -> isFullyInSync(array))))
+                    .map(array ->
+                        host.incarnation().orElseThrow().submit(() -> isFullyInSync(array))))
             .toList();
     simulation.run(Duration.ofMillis(20));
     return answers.size() == hosts.size()
@@ -460,9 +465,9 @@ final class SimulatedCluster {
   private void checkMembers() {
     byte[] first = new byte[ARRAY_SECTORS * 512];
     var held = new BitSet();
-    for (SimulatedSharedDisk disk : disks.stream().filter(bitmaps::isInSync).toList()) {
+    for (SimulatedSharedDisk disk : disks.stream().filter(bitmapChecker::isInSync).toList()) {
       byte[] data = data(disk);
-      for (SectorRange part : bitmaps.held(disk, 0, ARRAY_SECTORS)) {
+      for (SectorRange part : bitmapChecker.validRanges(disk, 0, ARRAY_SECTORS)) {
         for (int sector = (int) part.start(); sector < part.end(); sector++) {
           int at = 512 * sector;
           Invariant.check(
@@ -475,20 +480,20 @@ final class SimulatedCluster {
         }
       }
     }
-    for (SectorLinearizabilityChecker history : disputed) {
+    for (SectorLinearizabilityChecker history : contendedSectors) {
       int sector = history.sector();
-      history.read(history.begin(), oracle.version(sector, first, sector * 512));
+      history.onRead(history.begin(), oracle.version(sector, first, sector * 512));
       history.check();
     }
-    atomic.ifPresent(block -> {
+    atomicRegion.ifPresent(block -> {
       SectorLinearizabilityChecker history = block.history();
-      history.read(history.begin(), block.version(oracle, first, 512 * block.first()));
+      history.onRead(history.begin(), block.version(oracle, first, 512 * block.firstSector()));
       history.check();
     });
-    int[] least = oracle.beforeRead(0, sectors);
+    int[] minVersions = oracle.minReadVersions(0, sectors);
     // Reads fail for sectors that no member holds.
-    Arrays.setAll(least, sector -> held.get(sector) ? least[sector] : 0);
-    oracle.check(first, least);
+    Arrays.setAll(minVersions, sector -> held.get(sector) ? minVersions[sector] : 0);
+    oracle.check(first, minVersions);
   }
 
   private static byte[] data(SimulatedSharedDisk disk) {

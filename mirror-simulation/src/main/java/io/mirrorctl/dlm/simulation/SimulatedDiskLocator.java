@@ -10,13 +10,14 @@ import java.util.Optional;
 
 /** A disk locator that finds and opens the simulated disks for one node's automatic re-add. */
 record SimulatedDiskLocator(
-    List<SimulatedSharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
+    List<SimulatedSharedDisk> disks, SimulatedHost.Incarnation node, ClusterArray array)
     implements DiskLocator {
   @Override
   public Optional<DiskId> probe(DiskId wanted) {
-    HostConnectivity ways = node.host().ways();
+    HostConnectivity connectivity = node.host().connectivity();
     return disks.stream()
-        .filter(disk -> !ways.isCut(disk) && !ways.isClogged(disk) && !disk.isHanging())
+        .filter(
+            disk -> !connectivity.isCut(disk) && !connectivity.isStalled(disk) && !disk.isHanging())
         .flatMap(disk -> identify(disk).stream())
         .filter(wanted::matches)
         .findFirst();

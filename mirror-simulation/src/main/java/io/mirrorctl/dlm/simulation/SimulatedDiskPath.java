@@ -14,7 +14,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileCacheDevice;
-import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
+import io.mirrorctl.core.block.VolatileCacheDevice.ConnectionCheck;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.block.WrongDiskException;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -30,10 +30,10 @@ import org.jspecify.annotations.Nullable;
 /** The path from one incarnation of a simulated node to a disk that the node has open. */
 final class SimulatedDiskPath implements VolatileCacheDevice {
   private final SimulatedSharedDisk disk;
-  private final NodeIncarnation life;
-  private final boolean isShortcut;
+  private final NodeIncarnation incarnation;
+  private final boolean bypassesQueue;
   private final Optional<SimulatedDiskServerSessions> sessions;
-  private @Nullable Admission admission;
+  private @Nullable ConnectionCheck admission;
   private Optional<DiskServerShutdownListener> shutdownListener = Optional.empty();
   private boolean closed;
 
@@ -48,22 +48,22 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     SimulatedNode process();
 
     /** Called before a request is submitted. Throws if the request is not allowed. */
-    void submits(String what, SimulatedSharedDisk disk, long offset, long length);
+    void beforeSubmit(String operation, SimulatedSharedDisk disk, long offset, long length);
 
     /** Returns whether a request that has not yet reached the disk is lost. */
-    boolean getsLost();
+    boolean shouldDropRequest();
 
     /** Returns how many bytes of a write the disk stores. */
-    int takes(long offset, int bytes);
+    int bytesStored(long offset, int bytes);
 
     /** Returns whether a write that reported an error should take effect anyway. */
-    boolean isErrorWrong();
+    boolean shouldApplyFailedWrite();
 
     /** Returns whether the other nodes have continued without this node. */
-    boolean isOut();
+    boolean isFenced();
 
     /** Returns whether a request accesses client data on a member. */
-    boolean isData(String what, SimulatedSharedDisk disk, long offset, long length);
+    boolean isData(String operation, SimulatedSharedDisk disk, long offset, long length);
 
     /**
      * Registers a request as in flight. The request may take effect at any time until the returned
@@ -72,10 +72,11 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
      * @param since the time at which the node began to wait for the response
      * @param changes the sectors of the disk that the request may modify
      */
-    Runnable inFlight(SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData);
+    Runnable registerInFlight(
+        SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData);
 
     /** Runs the request when it reaches the disk. */
-    void sends(SimulatedSharedDisk disk, Runnable request);
+    void send(SimulatedSharedDisk disk, Runnable request);
 
     /** Returns whether disks are accessed through disk servers. */
     boolean isRemote();
@@ -93,7 +94,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isCutFrom(SimulatedSharedDisk disk);
 
     /** Returns whether the next request can be started without a thread. */
-    boolean takesStarts();
+    boolean canStartAsync();
 
     /**
      * Returns whether an asynchronous request would have to wait. An asynchronous request has no
@@ -105,7 +106,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
      * Reports the completion of an asynchronous request, for which no thread is waiting. The
      * callback runs on the single thread that reports completions.
      */
-    void reportCompletion(Runnable end);
+    void reportCompletion(Runnable completion);
 
     /** Returns the true simulation time in nanoseconds. */
     long now();
@@ -115,30 +116,34 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
    * Returns a path to a disk that an operator is adding. Until the node first writes to the disk,
    * the simulation treats its reads as probes rather than as reads from an array member.
    */
-  static SimulatedDiskPath incoming(SimulatedSharedDisk disk, NodeIncarnation life) {
-    var path = new SimulatedDiskPath(disk, life, false);
+  static SimulatedDiskPath forNewDisk(SimulatedSharedDisk disk, NodeIncarnation incarnation) {
+    var path = new SimulatedDiskPath(disk, incarnation, false);
     path.isOnlyProbed = true;
     return path;
   }
 
-  SimulatedDiskPath(SimulatedSharedDisk disk, NodeIncarnation life) {
-    this(disk, life, false);
+  SimulatedDiskPath(SimulatedSharedDisk disk, NodeIncarnation incarnation) {
+    this(disk, incarnation, false);
   }
 
-  private SimulatedDiskPath(SimulatedSharedDisk disk, NodeIncarnation life, boolean isShortcut) {
+  private SimulatedDiskPath(
+      SimulatedSharedDisk disk, NodeIncarnation incarnation, boolean bypassesQueue) {
     this.disk = disk;
-    this.life = life;
-    this.isShortcut = isShortcut;
-    this.sessions = life.sessionsWith(disk);
-    disk.opened(this);
+    this.incarnation = incarnation;
+    this.bypassesQueue = bypassesQueue;
+    this.sessions = incarnation.sessionsWith(disk);
+    disk.onOpened(this);
   }
 
-  NodeIncarnation life() {
-    return life;
+  NodeIncarnation incarnation() {
+    return incarnation;
   }
 
-  /** Returns whether the node has installed the check that verifies the disk's identity after a reconnect. {@link #admits} requires that check. */
-  boolean isExpecting() {
+  /**
+   * Returns whether the node has installed the check that verifies the disk's identity after a
+   * reconnect. {@link #admits} requires that check.
+   */
+  boolean hasAdmissionCheck() {
     return admission != null;
   }
 
@@ -150,30 +155,30 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
    * @throws IOException if the disk's identity cannot be determined
    */
   boolean admits(SimulatedSharedDisk found) throws IOException {
-    var visit = new SimulatedDiskPath(found, life, true);
-    visit.isOnlyProbed = true;
+    var probePath = new SimulatedDiskPath(found, incarnation, true);
+    probePath.isOnlyProbed = true;
     try {
-      requireNonNull(admission).check(visit);
+      requireNonNull(admission).check(probePath);
       return true;
     } catch (WrongDiskException e) {
       return false;
     } finally {
-      visit.close();
+      probePath.close();
     }
   }
 
   @Override
-  public void setAdmission(Admission next) {
+  public void setConnectionCheck(ConnectionCheck next) {
     admission = next;
   }
 
   @Override
   public boolean isConnected() {
-    return life.isConnectedTo(disk);
+    return incarnation.isConnectedTo(disk);
   }
 
   @Override
-  public void onShutdown(DiskServerShutdownListener listener) {
+  public void setShutdownListener(DiskServerShutdownListener listener) {
     shutdownListener = Optional.of(listener);
   }
 
@@ -184,11 +189,11 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
 
   @Override
   public boolean isRemote() {
-    return life.isRemote();
+    return incarnation.isRemote();
   }
 
   @Override
-  public Optional<DiskServerSessionRecovery> sessions() {
+  public Optional<DiskServerSessionRecovery> sessionRecovery() {
     return sessions.map(DiskServerSessionRecovery.class::cast);
   }
 
@@ -196,7 +201,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   @Override
   public void acknowledgeLoss() {}
 
-  private void run(String what, long offset, long length, SimulatedSharedDisk.Effect effect)
+  private void run(String operation, long offset, long length, SimulatedSharedDisk.Effect effect)
       throws IOException {
     if (closed) {
       throw new DeviceException(IoFailure.CLOSED, name() + " is closed");
@@ -204,22 +209,22 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     if (Thread.currentThread().isInterrupted()) {
       throw new InterruptedIOException("interrupted before sending a request to " + name());
     }
-    var answered = new CompletableFuture<Void>();
+    var completed = new CompletableFuture<Void>();
     submit(
-        life.now(),
-        what,
+        incarnation.now(),
+        operation,
         offset,
         length,
         effect,
         failure -> {
           if (failure == null) {
-            answered.complete(null);
+            completed.complete(null);
           } else {
-            answered.completeExceptionally(failure);
+            completed.completeExceptionally(failure);
           }
         });
     try {
-      Void _ = Uninterruptibles.getUninterruptibly(answered);
+      Void _ = Uninterruptibles.getUninterruptibly(completed);
     } catch (ExecutionException e) {
       throw failure((IOException) e.getCause());
     }
@@ -233,52 +238,52 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
    * Sends a request to the disk.
    *
    * @param since the time at which the node began to wait for the response
-   * @param answer called in the node's process, but not on one of its threads
+   * @param callback called in the node's process, but not on one of its threads
    */
   private void submit(
       long since,
-      String what,
+      String operation,
       long offset,
       long length,
       SimulatedSharedDisk.Effect effect,
-      SimulatedSharedDisk.ResultCallback answer) {
-    life.submits(what, disk, offset, length);
-    if (life.isCutFrom(disk)
+      SimulatedSharedDisk.ResultCallback callback) {
+    incarnation.beforeSubmit(operation, disk, offset, length);
+    if (incarnation.isCutFrom(disk)
         || sessions.filter(SimulatedDiskServerSessions::isAbandoned).isPresent()) {
       disk.recordFailedRequest();
-      answer.with(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
+      callback.onResult(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
       return;
     }
-    isOnlyProbed &= what.equals("read");
-    boolean isData = !isOnlyProbed && life.isData(what, disk, offset, length);
+    isOnlyProbed &= operation.equals("read");
+    boolean isData = !isOnlyProbed && incarnation.isData(operation, disk, offset, length);
     SectorRange changes =
-        length > 0 && !what.equals("read")
+        length > 0 && !operation.equals("read")
             ? SectorRange.coveringBytes(offset, length)
             : new SectorRange(0, 0);
-    Runnable returned = life.inFlight(disk, since, changes, isData);
-    SimulatedSharedDisk.ResultCallback end =
+    Runnable unregister = incarnation.registerInFlight(disk, since, changes, isData);
+    SimulatedSharedDisk.ResultCallback completion =
         failure -> {
-          returned.run();
-          life.process().inProcess(() -> answer.with(failure));
+          unregister.run();
+          incarnation.process().runInProcess(() -> callback.onResult(failure));
         };
     Optional<SimulatedDiskServerSessions.Request> inSession =
-        sessions.map(own -> own.new Request(changes, end));
+        sessions.map(own -> own.new Request(changes, completion));
     disk.submit(
         since,
         changes,
         effect,
         () ->
-            life.isOut()
-                || life.getsLost()
+            incarnation.isFenced()
+                || incarnation.shouldDropRequest()
                 || inSession.filter(SimulatedDiskServerSessions.Request::isDropped).isPresent(),
         request -> {
-          if (isShortcut) {
+          if (bypassesQueue) {
             request.run();
           } else {
-            life.sends(disk, request);
+            incarnation.send(disk, request);
           }
         },
-        inSession.isPresent() ? inSession.get() : end);
+        inSession.isPresent() ? inSession.get() : completion);
   }
 
   /**
@@ -312,27 +317,27 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean start(
       Batch batch,
       Transfer transfer,
-      String what,
+      String operation,
       long offset,
       int length,
       SimulatedSharedDisk.Effect effect) {
-    if (closed || !life.takesStarts()) {
+    if (closed || !incarnation.canStartAsync()) {
       return false;
     }
-    long since = life.now();
+    long since = incarnation.now();
     batch.onSubmit(() -> {
-      if (!transfer.mayBegin() || life.wouldWait()) {
+      if (!transfer.mayBegin() || incarnation.wouldWait()) {
         transfer.ended(Transfer.Outcome.UNFINISHED);
         return;
       }
       submit(
           since,
-          what,
+          operation,
           offset,
           length,
           effect,
           failure ->
-              life.reportCompletion(() ->
+              incarnation.reportCompletion(() ->
                   transfer.ended(
                       failure == null
                           ? Transfer.Outcome.DONE
@@ -350,9 +355,10 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private void write(SimDisk storage, long offset, byte[] data, Set<WriteOption> options)
       throws IOException {
     try {
-      storage.write(offset, ByteBuffer.wrap(data, 0, life.takes(offset, data.length)), options);
+      storage.write(
+          offset, ByteBuffer.wrap(data, 0, incarnation.bytesStored(offset, data.length)), options);
     } catch (IOException e) {
-      if (life.isErrorWrong()) {
+      if (incarnation.shouldApplyFailedWrite()) {
         storage.corrupt(offset, data);
       }
       throw e;
@@ -411,6 +417,6 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   @Override
   public void close() {
     closed = true;
-    disk.closed(this);
+    disk.onClosed(this);
   }
 }

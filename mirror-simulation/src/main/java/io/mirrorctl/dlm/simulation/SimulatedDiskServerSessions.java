@@ -23,18 +23,18 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);
 
   private final SimulatedSharedDisk disk;
-  private final HostConnectivity ways;
+  private final HostConnectivity connectivity;
   private final Env env;
   private final Simulation simulation;
   private final UUID device;
   private final Set<Request> waiting = new LinkedHashSet<>();
-  private long cutUpTo = -1;
+  private long terminatedUpTo = -1;
   private Optional<LostSession> abandoned = Optional.empty();
 
   SimulatedDiskServerSessions(
-      SimulatedSharedDisk disk, HostConnectivity ways, Env env, Simulation simulation) {
+      SimulatedSharedDisk disk, HostConnectivity connectivity, Env env, Simulation simulation) {
     this.disk = disk;
-    this.ways = ways;
+    this.connectivity = connectivity;
     this.env = env;
     this.simulation = simulation;
     this.device = new UUID(0, disk.sessions().size());
@@ -43,18 +43,18 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
 
   /** A request on this path. Only the first response to the request is delivered. */
   final class Request implements SimulatedSharedDisk.ResultCallback {
-    private final boolean wasSent = ways.isConnected(disk);
+    private final boolean wasSent = connectivity.isConnected(disk);
     private final SectorRange changes;
-    private final SimulatedSharedDisk.ResultCallback answer;
+    private final SimulatedSharedDisk.ResultCallback callback;
 
     /**
      * Creates a request.
      *
      * @param changes the sectors that it may modify
      */
-    Request(SectorRange changes, SimulatedSharedDisk.ResultCallback answer) {
+    Request(SectorRange changes, SimulatedSharedDisk.ResultCallback callback) {
       this.changes = changes;
-      this.answer = answer;
+      this.callback = callback;
       waiting.add(this);
     }
 
@@ -64,7 +64,7 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
         // If the request's session was terminated, the next session has resent the request.
         return false;
       }
-      if (wasSent && cutUpTo < abandoned.get().number() && !changes.isEmpty()) {
+      if (wasSent && terminatedUpTo < abandoned.get().number() && !changes.isEmpty()) {
         simulation.fail(
             new AssertionError(
                 "P4: a write reaches sectors %s of %s after its node has abandoned it"
@@ -74,9 +74,9 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
     }
 
     @Override
-    public void with(IOException failure) {
+    public void onResult(IOException failure) {
       if (waiting.remove(this)) {
-        answer.with(failure);
+        callback.onResult(failure);
       }
     }
   }
@@ -86,43 +86,44 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   }
 
   @Override
-  public Optional<LostSession> lost() {
-    return ways.isConnected(disk) || isAbandoned()
+  public Optional<LostSession> lostSession() {
+    return connectivity.isConnected(disk) || isAbandoned()
         ? Optional.empty()
-        : Optional.of(new LostSession(STORAGE, device, ways.reconnects(disk)));
+        : Optional.of(new LostSession(STORAGE, device, connectivity.reconnects(disk)));
   }
 
   @Override
-  public void cut(LostSession session) throws IOException {
-    if (!ways.isConnected(disk)) {
+  public void terminate(LostSession session) throws IOException {
+    if (!connectivity.isConnected(disk)) {
       throw new DeviceException(IoFailure.GONE, "there is no connection");
     }
-    takeUpTo(Duration.ofMillis(20));
+    sleepUpTo(Duration.ofMillis(20));
     SimulatedDiskServerSessions victim =
         disk.sessions().get((int) session.device().getLeastSignificantBits());
-    if (ways.isClogged(disk) || victim.ways.isInDisk(disk)) {
-      takeUpTo(Duration.ofSeconds(2));
+    if (connectivity.isStalled(disk) || victim.connectivity.isDiskBusy(disk)) {
+      sleepUpTo(Duration.ofSeconds(2));
       throw new DeviceException(IoFailure.TIMEOUT, "the server has not terminated the session");
     }
-    victim.cutUpTo = Math.max(victim.cutUpTo, session.number());
+    victim.terminatedUpTo = Math.max(victim.terminatedUpTo, session.number());
   }
 
   @Override
   public boolean abandon(LostSession cut) {
-    takeUpTo(Duration.ofSeconds(1));
-    if (!lost().equals(Optional.of(cut))) {
+    sleepUpTo(Duration.ofSeconds(1));
+    if (!lostSession().equals(Optional.of(cut))) {
       return false;
     }
     abandoned = Optional.of(cut);
     disk.recordFailedRequest();
     var failure = new DeviceException(IoFailure.GONE, disk.name() + " is unreachable");
-    simulation.afterNanos(0, () -> List.copyOf(waiting).forEach(request -> request.with(failure)));
+    simulation.afterNanos(
+        0, () -> List.copyOf(waiting).forEach(request -> request.onResult(failure)));
     return true;
   }
 
-  private void takeUpTo(Duration most) {
+  private void sleepUpTo(Duration max) {
     try {
-      env.sleep(Duration.ofNanos(simulation.between(0, most.toNanos())));
+      env.sleep(Duration.ofNanos(simulation.randomBetween(0, max.toNanos())));
     } catch (InterruptedException e) {
       throw new IllegalStateException("unexpected interrupt", e);
     }

@@ -15,7 +15,7 @@ final class SimulatedEventLoop implements Loop {
   private final SimulatedNode node;
   private final Simulation simulation;
   private final Deque<Runnable> tasks = new ArrayDeque<>();
-  private boolean awake;
+  private boolean scheduled;
   private boolean closed;
   private boolean current;
 
@@ -33,14 +33,14 @@ final class SimulatedEventLoop implements Loop {
   }
 
   void wake() {
-    if (!awake && node.loopMayRun() && !tasks.isEmpty()) {
-      awake = true;
-      simulation.afterNanos(simulation.between(0, MAX_TASK_NANOS), this::runOne);
+    if (!scheduled && node.loopMayRun() && !tasks.isEmpty()) {
+      scheduled = true;
+      simulation.afterNanos(simulation.randomBetween(0, MAX_TASK_NANOS), this::runOne);
     }
   }
 
   private void runOne() {
-    awake = false;
+    scheduled = false;
     if (node.loopMayRun() && !tasks.isEmpty()) {
       Runnable task = tasks.remove();
       current = true;

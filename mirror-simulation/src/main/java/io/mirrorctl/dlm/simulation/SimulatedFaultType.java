@@ -14,7 +14,7 @@ enum SimulatedFaultType {
   /** ZooKeeper expires a node's session. */
   EXPIRE,
   /** No node can reach the ZooKeeper servers. */
-  NO_SERVERS,
+  ZOOKEEPER_OUTAGE,
   /** A node stops the array, and assembles it again later. */
   STOP_ARRAY,
   /** An operator makes a node leave the cluster, and the node rejoins immediately. */
@@ -32,7 +32,7 @@ enum SimulatedFaultType {
   /** A disk cannot read or write some sectors. */
   BAD_SECTORS,
   /** A disk is very slow for some writes. */
-  WEAK_DISK,
+  SLOW_WRITES,
   /** A disk is very slow for some writes of client data. */
   SLOW_DATA,
   /** All disks go offline. */
@@ -46,17 +46,17 @@ enum SimulatedFaultType {
   /** A node cannot reach a disk. */
   LOST_PATH,
   /** A node's requests reach a disk only after a delay of several seconds. */
-  CLOGGED_PATH,
+  STALLED_PATH,
   /** A node temporarily loses its path to a disk server that other nodes can still reach. */
-  LOST_WAY,
+  SHORT_DISCONNECT,
   /**
-   * A node loses its path to a disk server, as in {@link #LOST_WAY}, but for longer. The fault may
-   * affect several nodes or disks. Meanwhile, the disk servers can still terminate the disconnected
-   * sessions.
+   * A node loses its path to a disk server, as in {@link #SHORT_DISCONNECT}, but for longer. The
+   * fault may affect several nodes or disks. Meanwhile, the disk servers can still terminate the
+   * disconnected sessions.
    */
-  CUT_WAY,
+  LONG_DISCONNECT,
   /** After an outage, a disk server exports a different disk for a while. */
-  OTHER_DISK,
+  SWAPPED_DISK,
   /** An operator fails a member, and re-adds it later. */
   FAIL_MEMBER,
   /** An operator starts a check, which compares the members. */
@@ -65,16 +65,16 @@ enum SimulatedFaultType {
    * An operator starts a check that uses the checksums to find and repair corrupt copies. The array
    * has checksums.
    */
-  MEND,
+  REPAIRING_CHECK,
   /** A checksum page is corrupted on one disk. */
-  WRONG_PAGE,
+  CORRUPT_CHECKSUM_PAGE,
   /**
    * Some blocks are corrupted on one member and are read soon afterwards. No client writes to these
    * blocks.
    */
   CORRUPTION,
   /** An operator turns checksums off, or on if they are off. */
-  SWITCH_CHECKSUMS,
+  TOGGLE_CHECKSUMS,
   /** An operator grows an array with checksums. */
   MOVE_CHECKSUMS,
   /** An operator immediately re-adds the faulty members. */

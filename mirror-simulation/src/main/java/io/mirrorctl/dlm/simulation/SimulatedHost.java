@@ -18,7 +18,7 @@ import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -49,31 +49,31 @@ final class SimulatedHost {
    */
   private static final int MAX_DRIFT = 4000;
 
-  private static final Duration REST = Duration.ofMillis(200);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(200);
 
   /** The time that nodes wait for each other. */
   private static final Duration PEER_TIMEOUT = Duration.ofSeconds(35);
 
   /** The pattern that recognizes the value of {@link #PEER_TIMEOUT} in a node's halt message. */
-  private static final Pattern TOO_LONG = Pattern.compile("\\b35(000 ms| s)\\b");
+  private static final Pattern PEER_TIMEOUT_PATTERN = Pattern.compile("\\b35(000 ms| s)\\b");
 
   private final int number;
-  private final SimulatedCluster world;
-  private final HostConnectivity ways = new HostConnectivity();
+  private final SimulatedCluster cluster;
+  private final HostConnectivity connectivity = new HostConnectivity();
   private final SyncSpeed speed;
   private SimulatedNode process;
   private Env env;
-  private PostLeaseWriteRegistry late = new PostLeaseWriteRegistry();
-  private PastIncarnationIoTracker past = new PastIncarnationIoTracker();
+  private PostLeaseWriteRegistry postLeaseWrites = new PostLeaseWriteRegistry();
+  private PastIncarnationIoTracker pastIo = new PastIncarnationIoTracker();
   private int processes;
 
   /** The incarnation that may be using the array. */
-  private Optional<Life> life = Optional.empty();
+  private Optional<Incarnation> incarnation = Optional.empty();
 
   /** The killed incarnations whose requests may still be in flight. */
-  private final List<Life> killed = new ArrayList<>();
+  private final List<Incarnation> killed = new ArrayList<>();
 
-  private boolean wanted = true;
+  private boolean arrayWanted = true;
   private boolean served;
   private boolean earlierRelease;
 
@@ -82,7 +82,7 @@ final class SimulatedHost {
    * with the advice to start degraded, even though all disks are available. The simulated operator
    * follows that advice by setting this flag.
    */
-  private boolean runs;
+  private boolean allowDegradedStart;
 
   /**
    * The only disk from which the current process starts the array, as with {@code --run}, or null
@@ -91,17 +91,17 @@ final class SimulatedHost {
   private @Nullable SimulatedSharedDisk onlyDisk;
 
   private @Nullable String refusal;
-  private final LocalInSyncRecordStore witness = new SimulatedInSyncRecordStore();
-  private boolean needsProof;
+  private final LocalInSyncRecordStore inSyncRecords = new SimulatedInSyncRecordStore();
+  private boolean needsSafetyCheck;
 
-  SimulatedHost(int number, SimulatedCluster world) {
+  SimulatedHost(int number, SimulatedCluster cluster) {
     this.number = number;
-    this.world = world;
+    this.cluster = cluster;
     // Copying is slowed down so that many faults can occur during a copy.
     this.speed =
         new SyncSpeed(
-            (long) world.profile().pace().slowestCopying()
-                << world.simulation().random().nextInt(8),
+            (long) cluster.profile().timing().minCopyRate()
+                << cluster.simulation().random().nextInt(8),
             0);
     start();
   }
@@ -110,12 +110,12 @@ final class SimulatedHost {
     processes++;
     onlyDisk = null;
     refusal = null;
-    process = world.simulation().node("n" + number + "." + processes);
-    process.drift((int) world.simulation().between(-MAX_DRIFT, MAX_DRIFT));
+    process = cluster.simulation().node("n" + number + "." + processes);
+    process.drift((int) cluster.simulation().randomBetween(-MAX_DRIFT, MAX_DRIFT));
     env = process.threadedEnv();
-    late = new PostLeaseWriteRegistry();
-    past = new PastIncarnationIoTracker();
-    env.io().execute(this::live);
+    postLeaseWrites = new PostLeaseWriteRegistry();
+    pastIo = new PastIncarnationIoTracker();
+    env.io().execute(this::runNode);
   }
 
   SimulatedNode process() {
@@ -127,33 +127,33 @@ final class SimulatedHost {
   }
 
   /** Returns the incarnation that may be using the array, even if it is about to end. */
-  Optional<Life> life() {
-    return life;
+  Optional<Incarnation> incarnation() {
+    return incarnation;
   }
 
   Optional<ClusterArray> array() {
-    return process.isRunning() ? life.flatMap(one -> one.array) : Optional.empty();
+    return process.isRunning() ? incarnation.flatMap(one -> one.array) : Optional.empty();
   }
 
   /** Kills the process. Its clients see their connections close. */
   void kill() {
-    world.trace().log("%s is killed", this);
+    cluster.trace().log("%s is killed", this);
     process.kill();
-    life.ifPresent(Life::over);
-    life.ifPresent(killed::add);
-    life = Optional.empty();
+    incarnation.ifPresent(Incarnation::failPendingRequests);
+    incarnation.ifPresent(killed::add);
+    incarnation = Optional.empty();
   }
 
   /** Crashes the whole host. Requests in transit may never reach their disks. */
   void crash() {
-    life.ifPresent(one -> one.crashed = true);
+    incarnation.ifPresent(one -> one.crashed = true);
     kill();
   }
 
   /** Restarts the process after {@link #kill}. */
   void restart() {
     if (process.isKilled()) {
-      world.trace().log("%s starts again", this);
+      cluster.trace().log("%s starts again", this);
       start();
     }
   }
@@ -168,13 +168,14 @@ final class SimulatedHost {
    * Treats all further starts as automatic starts, which require a {@link
    * DegradedStartSafetyCheck}.
    */
-  void requireProof() {
-    needsProof = true;
+  void requireSafetyCheck() {
+    needsSafetyCheck = true;
   }
 
   /** Returns the array's {@link DegradedStartSafetyCheck} as the current incarnation sees it. */
-  DegradedStartSafetyCheck proof(UUID array) {
-    return new DegradedStartSafetyCheck(life.orElseThrow().node.lockspaces(), array, witness);
+  DegradedStartSafetyCheck safetyCheck(UUID array) {
+    return new DegradedStartSafetyCheck(
+        incarnation.orElseThrow().node.lockspaceContext(), array, inSyncRecords);
   }
 
   /** Returns the reason for the current process's most recent refusal to assemble the array. */
@@ -191,32 +192,32 @@ final class SimulatedHost {
   }
 
   /** Returns the host's paths to the disks. */
-  HostConnectivity ways() {
-    return ways;
+  HostConnectivity connectivity() {
+    return connectivity;
   }
 
   /** Sets whether the array should be running on this host. */
-  void want(boolean next) {
-    wanted = next;
+  void setArrayWanted(boolean next) {
+    arrayWanted = next;
   }
 
   /**
    * Makes the node leave the cluster while the array is running. The next incarnation then joins.
    */
   void leave() {
-    life.ifPresent(one -> one.leaves = true);
+    incarnation.ifPresent(one -> one.leaveRequested = true);
   }
 
   /**
    * Forgets that this host has served clients, so that the simulation can check whether it does so
    * again.
    */
-  void beginToServe() {
+  void resetServed() {
     served = false;
   }
 
   /** Records that a client has received the response to a write. */
-  void serve() {
+  void markServed() {
     served = true;
   }
 
@@ -224,23 +225,23 @@ final class SimulatedHost {
     return served;
   }
 
-  private void live() {
+  private void runNode() {
     while (true) {
       try {
-        var next = new Life();
+        var next = new Incarnation();
         next.join();
-        life = Optional.of(next);
+        incarnation = Optional.of(next);
         next.run();
       } catch (IOException e) {
-        world.trace().log("%s is not in the cluster: %s", this, e.getMessage());
+        cluster.trace().log("%s is not in the cluster: %s", this, e.getMessage());
       }
-      rest();
+      sleepBriefly();
     }
   }
 
-  private void rest() {
+  private void sleepBriefly() {
     try {
-      env.sleep(REST);
+      env.sleep(POLL_INTERVAL);
     } catch (InterruptedException e) {
       throw new IllegalStateException("unexpected interrupt", e);
     }
@@ -251,10 +252,10 @@ final class SimulatedHost {
    * such a timeout only if all disks hang, or if several disks at once take seconds for a write.
    */
   private void checkNoPeerTimeout(String reason) {
-    if (world.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
-        && TOO_LONG.matcher(reason).find()
-        && !world.disks().stream().allMatch(disk -> disk.hasHung(PEER_TIMEOUT.toNanos()))) {
-      world
+    if (cluster.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
+        && PEER_TIMEOUT_PATTERN.matcher(reason).find()
+        && !cluster.disks().stream().allMatch(disk -> disk.hasHung(PEER_TIMEOUT.toNanos()))) {
+      cluster
           .simulation()
           .fail(
               new AssertionError(
@@ -263,12 +264,12 @@ final class SimulatedHost {
   }
 
   /** Checks that no other node writes this host's bitmap slot while its lease is valid. */
-  private void checkLeft(int slot, Life writer) {
-    if (life.isPresent()
-        && life.get() != writer
+  private void checkSlotNotLeased(int slot, Incarnation writer) {
+    if (incarnation.isPresent()
+        && incarnation.get() != writer
         && array().filter(one -> one.slot() == slot).isPresent()
-        && life.get().isLeased()) {
-      world
+        && incarnation.get().isLeased()) {
+      cluster
           .simulation()
           .fail(
               new AssertionError(
@@ -281,19 +282,19 @@ final class SimulatedHost {
    * Checks that no I/O is in flight when the set of members changes. I/O to a member that the
    * change excludes is allowed.
    */
-  void checkHeld(String change, Predicate<SimulatedSharedDisk> leavesOut) {
-    if (life.isEmpty() || life.get().isOut()) {
+  void checkQuiesced(String change, Predicate<SimulatedSharedDisk> isExcluded) {
+    if (incarnation.isEmpty() || incarnation.get().isFenced()) {
       return;
     }
-    Set<Data> data = life.get().data;
+    Set<DataRequest> dataRequests = incarnation.get().dataRequests;
     // The data of these reads is never used, even if the disk returns.
-    data.removeIf(request -> request.isRead() && leavesOut.test(request.disk));
-    data.stream()
+    dataRequests.removeIf(request -> request.isRead() && isExcluded.test(request.disk));
+    dataRequests.stream()
         .map(request -> request.disk)
-        .filter(disk -> !leavesOut.test(disk))
+        .filter(disk -> !isExcluded.test(disk))
         .findFirst()
         .ifPresent(disk -> {
-          long held = data.stream().filter(request -> request.disk.equals(disk)).count();
+          long held = dataRequests.stream().filter(request -> request.disk.equals(disk)).count();
           throw new AssertionError(
               "I11: %s while %d requests of %s to %s are in flight"
                   .formatted(change, held, this, disk.name()));
@@ -305,16 +306,16 @@ final class SimulatedHost {
    * end up with a different write, or with parts of both. The check ignores a write if its node has
    * stopped waiting for the disk, because the disk is then failed before the write is acknowledged.
    */
-  private void checkOrdered(Data next, Life writer) {
-    killed.removeIf(one -> one.data.isEmpty());
-    Stream.concat(life.stream(), killed.stream())
-        .filter(one -> !one.data.isEmpty() && !one.isOut())
-        .flatMap(one -> one.data.stream())
+  private void checkNoOverlappingWrite(DataRequest next, Incarnation writer) {
+    killed.removeIf(one -> one.dataRequests.isEmpty());
+    Stream.concat(incarnation.stream(), killed.stream())
+        .filter(one -> !one.dataRequests.isEmpty() && !one.isFenced())
+        .flatMap(one -> one.dataRequests.stream())
         .filter(request -> request.disk.equals(next.disk) && request.changes.overlaps(next.changes))
-        .filter(request -> !request.disk.isLate(request.since))
+        .filter(request -> !request.disk.isOverdue(request.since))
         .findFirst()
         .ifPresent(request ->
-            world
+            cluster
                 .simulation()
                 .fail(
                     new AssertionError(
@@ -324,12 +325,12 @@ final class SimulatedHost {
   }
 
   /** A request in flight that reads or writes client data. */
-  private static final class Data {
+  private static final class DataRequest {
     private final SimulatedSharedDisk disk;
     private final long since;
     private final SectorRange changes;
 
-    Data(SimulatedSharedDisk disk, long since, SectorRange changes) {
+    DataRequest(SimulatedSharedDisk disk, long since, SectorRange changes) {
       this.disk = disk;
       this.since = since;
       this.changes = changes;
@@ -346,8 +347,8 @@ final class SimulatedHost {
   }
 
   /** One incarnation of the host's node. */
-  final class Life implements SimulatedDiskPath.NodeIncarnation {
-    private final SimulatedNode own = process;
+  final class Incarnation implements SimulatedDiskPath.NodeIncarnation {
+    private final SimulatedNode ownProcess = process;
     private final CompletableFuture<String> ended = new CompletableFuture<>();
     private final List<CompletableFuture<?>> requests = new ArrayList<>();
     private ClusterNode node;
@@ -355,19 +356,20 @@ final class SimulatedHost {
     private long session;
     private long since;
     private int inFlight;
-    private final Set<Data> data = new LinkedHashSet<>();
-    private final SimulatedRequestBatcher line =
-        new SimulatedRequestBatcher(env, world.simulation(), this::isLeased);
+    private final Set<DataRequest> dataRequests = new LinkedHashSet<>();
+    private final SimulatedRequestBatcher batcher =
+        new SimulatedRequestBatcher(env, cluster.simulation(), this::isLeased);
     private boolean crashed;
-    private boolean leaves;
+    private boolean leaveRequested;
 
     private void join() throws IOException {
       node =
           ClusterNode.join(
-              new ClusterNode.Self("c", SimulatedHost.this.toString(), late, past),
+              new ClusterNode.NodeContext(
+                  "c", SimulatedHost.this.toString(), postLeaseWrites, pastIo),
               MemberSettings.of(number).with(SETTINGS.heartbeat()),
-              loop -> timeout -> world.servers().begin(own, loop, timeout),
-              ClusterNode.Judges.NONE,
+              loop -> timeout -> cluster.zooKeeper().connectAsync(ownProcess, loop, timeout),
+              ClusterNode.FailurePolicy.NONE,
               PathPolicy.LEAVE,
               env,
               new ClusterNode.Listener() {
@@ -378,73 +380,82 @@ final class SimulatedHost {
                 }
               });
       session = node.membership().store().sessionId();
-      world.trace().log("%s has joined, incarnation %d", SimulatedHost.this, node.self().number());
+      cluster
+          .trace()
+          .log("%s has joined, incarnation %d", SimulatedHost.this, node.self().number());
     }
 
     private void run() throws IOException {
       try {
-        while (!leaves && node.ended().isEmpty()) {
-          if (wanted) {
-            use();
+        while (!leaveRequested && node.endReason().isEmpty()) {
+          if (arrayWanted) {
+            runArray();
           }
-          rest();
+          sleepBriefly();
         }
-        if (leaves) {
+        if (leaveRequested) {
           node.leave();
         }
       } finally {
-        world.trace().log("%s is out: %s", SimulatedHost.this, node.ended().orElse("it left"));
+        cluster
+            .trace()
+            .log("%s is out: %s", SimulatedHost.this, node.endReason().orElse("it left"));
         node.close();
       }
     }
 
-    private void use() {
+    private void runArray() {
       try {
         List<SimulatedDiskPath> disks =
-            world.disks().stream()
-                .filter(disk -> !isCutFrom(disk) && world.bitmaps().isKnown(disk))
+            cluster.disks().stream()
+                .filter(disk -> !isCutFrom(disk) && cluster.bitmapChecker().wasEverMember(disk))
                 .filter(disk -> onlyDisk == null || disk.equals(onlyDisk))
                 .map(disk -> new SimulatedDiskPath(disk, this))
                 .toList();
-        ClusterArray taken =
+        ClusterArray assembled =
             node.assemble(
                 "vol",
                 disks,
                 ArrayOptions.DEFAULT
-                    .withRun(runs || onlyDisk != null)
-                    .withDiskTimeout(Duration.ofMillis(world.profile().pace().diskTimeoutMillis())),
-                world.profile().coherence(),
+                    .withRun(allowDegradedStart || onlyDisk != null)
+                    .withDiskTimeout(
+                        Duration.ofMillis(cluster.profile().timing().diskTimeoutMillis())),
+                cluster.profile().coherence(),
                 this::find,
-                new ClusterNode.Start(witness, needsProof));
-        world.trace().log("%s has the array in use, slot %d", SimulatedHost.this, taken.slot());
-        world.checksums().ifPresent(check -> check.watch(SimulatedHost.this, taken));
-        if (world.profile().reAddsAutomatically() && !earlierRelease) {
-          taken
+                new ClusterNode.StartOptions(inSyncRecords, needsSafetyCheck));
+        cluster
+            .trace()
+            .log("%s has the array in use, slot %d", SimulatedHost.this, assembled.slot());
+        cluster.checksums().ifPresent(check -> check.watch(SimulatedHost.this, assembled));
+        if (cluster.profile().reAddsAutomatically() && !earlierRelease) {
+          assembled
               .array()
               .reAdd()
               .start(
-                  taken.failureStore(), new SimulatedDiskLocator(world.disks(), this, taken), true);
+                  assembled.failureStore(),
+                  new SimulatedDiskLocator(cluster.disks(), this, assembled),
+                  true);
         }
-        array = Optional.of(taken);
-        runs = false;
-        since = world.simulation().nanos();
-        while (wanted && !leaves && taken.halted().isEmpty()) {
-          taken.sync().speed(world.isCalm() ? SyncSpeed.DEFAULT : speed);
-          rest();
+        array = Optional.of(assembled);
+        allowDegradedStart = false;
+        since = cluster.simulation().nanos();
+        while (arrayWanted && !leaveRequested && assembled.haltReason().isEmpty()) {
+          assembled.sync().speed(cluster.isFinalPhase() ? SyncSpeed.DEFAULT : speed);
+          sleepBriefly();
         }
         array = Optional.empty();
-        if (leaves) {
+        if (leaveRequested) {
           return; // Leaving the cluster stops the array.
         }
-        taken.stop();
-        world.trace().log("%s has stopped the array", SimulatedHost.this);
+        assembled.stop();
+        cluster.trace().log("%s has stopped the array", SimulatedHost.this);
       } catch (IOException e) {
-        world.trace().log("%s cannot use the array: %s", SimulatedHost.this, e.getMessage());
+        cluster.trace().log("%s cannot use the array: %s", SimulatedHost.this, e.getMessage());
         if (e instanceof ArrayException) {
           refusal = e.getMessage();
         }
-        runs =
-            world.needsOperator()
+        allowDegradedStart =
+            cluster.needsOperator()
                 && ArrayException.remedyOf(e) == ArrayException.Remedy.DEGRADED_START;
       } finally {
         array = Optional.empty();
@@ -452,7 +463,7 @@ final class SimulatedHost {
     }
 
     private DiskFinder.Result find(DiskFinder.Announcement announcement) {
-      return world.disks().stream()
+      return cluster.disks().stream()
           .filter(disk -> disk.name().equals(announcement.disk()) && !isCutFrom(disk))
           .findFirst()
           .<DiskFinder.Result>map(disk -> new DiskFinder.Found(new SimulatedDiskPath(disk, this)))
@@ -468,7 +479,7 @@ final class SimulatedHost {
     }
 
     /** Returns the time at which this incarnation started the array. */
-    long since() {
+    long startedAt() {
       return since;
     }
 
@@ -477,41 +488,41 @@ final class SimulatedHost {
     }
 
     BlockDevice open(SimulatedSharedDisk disk) {
-      return SimulatedDiskPath.incoming(disk, this);
+      return SimulatedDiskPath.forNewDisk(disk, this);
     }
 
     /**
      * Runs a client request on this node. The request fails if the node's process is killed first.
      */
-    <T> CompletableFuture<T> ask(SimulatedCluster.Request<T> request) {
-      var answer = new CompletableFuture<T>();
-      requests.add(answer);
+    <T> CompletableFuture<T> submit(SimulatedCluster.Request<T> request) {
+      var response = new CompletableFuture<T>();
+      requests.add(response);
       env.io()
           .execute(() -> {
             try {
-              answer.complete(request.run());
+              response.complete(request.run());
             } catch (IOException e) {
-              answer.completeExceptionally(e);
+              response.completeExceptionally(e);
             } finally {
               requests.removeIf(CompletableFuture::isDone);
             }
           });
-      return answer;
+      return response;
     }
 
     /**
-     * Runs a client read or write on this node like {@link #ask}, but starts the request in a
+     * Runs a client read or write on this node like {@link #submit}, but starts the request in a
      * batch.
      */
     CompletableFuture<Void> start(long offset, ByteBuffer buffer, boolean write, boolean durable) {
-      var answer = new CompletableFuture<Void>();
+      var response = new CompletableFuture<Void>();
       requests.removeIf(CompletableFuture::isDone);
-      requests.add(answer);
-      line.add(array.orElseThrow().device(), offset, buffer, write, durable, answer);
-      return answer;
+      requests.add(response);
+      batcher.add(array.orElseThrow().device(), offset, buffer, write, durable, response);
+      return response;
     }
 
-    private void over() {
+    private void failPendingRequests() {
       List.copyOf(requests)
           .forEach(request -> request.completeExceptionally(new IOException("the node died")));
     }
@@ -521,72 +532,75 @@ final class SimulatedHost {
     }
 
     /** Returns whether none of this incarnation's disk requests can still take effect. */
-    boolean isSilent() {
+    boolean isDrained() {
       return inFlight == 0;
     }
 
     @Override
     public SimulatedNode process() {
-      return own;
+      return ownProcess;
     }
 
     @Override
-    public void submits(String what, SimulatedSharedDisk disk, long offset, long length) {
+    public void beforeSubmit(String operation, SimulatedSharedDisk disk, long offset, long length) {
       Lease lease = node.membership().lease();
       // A thrown exception would look like a disk error.
-      if (!lease.isValid() || world.leases().isOver(session, lease.length())) {
-        world
+      if (!lease.isValid() || cluster.leases().hasExpired(session, lease.length())) {
+        cluster
             .simulation()
             .fail(
                 new AssertionError(
                     "I4: %s submits a %s to %s without a lease"
-                        .formatted(SimulatedHost.this, what, disk.name())));
+                        .formatted(SimulatedHost.this, operation, disk.name())));
       }
-      OptionalInt slot = slot(what, offset);
-      if (slot.isPresent() && world.bitmaps().isInSync(disk)) {
-        world.hosts().forEach(host -> host.checkLeft(slot.getAsInt(), this));
+      OptionalInt slot = slot(operation, offset);
+      if (slot.isPresent() && cluster.bitmapChecker().isInSync(disk)) {
+        cluster.hosts().forEach(host -> host.checkSlotNotLeased(slot.getAsInt(), this));
       }
-      if (offset >= SimulatedCluster.DATA && length >= SimulatedCluster.CHUNK) {
-        world.recordCopy((int) ((offset - SimulatedCluster.DATA) / 512));
+      if (offset >= SimulatedCluster.DATA_OFFSET && length >= SimulatedCluster.CHUNK) {
+        cluster.recordCopy((int) ((offset - SimulatedCluster.DATA_OFFSET) / 512));
       }
-      world.moments().happens(SimulatedHost.this, moment(what, disk, offset, length));
-      world
+      cluster
+          .triggers()
+          .onReached(SimulatedHost.this, triggerPoint(operation, disk, offset, length));
+      cluster
           .trace()
           .log(
               "%s: %s of %d bytes at %d of %s",
-              SimulatedHost.this, what, length, offset, disk.name());
+              SimulatedHost.this, operation, length, offset, disk.name());
     }
 
-    private Moment moment(String what, SimulatedSharedDisk disk, long offset, long length) {
-      if (what.equals("read") || what.equals("flush")) {
-        return Moment.REQUEST;
+    private TriggerPoint triggerPoint(
+        String operation, SimulatedSharedDisk disk, long offset, long length) {
+      if (operation.equals("read") || operation.equals("flush")) {
+        return TriggerPoint.REQUEST;
       }
-      if (offset >= SimulatedCluster.DATA) {
+      if (offset >= SimulatedCluster.DATA_OFFSET) {
         if (length < SimulatedCluster.CHUNK) {
-          return Moment.WRITE;
+          return TriggerPoint.WRITE;
         }
-        return world.bitmaps().isInSync(disk) ? Moment.COPYING : Moment.FILLING;
+        return cluster.bitmapChecker().isInSync(disk) ? TriggerPoint.COPYING : TriggerPoint.FILLING;
       }
-      if (offset == SimulatedCluster.SUPERBLOCK) {
-        return Moment.CHANGE;
+      if (offset == SimulatedCluster.SUPERBLOCK_OFFSET) {
+        return TriggerPoint.CHANGE;
       }
-      OptionalInt slot = slot(what, offset);
+      OptionalInt slot = slot(operation, offset);
       boolean another =
           slot.isPresent() && array.filter(one -> one.slot() != slot.getAsInt()).isPresent();
-      return another ? Moment.TAKEOVER : Moment.REQUEST;
+      return another ? TriggerPoint.TAKEOVER : TriggerPoint.REQUEST;
     }
 
     /** Returns the bitmap slot that a request writes, if any. */
-    private static OptionalInt slot(String what, long offset) {
+    private static OptionalInt slot(String operation, long offset) {
       long slot = Math.floorDiv(offset - SimulatedCluster.SLOT_0, SimulatedCluster.SLOT_BYTES);
-      return what.equals("write") && slot >= 0 && slot < SimulatedCluster.SLOTS
+      return operation.equals("write") && slot >= 0 && slot < SimulatedCluster.SLOTS
           ? OptionalInt.of((int) slot)
           : OptionalInt.empty();
     }
 
     @Override
-    public boolean getsLost() {
-      return crashed && world.simulation().random().nextBoolean();
+    public boolean shouldDropRequest() {
+      return crashed && cluster.simulation().random().nextBoolean();
     }
 
     /**
@@ -595,30 +609,31 @@ final class SimulatedHost {
      * individual sectors are written atomically.
      */
     @Override
-    public int takes(long offset, int bytes) {
-      boolean isCutOff = crashed && world.atomic().isPresent() && offset >= SimulatedCluster.DATA;
-      return isCutOff ? 512 * world.simulation().random().nextInt(bytes / 512 + 1) : bytes;
+    public int bytesStored(long offset, int bytes) {
+      boolean isCutOff =
+          crashed && cluster.atomicRegion().isPresent() && offset >= SimulatedCluster.DATA_OFFSET;
+      return isCutOff ? 512 * cluster.simulation().random().nextInt(bytes / 512 + 1) : bytes;
     }
 
     @Override
-    public boolean isErrorWrong() {
-      return world.simulation().random().nextBoolean();
+    public boolean shouldApplyFailedWrite() {
+      return cluster.simulation().random().nextBoolean();
     }
 
     @Override
-    public boolean isOut() {
+    public boolean isFenced() {
       Duration longest = node.membership().lease().length().plus(SETTINGS.ioMargin());
-      boolean isOver = ended.isDone() || !world.servers().isAlive(session);
-      return isOver && world.leases().isOlder(session, longest);
+      boolean hasEnded = ended.isDone() || !cluster.zooKeeper().isAlive(session);
+      return hasEnded && cluster.leases().isRenewalOlderThan(session, longest);
     }
 
     @Override
-    public boolean isData(String what, SimulatedSharedDisk disk, long offset, long length) {
-      return offset >= SimulatedCluster.DATA
-          && offset < SimulatedCluster.DATA + 512L * SimulatedCluster.ARRAY_SECTORS
+    public boolean isData(String operation, SimulatedSharedDisk disk, long offset, long length) {
+      return offset >= SimulatedCluster.DATA_OFFSET
+          && offset < SimulatedCluster.DATA_OFFSET + 512L * SimulatedCluster.ARRAY_SECTORS
           && length > 0
-          && !isProbe(what, disk, offset, length)
-          && world.bitmaps().isInUse(disk);
+          && !isProbe(operation, disk, offset, length)
+          && cluster.bitmapChecker().isInUse(disk);
     }
 
     /**
@@ -628,75 +643,76 @@ final class SimulatedHost {
      * harmless, because the node does not act on what it has read until the set of members can no
      * longer change.
      */
-    private boolean isProbe(String what, SimulatedSharedDisk disk, long offset, long length) {
-      return (array.isEmpty() || !world.bitmaps().isInSync(disk))
-          && what.equals("read")
+    private boolean isProbe(String operation, SimulatedSharedDisk disk, long offset, long length) {
+      return (array.isEmpty() || !cluster.bitmapChecker().isInSync(disk))
+          && operation.equals("read")
           && offset >= SimulatedCluster.LAST_SUPERBLOCK
           && length == SuperblockCodec.BLOCK_BYTES;
     }
 
     @Override
-    public Runnable inFlight(
+    public Runnable registerInFlight(
         SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData) {
-      var request = new Data(disk, since, changes);
+      var request = new DataRequest(disk, since, changes);
       inFlight++;
       if (isData) {
-        world.hosts().forEach(host -> host.checkOrdered(request, this));
-        data.add(request);
+        cluster.hosts().forEach(host -> host.checkNoOverlappingWrite(request, this));
+        dataRequests.add(request);
       }
       return () -> {
         inFlight--;
-        data.remove(request);
+        dataRequests.remove(request);
       };
     }
 
     @Override
     public boolean isRemote() {
-      return world.profile().faults().contains(SimulatedFaultType.OTHER_DISK)
-          || world.profile().faults().contains(SimulatedFaultType.LOST_WAY)
-          || world.profile().faults().contains(SimulatedFaultType.CUT_WAY);
+      return cluster.profile().faults().contains(SimulatedFaultType.SWAPPED_DISK)
+          || cluster.profile().faults().contains(SimulatedFaultType.SHORT_DISCONNECT)
+          || cluster.profile().faults().contains(SimulatedFaultType.LONG_DISCONNECT);
     }
 
     @Override
     public Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk) {
-      return world.profile().faults().contains(SimulatedFaultType.CUT_WAY)
-          ? Optional.of(new SimulatedDiskServerSessions(disk, ways, env, world.simulation()))
+      return cluster.profile().faults().contains(SimulatedFaultType.LONG_DISCONNECT)
+          ? Optional.of(
+              new SimulatedDiskServerSessions(disk, connectivity, env, cluster.simulation()))
           : Optional.empty();
     }
 
     @Override
     public boolean isConnectedTo(SimulatedSharedDisk disk) {
-      return ways.isConnected(disk);
+      return connectivity.isConnected(disk);
     }
 
     @Override
     public boolean isCutFrom(SimulatedSharedDisk disk) {
-      return ways.isCut(disk);
+      return connectivity.isCut(disk);
     }
 
     @Override
-    public void sends(SimulatedSharedDisk disk, Runnable request) {
-      ways.deliver(disk, request);
+    public void send(SimulatedSharedDisk disk, Runnable request) {
+      connectivity.deliver(disk, request);
     }
 
     @Override
-    public boolean takesStarts() {
-      return world.profile().startsRequests() && world.simulation().random().nextInt(8) > 0;
+    public boolean canStartAsync() {
+      return cluster.profile().batchesRequests() && cluster.simulation().random().nextInt(8) > 0;
     }
 
     @Override
     public boolean wouldWait() {
-      return world.simulation().random().nextInt(16) == 0;
+      return cluster.simulation().random().nextInt(16) == 0;
     }
 
     @Override
     public void reportCompletion(Runnable end) {
-      line.reportCompletion(end);
+      batcher.reportCompletion(end);
     }
 
     @Override
     public long now() {
-      return world.simulation().nanos();
+      return cluster.simulation().nanos();
     }
 
     @Override

@@ -35,18 +35,18 @@ public final class SimulatedNode {
   private ProcessState state = ProcessState.RUNNING;
   private boolean stalled;
   private boolean connected = true;
-  private long clockAt;
-  private long clockReads;
+  private long baseNanos;
+  private long baseTicks;
   private long partsPerMillion;
-  private Duration wallAhead = Duration.ZERO;
+  private Duration wallClockOffset = Duration.ZERO;
 
   SimulatedNode(Simulation simulation, String name) {
     this.simulation = simulation;
     this.name = name;
-    this.clockAt = simulation.nanos();
-    this.clockReads = simulation.random().nextLong() >> 4;
+    this.baseNanos = simulation.nanos();
+    this.baseTicks = simulation.random().nextLong() >> 4;
     this.loop = new SimulatedEventLoop(this, simulation);
-    long firstTick = clockReads;
+    long firstTick = baseTicks;
     Ticker ticker =
         new Ticker() {
           @Override
@@ -54,7 +54,7 @@ public final class SimulatedNode {
             return ticks();
           }
         };
-    InstantSource wall = () -> START.plusNanos(ticks() - firstTick).plus(wallAhead);
+    InstantSource wall = () -> START.plusNanos(ticks() - firstTick).plus(wallClockOffset);
     this.env =
         new Env(ticker, wall, simulation.random().split(), loop, new TaskRejectingScheduler(name));
   }
@@ -89,14 +89,14 @@ public final class SimulatedNode {
         env.random(),
         threads,
         timer,
-        (_, broken) ->
+        (_, errorHandler) ->
             new SimulatedBlockingEventLoop(
                 threads,
                 timer,
                 (thread, e) -> {
                   simulation.fail(
                       new AssertionError("node %s, in its event loop: %s".formatted(this, e), e));
-                  broken.uncaughtException(thread, e);
+                  errorHandler.uncaughtException(thread, e);
                 }));
   }
 
@@ -168,14 +168,14 @@ public final class SimulatedNode {
    * on.
    */
   public void drift(int partsPerMillion) {
-    clockReads = ticks();
-    clockAt = simulation.nanos();
+    baseTicks = ticks();
+    baseNanos = simulation.nanos();
     this.partsPerMillion = partsPerMillion;
   }
 
   /** Moves the wall clock forward, or backward if the duration is negative. */
   public void jumpWallClock(Duration by) {
-    wallAhead = wallAhead.plus(by);
+    wallClockOffset = wallClockOffset.plus(by);
   }
 
   public boolean isKilled() {
@@ -201,9 +201,10 @@ public final class SimulatedNode {
   }
 
   /**
-   * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the process is running, on resume if it is paused, and never if it was killed.
+   * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the
+   * process is running, on resume if it is paused, and never if it was killed.
    */
-  void inProcess(Runnable task) {
+  void runInProcess(Runnable task) {
     switch (state) {
       case RUNNING -> task.run();
       case PAUSED -> onResume.add(task);
@@ -225,8 +226,8 @@ public final class SimulatedNode {
   }
 
   private long ticks() {
-    long passed = simulation.nanos() - clockAt;
-    return clockReads + passed + passed * partsPerMillion / MILLION;
+    long elapsed = simulation.nanos() - baseNanos;
+    return baseTicks + elapsed + elapsed * partsPerMillion / MILLION;
   }
 
   @Override

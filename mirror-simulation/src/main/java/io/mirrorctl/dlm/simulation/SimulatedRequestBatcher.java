@@ -16,8 +16,8 @@ import java.util.function.Consumer;
 
 /**
  * A driver that starts the client requests of a simulated node in batches, as the reader thread of
- * a connection does. It adds the available requests to a batch and submits them together,
- * sometimes after a delay. A second thread reports the completions.
+ * a connection does. It adds the available requests to a batch and submits them together, sometimes
+ * after a delay. A second thread reports the completions.
  */
 final class SimulatedRequestBatcher {
   private static final long SHORT_DELAY_NANOS = 50_000;
@@ -32,14 +32,12 @@ final class SimulatedRequestBatcher {
   private final Simulation simulation;
   private final BooleanSupplier isLeased;
   private final Loop reader;
-  private final Loop ends;
+  private final Loop completionLoop;
   private final Batch batch = Batch.withoutFiles();
   private boolean submitScheduled;
 
-  /**
-   * Whether the disk request now being reported completed while the node had no lease.
-   */
-  private boolean unleased;
+  /** Whether the disk request now being reported completed while the node had no lease. */
+  private boolean completedWithoutLease;
 
   /**
    * Creates a batcher for one node.
@@ -51,7 +49,7 @@ final class SimulatedRequestBatcher {
     this.simulation = simulation;
     this.isLeased = isLeased;
     this.reader = env.loops().start("requests", (_, _) -> {});
-    this.ends = env.loops().start("ends", (_, _) -> {});
+    this.completionLoop = env.loops().start("ends", (_, _) -> {});
   }
 
   /**
@@ -65,18 +63,19 @@ final class SimulatedRequestBatcher {
       ByteBuffer buffer,
       boolean write,
       boolean durable,
-      CompletableFuture<Void> answer) {
-    Consumer<Transfer.Outcome> end =
+      CompletableFuture<Void> response) {
+    Consumer<Transfer.Outcome> completion =
         outcome -> {
-          checkUsable(outcome);
-          answer(answer, outcome);
+          checkLeaseHeld(outcome);
+          complete(response, outcome);
         };
-    Transfer transfer = write ? Transfer.write(durable, end) : Transfer.read(end);
+    Transfer transfer = write ? Transfer.write(durable, completion) : Transfer.read(completion);
     reader.execute(() -> {
       if (device.start(batch, offset, buffer, transfer)) {
         submitSoon();
       } else {
-        env.io().execute(() -> answer(answer, run(device, offset, buffer.duplicate(), transfer)));
+        env.io()
+            .execute(() -> complete(response, run(device, offset, buffer.duplicate(), transfer)));
       }
     });
   }
@@ -84,8 +83,8 @@ final class SimulatedRequestBatcher {
   private void submitSoon() {
     if (!submitScheduled) {
       submitScheduled = true;
-      long most = simulation.random().nextInt(3) == 0 ? LONG_DELAY_NANOS : SHORT_DELAY_NANOS;
-      var _ = reader.after(Duration.ofNanos(simulation.between(0, most)), this::submit);
+      long maxDelay = simulation.random().nextInt(3) == 0 ? LONG_DELAY_NANOS : SHORT_DELAY_NANOS;
+      var _ = reader.after(Duration.ofNanos(simulation.randomBetween(0, maxDelay)), this::submit);
     }
   }
 
@@ -109,11 +108,11 @@ final class SimulatedRequestBatcher {
     }
   }
 
-  private void answer(CompletableFuture<Void> answer, Transfer.Outcome outcome) {
+  private void complete(CompletableFuture<Void> response, Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)) {
-      answer.complete(null);
+      response.complete(null);
     } else if (outcome instanceof Transfer.Failed(DeviceException cause)) {
-      answer.completeExceptionally(cause);
+      response.completeExceptionally(cause);
     } else {
       simulation.fail(
           new AssertionError(
@@ -122,10 +121,10 @@ final class SimulatedRequestBatcher {
   }
 
   /** Reports the completion of a request that was started on a disk. */
-  void reportCompletion(Runnable end) {
-    ends.execute(() -> {
-      unleased = !isLeased.getAsBoolean();
-      end.run();
+  void reportCompletion(Runnable completion) {
+    completionLoop.execute(() -> {
+      completedWithoutLease = !isLeased.getAsBoolean();
+      completion.run();
     });
   }
 
@@ -133,10 +132,10 @@ final class SimulatedRequestBatcher {
    * Checks that a client receives the result of a request only while its node has a lease. A result
    * that arrives while the node has no lease must be held back until the node has a lease again.
    */
-  private void checkUsable(Transfer.Outcome outcome) {
+  private void checkLeaseHeld(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)
-        && ends.isCurrent()
-        && unleased
+        && completionLoop.isCurrent()
+        && completedWithoutLease
         && !isLeased.getAsBoolean()) {
       simulation.fail(
           new AssertionError(

@@ -60,21 +60,21 @@ final class SimulatedSharedDisk {
   private final Runnable onFailure;
   private final Set<SimulatedDiskPath> paths = new LinkedHashSet<>();
   private final List<SimulatedDiskServerSessions> sessions = new ArrayList<>();
-  private final List<Runnable> hanging = new ArrayList<>();
-  private final Set<PendingRequest> awaited = new LinkedHashSet<>();
+  private final List<Runnable> hungRequests = new ArrayList<>();
+  private final Set<PendingRequest> pending = new LinkedHashSet<>();
   private final long timeoutNanos;
   private Consumer<SectorRange> listener = _ -> {};
   private SimDisk storage;
-  private boolean hangs;
-  private long awakeSince = Long.MIN_VALUE;
+  private boolean hung;
+  private long hangEndedAt = Long.MIN_VALUE;
   private boolean failed;
   private boolean everFailed;
 
   /** The first sector of the region in which some writes are very slow. */
-  private long weakFrom = Long.MAX_VALUE;
+  private long slowWritesFrom = Long.MAX_VALUE;
 
   private long maxLatencyNanos = MIN_LATENCY_NANOS;
-  private long slowness = 1;
+  private long slowdownFactor = 1;
   private int powerCuts;
 
   /**
@@ -85,8 +85,8 @@ final class SimulatedSharedDisk {
    */
   SimulatedSharedDisk(
       String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
-    long least = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
-    this.timeoutNanos = least - least / 100; // The 1% margin covers clock drift.
+    long minTimeout = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
+    this.timeoutNanos = minTimeout - minTimeout / 100; // The 1% margin covers clock drift.
     this.name = name;
     this.simulation = simulation;
     this.onFailure = onFailure;
@@ -115,7 +115,7 @@ final class SimulatedSharedDisk {
     return sessions;
   }
 
-  void opened(SimulatedDiskPath path) {
+  void onOpened(SimulatedDiskPath path) {
     paths.add(path);
   }
 
@@ -123,11 +123,13 @@ final class SimulatedSharedDisk {
    * Returns the given node's open paths to this disk. A path is included only after the node has
    * declared which disk it expects to find there.
    */
-  List<SimulatedDiskPath> pathsOf(SimulatedDiskPath.NodeIncarnation life) {
-    return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();
+  List<SimulatedDiskPath> pathsOf(SimulatedDiskPath.NodeIncarnation incarnation) {
+    return paths.stream()
+        .filter(path -> path.incarnation().equals(incarnation) && path.hasAdmissionCheck())
+        .toList();
   }
 
-  void closed(SimulatedDiskPath path) {
+  void onClosed(SimulatedDiskPath path) {
     paths.remove(path);
   }
 
@@ -137,31 +139,31 @@ final class SimulatedSharedDisk {
    * @param since the time at which the node began to wait for a response
    * @param changes the sectors that the request may change
    * @param isFenced evaluated just before the request takes effect
-   * @param way the path that delivers the request to the disk
-   * @param answer called on the disk's side with the failure, or with null on success
+   * @param transport the path that delivers the request to the disk
+   * @param callback called on the disk's side with the failure, or with null on success
    */
   void submit(
       long since,
       SectorRange changes,
       Effect effect,
       BooleanSupplier isFenced,
-      Consumer<Runnable> way,
-      ResultCallback answer) {
-    int power = powerCuts;
+      Consumer<Runnable> transport,
+      ResultCallback callback) {
+    int powerCutsAtSubmit = powerCuts;
     var request = new PendingRequest(since);
-    awaited.add(request);
+    pending.add(request);
     boolean stuck =
-        changes.start() >= weakFrom
+        changes.start() >= slowWritesFrom
             && !changes.isEmpty()
             && simulation.random().nextInt(OUTLIER_FACTOR) == 0;
     after(
-        stuck ? simulation.between(1, MAX_DELAY_NANOS / maxLatencyNanos) : 1,
+        stuck ? simulation.randomBetween(1, MAX_DELAY_NANOS / maxLatencyNanos) : 1,
         () ->
             deliver(
-                way,
+                transport,
                 () -> {
                   IOException failure = null;
-                  if (power != powerCuts) {
+                  if (powerCutsAtSubmit != powerCuts) {
                     failure = new DeviceException(IoFailure.GONE, name + " lost power");
                   } else if (isFenced.getAsBoolean()) {
                     failure =
@@ -178,36 +180,40 @@ final class SimulatedSharedDisk {
                       listener.accept(changes);
                     }
                   }
-                  IOException told = failure;
+                  IOException reported = failure;
                   after(
-                      isBadSector(told) ? BAD_SECTOR_FACTOR : 1,
+                      isBadSector(reported) ? BAD_SECTOR_FACTOR : 1,
                       () -> {
-                        failed |= isLate(request);
-                        awaited.remove(request);
-                        answer.with(told);
+                        failed |= isOverdue(request);
+                        pending.remove(request);
+                        callback.onResult(reported);
                       });
                 }));
   }
 
   /** A callback that receives the result of a request. */
   interface ResultCallback {
-    void with(IOException failure);
+    void onResult(IOException failure);
   }
 
   private static boolean isBadSector(IOException failure) {
     return failure != null && DeviceException.kindOf(failure) == IoFailure.MEDIUM;
   }
 
-  private void after(long times, Runnable task) {
-    long odd = simulation.random().nextInt(OUTLIER_FACTOR) == 0 ? OUTLIER_FACTOR : 1;
-    long nanos = simulation.between(MIN_LATENCY_NANOS, maxLatencyNanos) * odd * slowness * times;
+  private void after(long factor, Runnable task) {
+    long outlierFactor = simulation.random().nextInt(OUTLIER_FACTOR) == 0 ? OUTLIER_FACTOR : 1;
+    long nanos =
+        simulation.randomBetween(MIN_LATENCY_NANOS, maxLatencyNanos)
+            * outlierFactor
+            * slowdownFactor
+            * factor;
     simulation.afterNanos(Math.min(nanos, MAX_DELAY_NANOS), task);
   }
 
-  private void deliver(Consumer<Runnable> way, Runnable task) {
-    way.accept(() -> {
-      if (hangs) {
-        hanging.add(task);
+  private void deliver(Consumer<Runnable> transport, Runnable task) {
+    transport.accept(() -> {
+      if (hung) {
+        hungRequests.add(task);
       } else {
         task.run();
       }
@@ -221,15 +227,15 @@ final class SimulatedSharedDisk {
     onFailure.run();
   }
 
-  private boolean isLate(PendingRequest request) {
-    return isLate(request.since);
+  private boolean isOverdue(PendingRequest request) {
+    return isOverdue(request.since);
   }
 
   /**
    * Returns whether a node may have timed out and marked the disk as failed. The argument is the
    * time at which the node started to wait for the disk.
    */
-  boolean isLate(long since) {
+  boolean isOverdue(long since) {
     return simulation.nanos() - since >= timeoutNanos;
   }
 
@@ -238,7 +244,7 @@ final class SimulatedSharedDisk {
    * about to record the disk's failure on the other members.
    */
   boolean hasFailed() {
-    return failed || awaited.stream().anyMatch(this::isLate);
+    return failed || pending.stream().anyMatch(this::isOverdue);
   }
 
   /**
@@ -250,53 +256,53 @@ final class SimulatedSharedDisk {
   }
 
   /** Records that the disk is in sync again. */
-  void recovered() {
+  void onRecovered() {
     failed = false;
   }
 
   /** Makes the disk unresponsive until {@link #heal} is called. */
   void hang() {
-    hangs = true;
+    hung = true;
   }
 
   boolean isHanging() {
-    return hangs;
+    return hung;
   }
 
   /** Returns whether the disk was hung at any time during the last {@code nanos} nanoseconds. */
   boolean hasHung(long nanos) {
-    return hangs || awakeSince > simulation.nanos() - nanos;
+    return hung || hangEndedAt > simulation.nanos() - nanos;
   }
 
   /** Sets the maximum latency, which applies once to the request and once to the response. */
-  void latency(int mostMicros) {
-    maxLatencyNanos = 1000L * mostMicros;
+  void setMaxLatency(int maxMicros) {
+    maxLatencyNanos = 1000L * maxMicros;
   }
 
-  void slow(int times) {
-    slowness = times;
+  void slowDown(int factor) {
+    slowdownFactor = factor;
   }
 
   /** Makes some writes at or after the given sector very slow, until {@link #heal} is called. */
-  void weaken(long sector) {
-    weakFrom = sector;
+  void slowDownWrites(long sector) {
+    slowWritesFrom = sector;
   }
 
-  void fail(SimFault fault) {
+  void inject(SimFault fault) {
     storage.inject(fault);
   }
 
   /** Clears all injected faults. */
   void heal() {
-    if (hangs) {
-      awakeSince = simulation.nanos();
+    if (hung) {
+      hangEndedAt = simulation.nanos();
     }
-    hangs = false;
-    slowness = 1;
-    weakFrom = Long.MAX_VALUE;
+    hung = false;
+    slowdownFactor = 1;
+    slowWritesFrom = Long.MAX_VALUE;
     storage.heal();
-    List<Runnable> waiting = List.copyOf(hanging);
-    hanging.clear();
+    List<Runnable> waiting = List.copyOf(hungRequests);
+    hungRequests.clear();
     waiting.forEach(Runnable::run);
   }
 

@@ -34,7 +34,7 @@ import java.util.function.IntFunction;
  */
 public final class SimulatedStoreClient implements Store {
   /** The outcome of a commit whose response is lost with the connection. */
-  public enum Fate {
+  public enum CommitOutcome {
     DONE,
     NOT_DONE,
     /**
@@ -47,7 +47,7 @@ public final class SimulatedStoreClient implements Store {
   private enum State {
     CONNECTED,
     SUSPENDED,
-    OVER
+    ENDED
   }
 
   static final long MIN_RECONNECT_NANOS = 100_000_000;
@@ -60,12 +60,12 @@ public final class SimulatedStoreClient implements Store {
   private final Loop loop;
   private final List<Consumer<SessionEvent>> listeners = new ArrayList<>();
   private final Set<PendingRequest<?>> commits = new LinkedHashSet<>();
-  private final Map<PendingRequest<?>, Runnable> repeatable = new LinkedHashMap<>();
-  private final Map<Long, Fate> fates = new HashMap<>();
+  private final Map<PendingRequest<?>, Runnable> retryable = new LinkedHashMap<>();
+  private final Map<Long, CommitOutcome> injectedOutcomes = new HashMap<>();
   private State state = State.CONNECTED;
   private int connection = 1;
   private int suspension;
-  private boolean silentForEver;
+  private boolean eventsDisabled;
   private StoreCounts counts = StoreCounts.NONE;
 
   SimulatedStoreClient(
@@ -104,8 +104,8 @@ public final class SimulatedStoreClient implements Store {
    *
    * @param nth the number of the commit, where 1 is the next commit
    */
-  public void loseAnswer(int nth, Fate fate) {
-    fates.put(counts.commits() + nth, fate);
+  public void dropResponse(int nth, CommitOutcome outcome) {
+    injectedOutcomes.put(counts.commits() + nth, outcome);
   }
 
   /** Breaks the connection. The connection is re-established soon afterwards. */
@@ -115,48 +115,48 @@ public final class SimulatedStoreClient implements Store {
 
   @Override
   public CompletableFuture<Optional<StoreEntry>> read(String path) {
-    StorePath.entry(path);
+    StorePath.checkEntry(path);
     count(0, 1, 0);
-    return ask(commit -> session.tree().entry(path, commit));
+    return submitRead(commit -> session.tree().entry(path, commit));
   }
 
   @Override
   public CompletableFuture<List<String>> children(String path) {
-    StorePath.any(path);
+    StorePath.checkPath(path);
     count(0, 1, 0);
-    return ask(commit -> session.tree().children(path, commit));
+    return submitRead(commit -> session.tree().children(path, commit));
   }
 
-  private <T> CompletableFuture<T> ask(IntFunction<T> asOf) {
-    var asked = new PendingRequest<T>();
-    return repeat(
-        asked,
+  private <T> CompletableFuture<T> submitRead(IntFunction<T> asOf) {
+    var pending = new PendingRequest<T>();
+    return submitWithRetry(
+        pending,
         () ->
             session.read(commit -> {
-              T answer = asOf.apply(commit);
-              return () -> asked.answer(answer);
+              T result = asOf.apply(commit);
+              return () -> pending.complete(result);
             }));
   }
 
-  private <T> CompletableFuture<T> repeat(PendingRequest<T> asked, Runnable request) {
-    if (state == State.OVER) {
-      asked.fail(lost());
+  private <T> CompletableFuture<T> submitWithRetry(PendingRequest<T> pending, Runnable request) {
+    if (state == State.ENDED) {
+      pending.fail(sessionLostException());
     } else {
-      repeatable.put(asked, request);
+      retryable.put(pending, request);
       if (state == State.CONNECTED) {
         request.run();
       }
     }
-    return asked.future;
+    return pending.future;
   }
 
   /** A request that has not received its response yet. */
   private final class PendingRequest<T> {
     private final CompletableFuture<T> future = new CompletableFuture<>();
 
-    void answer(T answer) {
-      if (repeatable.remove(this) != null || commits.remove(this)) {
-        loop.execute(() -> future.complete(answer));
+    void complete(T result) {
+      if (retryable.remove(this) != null || commits.remove(this)) {
+        loop.execute(() -> future.complete(result));
       }
     }
 
@@ -167,32 +167,32 @@ public final class SimulatedStoreClient implements Store {
 
   @Override
   public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
-    List<StoreOp> parts = StoreOp.checked(ops);
+    List<StoreOp> checkedOps = StoreOp.checked(ops);
     count(1, 0, 0);
-    Fate fate = fates.remove(counts.commits());
-    var asked = new PendingRequest<CommitResult>();
-    if (state == State.OVER) {
-      asked.fail(lost());
+    CommitOutcome outcome = injectedOutcomes.remove(counts.commits());
+    var pending = new PendingRequest<CommitResult>();
+    if (state == State.ENDED) {
+      pending.fail(sessionLostException());
     } else if (state == State.SUSPENDED) {
-      asked.fail(unknown());
+      pending.fail(outcomeUnknownException());
     } else {
-      commits.add(asked);
-      switch (fate) {
-        case null -> session.commit(parts, asked::answer);
-        case DONE -> session.commitWithoutAnswer(parts);
+      commits.add(pending);
+      switch (outcome) {
+        case null -> session.commit(checkedOps, pending::complete);
+        case DONE -> session.commitAndDropResponse(checkedOps);
         case NOT_DONE -> session.cutConnection();
-        case DONE_LATE -> session.commitAfterCut(parts);
+        case DONE_LATE -> session.commitAfterCut(checkedOps);
       }
     }
-    return asked.future;
+    return pending.future;
   }
 
-  private SessionLostException lost() {
+  private SessionLostException sessionLostException() {
     return new SessionLostException(
         "session 0x%x of node %s has ended".formatted(session.id(), node));
   }
 
-  private OutcomeUnknownException unknown() {
+  private OutcomeUnknownException outcomeUnknownException() {
     return new OutcomeUnknownException(
         "session 0x%x of node %s lost its connection".formatted(session.id(), node), null);
   }
@@ -200,24 +200,25 @@ public final class SimulatedStoreClient implements Store {
   @Override
   public CompletableFuture<StoreWatch> watch(
       String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
-    StorePath.any(path);
+    StorePath.checkPath(path);
     var watch = new MemoryWatch(onChange);
-    var asked = new PendingRequest<StoreWatch>();
-    return repeat(asked, () -> session.watch(path, depth, watch.told, () -> asked.answer(watch)));
+    var pending = new PendingRequest<StoreWatch>();
+    return submitWithRetry(
+        pending, () -> session.watch(path, depth, watch.listener, () -> pending.complete(watch)));
   }
 
   private final class MemoryWatch implements StoreWatch {
     private final Consumer<StoreChangeEvent> onChange;
-    private final Consumer<StoreChangeEvent> told = this::told;
+    private final Consumer<StoreChangeEvent> listener = this::deliver;
     private boolean closed;
 
     MemoryWatch(Consumer<StoreChangeEvent> onChange) {
       this.onChange = onChange;
     }
 
-    private void told(StoreChangeEvent change) {
+    private void deliver(StoreChangeEvent change) {
       loop.execute(() -> {
-        if (!closed && !silentForEver) {
+        if (!closed && !eventsDisabled) {
           count(0, 0, 1);
           onChange.accept(change);
         }
@@ -227,8 +228,8 @@ public final class SimulatedStoreClient implements Store {
     @Override
     public void close() {
       closed = true;
-      if (state != State.OVER) {
-        session.unwatch(told);
+      if (state != State.ENDED) {
+        session.unwatch(listener);
       }
     }
   }
@@ -240,8 +241,8 @@ public final class SimulatedStoreClient implements Store {
 
   private void notifyListeners(SessionEvent event) {
     loop.execute(() -> {
-      if (!silentForEver) {
-        silentForEver = event == SessionEvent.LOST;
+      if (!eventsDisabled) {
+        eventsDisabled = event == SessionEvent.LOST;
         List.copyOf(listeners).forEach(listener -> listener.accept(event));
       }
     });
@@ -249,18 +250,18 @@ public final class SimulatedStoreClient implements Store {
 
   @Override
   public void close() {
-    if (state != State.OVER) {
-      silentForEver = true;
-      over();
+    if (state != State.ENDED) {
+      eventsDisabled = true;
+      endSession();
       session.close();
     }
   }
 
   // The work of the session's own threads.
 
-  void receive(int on, Runnable delivery) {
-    node.inProcess(() -> {
-      if (state != State.OVER && on == connection) {
+  void receive(int connectionId, Runnable delivery) {
+    node.runInProcess(() -> {
+      if (state != State.ENDED && connectionId == connection) {
         delivery.run();
       }
     });
@@ -270,30 +271,30 @@ public final class SimulatedStoreClient implements Store {
    * Handles the loss of the connection. The process notices the loss either immediately or after a
    * read timeout.
    */
-  void disconnected(int which) {
+  void onDisconnected(int connectionId) {
     boolean silently = !node.isConnected() && simulation.random().nextBoolean();
-    long patience = silently ? session.timeout().toNanos() * 2 / 3 : 1_000_000;
+    long maxDetectionNanos = silently ? session.timeout().toNanos() * 2 / 3 : 1_000_000;
     simulation.afterNanos(
-        simulation.between(0, patience),
+        simulation.randomBetween(0, maxDetectionNanos),
         () -> {
           if (node.isRunning()) {
-            suspend(which);
+            suspend(connectionId);
           } else {
-            node.inProcess(() ->
+            node.runInProcess(() ->
                 simulation.afterNanos(
-                    simulation.between(0, MAX_DETECTION_DELAY_NANOS),
-                    () -> node.inProcess(() -> suspend(which))));
+                    simulation.randomBetween(0, MAX_DETECTION_DELAY_NANOS),
+                    () -> node.runInProcess(() -> suspend(connectionId))));
           }
         });
   }
 
-  private void suspend(int which) {
-    if (state == State.OVER || which != connection) {
+  private void suspend(int connectionId) {
+    if (state == State.ENDED || connectionId != connection) {
       return;
     }
     connection = 0;
     if (!session.isAlive() && session.isReachable() && simulation.random().nextBoolean()) {
-      lose();
+      onSessionLost();
       return;
     }
     List<PendingRequest<?>> unanswered = List.copyOf(commits);
@@ -305,21 +306,21 @@ public final class SimulatedStoreClient implements Store {
       simulation.afterNanos(
           node.trueNanos(session.timeout()),
           () ->
-              node.inProcess(() -> {
+              node.runInProcess(() -> {
                 if (state == State.SUSPENDED && current == suspension) {
-                  lose();
+                  onSessionLost();
                 }
               }));
     }
-    unanswered.forEach(commit -> commit.fail(unknown()));
-    tryAgain();
+    unanswered.forEach(commit -> commit.fail(outcomeUnknownException()));
+    scheduleReconnect();
   }
 
-  private void tryAgain() {
-    long aSixth = Math.max(2 * MIN_RECONNECT_NANOS, session.timeout().toNanos() / 6);
+  private void scheduleReconnect() {
+    long maxDelay = Math.max(2 * MIN_RECONNECT_NANOS, session.timeout().toNanos() / 6);
     simulation.afterNanos(
-        simulation.between(MIN_RECONNECT_NANOS, Math.min(MAX_RECONNECT_NANOS, aSixth)),
-        () -> node.inProcess(this::reconnect));
+        simulation.randomBetween(MIN_RECONNECT_NANOS, Math.min(MAX_RECONNECT_NANOS, maxDelay)),
+        () -> node.runInProcess(this::reconnect));
   }
 
   private void reconnect() {
@@ -327,33 +328,33 @@ public final class SimulatedStoreClient implements Store {
       return;
     }
     if (!session.isReachable()) {
-      tryAgain();
+      scheduleReconnect();
     } else if (!session.isAlive()) {
-      lose();
+      onSessionLost();
     } else {
-      session.reconnect(this::reconnected);
+      session.reconnect(this::onReconnected);
       connection = session.connection();
     }
   }
 
-  private void reconnected() {
+  private void onReconnected() {
     state = State.CONNECTED;
     suspension++;
     notifyListeners(SessionEvent.RECONNECTED);
-    List.copyOf(repeatable.values()).forEach(Runnable::run);
+    List.copyOf(retryable.values()).forEach(Runnable::run);
   }
 
-  private void lose() {
+  private void onSessionLost() {
     notifyListeners(SessionEvent.LOST);
-    over();
+    endSession();
     session.abandon();
   }
 
-  private void over() {
-    state = State.OVER;
-    commits.forEach(asked -> asked.fail(lost()));
+  private void endSession() {
+    state = State.ENDED;
+    commits.forEach(pending -> pending.fail(sessionLostException()));
     commits.clear();
-    repeatable.keySet().forEach(asked -> asked.fail(lost()));
-    repeatable.clear();
+    retryable.keySet().forEach(pending -> pending.fail(sessionLostException()));
+    retryable.clear();
   }
 }

@@ -22,10 +22,10 @@ final class SimulatedStoreSession {
   /**
    * A response that is held back until the session has seen all commits up to number {@code seen}.
    */
-  private record Waiting(int seen, Runnable answer) {}
+  private record DeferredResponse(int seen, Runnable response) {}
 
-  private record Watching(String path, WatchDepth depth, Consumer<StoreChangeEvent> told) {
-    boolean sees(String changed) {
+  private record Watch(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
+    boolean matches(String changed) {
       return depth == WatchDepth.SUBTREE ? StorePath.isWithin(changed, path) : changed.equals(path);
     }
   }
@@ -36,19 +36,19 @@ final class SimulatedStoreSession {
   private final long id;
   private final Duration timeout;
   private final SimulatedStoreClient store;
-  private final Deque<Waiting> waiting = new ArrayDeque<>();
-  private final List<Watching> watches = new ArrayList<>();
+  private final Deque<DeferredResponse> waiting = new ArrayDeque<>();
+  private final List<Watch> watches = new ArrayList<>();
   private boolean alive = true;
   private boolean abandoned;
   private boolean connected = true;
   private int connection = 1;
-  private int cutRequests;
+  private int droppedConnection;
   private int seen;
-  private boolean behind;
+  private boolean catchUpScheduled;
   private long lastArrival;
   private long lastDelivery;
   private boolean silent;
-  private int silences;
+  private int expiryGeneration;
   private boolean paused;
   private long pausedAt;
 
@@ -66,8 +66,8 @@ final class SimulatedStoreSession {
     this.timeout = timeout;
     this.seen = servers.tree().head();
     this.store = new SimulatedStoreClient(this, simulation, node, loop);
-    node.onStateChange(this::fate);
-    silence();
+    node.onStateChange(this::onNodeStateChange);
+    updateExpiryTimer();
   }
 
   SimulatedStoreClient store() {
@@ -101,20 +101,20 @@ final class SimulatedStoreSession {
   // Requests from the client.
 
   void read(IntFunction<Runnable> answerAsOf) {
-    arrives(() -> queue(0, () -> send(answerAsOf.apply(seen))));
+    deliverToServer(() -> queue(0, () -> send(answerAsOf.apply(seen))));
   }
 
-  void commit(List<StoreOp> ops, Consumer<CommitResult> answer) {
-    arrives(() -> {
+  void commit(List<StoreOp> ops, Consumer<CommitResult> response) {
+    deliverToServer(() -> {
       CommitResult result = servers.commit(id, ops);
-      queue(servers.tree().head(), () -> send(() -> answer.accept(result)));
-      fallBehind();
+      queue(servers.tree().head(), () -> send(() -> response.accept(result)));
+      scheduleCatchUp();
     });
   }
 
   /** Applies a commit and breaks the connection before the response. */
-  void commitWithoutAnswer(List<StoreOp> ops) {
-    arrives(() -> {
+  void commitAndDropResponse(List<StoreOp> ops) {
+    deliverToServer(() -> {
       servers.commit(id, ops);
       cutConnection();
     });
@@ -128,7 +128,7 @@ final class SimulatedStoreSession {
     int before = connection;
     cutConnection();
     simulation.afterNanos(
-        simulation.between(1, SimulatedStoreClient.MIN_RECONNECT_NANOS),
+        simulation.randomBetween(1, SimulatedStoreClient.MIN_RECONNECT_NANOS),
         () -> {
           if (alive && connection == before) {
             servers.commit(id, ops);
@@ -136,37 +136,39 @@ final class SimulatedStoreSession {
         });
   }
 
-  void watch(String path, WatchDepth depth, Consumer<StoreChangeEvent> told, Runnable answer) {
-    arrives(() ->
+  void watch(
+      String path, WatchDepth depth, Consumer<StoreChangeEvent> listener, Runnable response) {
+    deliverToServer(() ->
         queue(
             0,
             () -> {
-              watches.removeIf(watching -> watching.told.equals(told));
-              watches.add(new Watching(path, depth, told));
-              send(answer);
+              watches.removeIf(watch -> watch.listener.equals(listener));
+              watches.add(new Watch(path, depth, listener));
+              send(response);
             }));
   }
 
-  void unwatch(Consumer<StoreChangeEvent> told) {
-    arrives(() -> queue(0, () -> watches.removeIf(watching -> watching.told.equals(told))));
+  void unwatch(Consumer<StoreChangeEvent> listener) {
+    deliverToServer(
+        () -> queue(0, () -> watches.removeIf(watch -> watch.listener.equals(listener))));
   }
 
   void close() {
     abandon();
-    arrives(this::end);
+    deliverToServer(this::end);
   }
 
   /** Records that the process will no longer use the session. */
   void abandon() {
     abandoned = true;
-    silence();
+    updateExpiryTimer();
   }
 
   /**
    * Delivers a request to the server. If the connection breaks, the first few requests in transit
    * may still reach the server. None of them arrives after the client has reconnected.
    */
-  private void arrives(Runnable request) {
+  private void deliverToServer(Runnable request) {
     int sentOn = connection;
     boolean onCutConnection = !connected;
     boolean survives = simulation.random().nextBoolean();
@@ -174,52 +176,55 @@ final class SimulatedStoreSession {
     simulation.atNanos(
         lastArrival,
         () -> {
-          if (!alive || sentOn != connection || servers.isStopped() || cutRequests == sentOn) {
+          if (!alive
+              || sentOn != connection
+              || servers.isStopped()
+              || droppedConnection == sentOn) {
             return;
           }
           if (!connected && (onCutConnection || !survives)) {
-            cutRequests = sentOn;
+            droppedConnection = sentOn;
           } else {
             request.run();
           }
         });
   }
 
-  private void queue(int afterCommit, Runnable answer) {
+  private void queue(int afterCommit, Runnable response) {
     if (connected) {
-      waiting.add(new Waiting(afterCommit, answer));
-      answer();
+      waiting.add(new DeferredResponse(afterCommit, response));
+      sendDueResponses();
     }
   }
 
-  private void answer() {
+  private void sendDueResponses() {
     while (!waiting.isEmpty() && waiting.peek().seen <= seen) {
-      waiting.remove().answer.run();
+      waiting.remove().response.run();
     }
   }
 
   // Messages to the client.
 
   /** Schedules the delivery of the commits that this session has not seen. */
-  void fallBehind() {
-    if (!behind && connected) {
-      behind = true;
+  void scheduleCatchUp() {
+    if (!catchUpScheduled && connected) {
+      catchUpScheduled = true;
       simulation.afterNanos(servers.latency(), this::catchUp);
     }
   }
 
   private void catchUp() {
-    behind = false;
+    catchUpScheduled = false;
     while (connected && seen < servers.tree().head()) {
       seen++;
       for (StoreChangeEvent change : servers.tree().changes(seen)) {
-        for (Watching watching : watches) {
-          if (watching.sees(change.path())) {
-            send(() -> watching.told.accept(change));
+        for (Watch watch : watches) {
+          if (watch.matches(change.path())) {
+            send(() -> watch.listener.accept(change));
           }
         }
       }
-      answer();
+      sendDueResponses();
     }
   }
 
@@ -244,23 +249,23 @@ final class SimulatedStoreSession {
     if (connected) {
       connected = false;
       waiting.clear();
-      store.disconnected(connection);
-      silence();
+      store.onDisconnected(connection);
+      updateExpiryTimer();
     }
   }
 
   /**
    * Opens a new connection for the session. Changes that have not been reported yet are dropped.
    */
-  void reconnect(Runnable answer) {
+  void reconnect(Runnable response) {
     connection++;
     connected = true;
     seen = servers.tree().head();
-    silence();
-    send(answer);
+    updateExpiryTimer();
+    send(response);
   }
 
-  private void fate() {
+  private void onNodeStateChange() {
     if (!alive) {
       return;
     }
@@ -274,28 +279,28 @@ final class SimulatedStoreSession {
       paused = !node.isRunning();
       pausedAt = simulation.nanos();
     }
-    silence();
+    updateExpiryTimer();
   }
 
   /**
    * Checks whether the servers still receive the session's heartbeats, and starts or cancels the
    * expiry timer accordingly.
    */
-  void silence() {
+  void updateExpiryTimer() {
     if (!alive || servers.isStopped()) {
-      silences++;
+      expiryGeneration++;
       silent = false;
       return;
     }
     boolean isSilent = abandoned || !connected || !node.isRunning();
     if (isSilent != silent) {
       silent = isSilent;
-      int current = ++silences;
+      int current = ++expiryGeneration;
       if (silent) {
         simulation.afterNanos(
             servers.expiryDelay(timeout.toNanos()),
             () -> {
-              if (current == silences) {
+              if (current == expiryGeneration) {
                 end();
               }
             });
@@ -309,9 +314,9 @@ final class SimulatedStoreSession {
       waiting.clear();
       if (connected) {
         connected = false;
-        store.disconnected(connection);
+        store.onDisconnected(connection);
       }
-      servers.ended(id);
+      servers.onSessionEnded(id);
     }
   }
 }

@@ -68,8 +68,8 @@ final class SimulatedThreads implements Executor {
       } else {
         simulation.checkOwnerThread(VirtualThreadInternals.carrier());
         simulation.afterNanos(
-            simulation.between(0, MAX_SCHEDULING_DELAY_NANOS),
-            () -> node.inProcess(() -> resume(continuation)));
+            simulation.randomBetween(0, MAX_SCHEDULING_DELAY_NANOS),
+            () -> node.runInProcess(() -> resume(continuation)));
       }
     }
 
@@ -82,7 +82,7 @@ final class SimulatedThreads implements Executor {
     private void resume(Runnable continuation) {
       continuation.run();
       while (VirtualThreadInternals.isAtMonitor(thread)) {
-        Runnable next = afterMonitor();
+        Runnable next = awaitMonitor();
         if (next == null) {
           simulation.fail(
               new AssertionError(
@@ -94,7 +94,7 @@ final class SimulatedThreads implements Executor {
       }
     }
 
-    private Runnable afterMonitor() {
+    private Runnable awaitMonitor() {
       try {
         return unblocked.poll(MONITOR_TIMEOUT_SECONDS, TimeUnit.SECONDS);
       } catch (InterruptedException e) {

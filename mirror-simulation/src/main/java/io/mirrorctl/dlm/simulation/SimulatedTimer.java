@@ -34,17 +34,17 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
 
   @Override
   public <V> ScheduledFuture<V> schedule(Callable<V> task, long delay, TimeUnit unit) {
-    var due = new ScheduledResult<V>();
-    start(unit.toNanos(delay), due, () -> due.run(task));
-    return due;
+    var future = new ScheduledResult<V>();
+    start(unit.toNanos(delay), future, () -> future.run(task));
+    return future;
   }
 
-  private void start(long nanos, ScheduledResult<?> due, Runnable task) {
+  private void start(long nanos, ScheduledResult<?> future, Runnable task) {
     simulation.afterNanos(
         node.trueNanos(nanos),
         () ->
-            node.inProcess(() -> {
-              if (!due.isDone()) {
+            node.runInProcess(() -> {
+              if (!future.isDone()) {
                 threads.execute(task);
               }
             }));
@@ -53,18 +53,18 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
   @Override
   public ScheduledFuture<?> scheduleWithFixedDelay(
       Runnable task, long initialDelay, long delay, TimeUnit unit) {
-    var due = new ScheduledResult<Void>();
-    repeat(task, unit.toNanos(initialDelay), unit.toNanos(delay), due);
-    return due;
+    var future = new ScheduledResult<Void>();
+    repeat(task, unit.toNanos(initialDelay), unit.toNanos(delay), future);
+    return future;
   }
 
-  private void repeat(Runnable task, long first, long delay, ScheduledResult<Void> due) {
+  private void repeat(Runnable task, long first, long delay, ScheduledResult<Void> future) {
     start(
         first,
-        due,
+        future,
         () -> {
           task.run();
-          repeat(task, delay, delay, due);
+          repeat(task, delay, delay, future);
         });
   }
 

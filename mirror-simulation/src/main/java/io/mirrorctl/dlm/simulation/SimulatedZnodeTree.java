@@ -49,12 +49,12 @@ final class SimulatedZnodeTree {
   List<String> children(String path, int commit) {
     String prefix = path.equals(StorePath.ROOT) ? path : path + "/";
     var names = new ArrayList<String>();
-    for (String below : histories.tailMap(prefix, false).keySet()) {
-      if (!below.startsWith(prefix)) {
+    for (String descendant : histories.tailMap(prefix, false).keySet()) {
+      if (!descendant.startsWith(prefix)) {
         break;
       }
-      if (below.indexOf('/', prefix.length()) < 0 && entry(below, commit).isPresent()) {
-        names.add(below.substring(prefix.length()));
+      if (descendant.indexOf('/', prefix.length()) < 0 && entry(descendant, commit).isPresent()) {
+        names.add(descendant.substring(prefix.length()));
       }
     }
     return names;
@@ -81,11 +81,11 @@ final class SimulatedZnodeTree {
     Optional<Reason> add(StoreOp op) {
       return switch (op) {
         case StoreOp.Check(var path, var version) -> mismatch(path, version);
-        case StoreOp.Create(var path, var data, var life) -> create(path, data, life);
+        case StoreOp.Create(var path, var data, var lifetime) -> create(path, data, lifetime);
         case StoreOp.Put(var path, var data, var version) -> {
           Optional<Reason> mismatch = mismatch(path, version);
           if (mismatch.isEmpty()) {
-            StoreEntry old = now(path).orElseThrow();
+            StoreEntry old = currentEntry(path).orElseThrow();
             put(
                 path,
                 Optional.of(
@@ -108,29 +108,30 @@ final class SimulatedZnodeTree {
       };
     }
 
-    private Optional<Reason> create(String path, Bytes data, StoreOp.Lifetime life) {
-      if (now(path).isPresent()) {
+    private Optional<Reason> create(String path, Bytes data, StoreOp.Lifetime lifetime) {
+      if (currentEntry(path).isPresent()) {
         return Optional.of(Reason.EXISTS);
       }
       String parent = StorePath.parent(path);
       if (!parent.equals(StorePath.ROOT)) {
-        Optional<StoreEntry> above = now(parent);
-        if (above.isEmpty()) {
+        Optional<StoreEntry> parentEntry = currentEntry(parent);
+        if (parentEntry.isEmpty()) {
           return Optional.of(Reason.NO_ENTRY);
         }
-        if (above.get().session() != 0) {
+        if (parentEntry.get().session() != 0) {
           return Optional.of(Reason.PARENT_EPHEMERAL);
         }
       }
       put(
           path,
-          Optional.of(new StoreEntry(data, 0, life == StoreOp.Lifetime.EPHEMERAL ? session : 0)));
+          Optional.of(
+              new StoreEntry(data, 0, lifetime == StoreOp.Lifetime.EPHEMERAL ? session : 0)));
       changes.add(new StoreChangeEvent(path, StoreChangeEvent.Kind.CREATED));
       return Optional.empty();
     }
 
     private Optional<Reason> mismatch(String path, int version) {
-      Optional<StoreEntry> entry = now(path);
+      Optional<StoreEntry> entry = currentEntry(path);
       if (entry.isEmpty()) {
         return Optional.of(Reason.NO_ENTRY);
       }
@@ -141,13 +142,14 @@ final class SimulatedZnodeTree {
 
     private boolean hasChildren(String path) {
       boolean kept =
-          children(path, head()).stream().anyMatch(name -> now(path + "/" + name).isPresent());
+          children(path, head()).stream()
+              .anyMatch(name -> currentEntry(path + "/" + name).isPresent());
       return kept
           || entries.entrySet().stream()
               .anyMatch(e -> e.getValue().isPresent() && StorePath.parent(e.getKey()).equals(path));
     }
 
-    private Optional<StoreEntry> now(String path) {
+    private Optional<StoreEntry> currentEntry(String path) {
       Optional<StoreEntry> changed = entries.get(path);
       return changed == null ? entry(path, head()) : changed;
     }

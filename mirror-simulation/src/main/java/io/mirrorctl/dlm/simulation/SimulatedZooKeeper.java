@@ -32,7 +32,7 @@ import java.util.function.Consumer;
  */
 public final class SimulatedZooKeeper {
   /** A completed commit. */
-  public record Done(long order, long session, List<StoreOp> ops) {}
+  public record Commit(long order, long session, List<StoreOp> ops) {}
 
   private static final long FIRST_ORDER = 0x1_0000_0000L;
   private static final long ORDER_STEP = 3;
@@ -41,12 +41,12 @@ public final class SimulatedZooKeeper {
   private final SimulatedZnodeTree tree = new SimulatedZnodeTree();
   private final Map<Long, SimulatedStoreSession> sessions = new LinkedHashMap<>();
   private final List<SimulatedStoreClient> stores = new ArrayList<>();
-  private final List<Consumer<Done>> observers = new ArrayList<>();
+  private final List<Consumer<Commit>> observers = new ArrayList<>();
   private long lastSession;
   private long minLatency = 50_000;
   private long maxLatency = 2_000_000;
   private boolean stopped;
-  private boolean patient;
+  private boolean waitsFullTimeout;
   private Optional<Kind> refusing = Optional.empty();
 
   public SimulatedZooKeeper(Simulation simulation) {
@@ -57,15 +57,15 @@ public final class SimulatedZooKeeper {
   /**
    * Sets the range of message latencies. One message in a hundred takes up to twenty times as long.
    */
-  public SimulatedZooKeeper latency(Duration least, Duration most) {
-    minLatency = least.toNanos();
-    maxLatency = most.toNanos();
+  public SimulatedZooKeeper latency(Duration min, Duration max) {
+    minLatency = min.toNanos();
+    maxLatency = max.toNanos();
     return this;
   }
 
   /** Makes sessions expire only after they have been silent for their entire timeout. */
-  public SimulatedZooKeeper patient() {
-    patient = true;
+  public SimulatedZooKeeper waitFullTimeout() {
+    waitsFullTimeout = true;
     return this;
   }
 
@@ -73,13 +73,13 @@ public final class SimulatedZooKeeper {
    * Returns the time, in nanoseconds, after which a session that has just fallen silent expires.
    */
   long expiryDelay(long timeout) {
-    if (patient) {
-      return simulation.between(timeout, timeout * 11 / 10);
+    if (waitsFullTimeout) {
+      return simulation.randomBetween(timeout, timeout * 11 / 10);
     }
-    boolean signOfLifeLost = simulation.random().nextInt(8) == 0;
-    return signOfLifeLost
-        ? simulation.between(timeout / 3, timeout)
-        : simulation.between(timeout * 2 / 3, timeout * 11 / 10);
+    boolean heartbeatLost = simulation.random().nextInt(8) == 0;
+    return heartbeatLost
+        ? simulation.randomBetween(timeout / 3, timeout)
+        : simulation.randomBetween(timeout * 2 / 3, timeout * 11 / 10);
   }
 
   /** Sets the error with which the servers refuse new sessions, or empty to accept them. */
@@ -88,8 +88,8 @@ public final class SimulatedZooKeeper {
   }
 
   /** Opens a session like {@link #connect}, but reports a refusal through the returned stage. */
-  public CompletionStage<Store> begin(SimulatedNode node, Duration sessionTimeout) {
-    return begin(node, node.loop(), sessionTimeout);
+  public CompletionStage<Store> connectAsync(SimulatedNode node, Duration sessionTimeout) {
+    return connectAsync(node, node.loop(), sessionTimeout);
   }
 
   /**
@@ -97,7 +97,8 @@ public final class SimulatedZooKeeper {
    *
    * @param loop the node's loop on which the session delivers its results and events
    */
-  public CompletionStage<Store> begin(SimulatedNode node, Loop loop, Duration sessionTimeout) {
+  public CompletionStage<Store> connectAsync(
+      SimulatedNode node, Loop loop, Duration sessionTimeout) {
     Optional<Kind> refusal =
         stopped
             ? Optional.of(Kind.NO_QUORUM)
@@ -121,7 +122,7 @@ public final class SimulatedZooKeeper {
     if (stopped || !node.isConnected()) {
       throw new IllegalStateException("node %s cannot reach the servers".formatted(node));
     }
-    lastSession += simulation.between(1, 1000);
+    lastSession += simulation.randomBetween(1, 1000);
     var session =
         new SimulatedStoreSession(this, simulation, node, loop, lastSession, sessionTimeout);
     sessions.put(lastSession, session);
@@ -136,13 +137,13 @@ public final class SimulatedZooKeeper {
   public void stop() {
     stopped = true;
     List.copyOf(sessions.values()).forEach(SimulatedStoreSession::cutConnection);
-    sessions.values().forEach(SimulatedStoreSession::silence);
+    sessions.values().forEach(SimulatedStoreSession::updateExpiryTimer);
   }
 
   /** Restarts the servers, which give every session its full timeout again. */
   public void start() {
     stopped = false;
-    sessions.values().forEach(SimulatedStoreSession::silence);
+    sessions.values().forEach(SimulatedStoreSession::updateExpiryTimer);
   }
 
   boolean isStopped() {
@@ -163,19 +164,19 @@ public final class SimulatedZooKeeper {
 
   /** Returns the newest state of an entry, bypassing all sessions. */
   public Optional<StoreEntry> peek(String path) {
-    return tree.entry(StorePath.entry(path), tree.head());
+    return tree.entry(StorePath.checkEntry(path), tree.head());
   }
 
   /** Returns the newest child names of a path, bypassing all sessions. */
   public List<String> peekChildren(String path) {
-    return tree.children(StorePath.any(path), tree.head());
+    return tree.children(StorePath.checkPath(path), tree.head());
   }
 
   /**
    * Registers an observer that is notified of every commit as it completes, including the removal
    * of ephemeral entries.
    */
-  public void onCommit(Consumer<Done> observer) {
+  public void onCommit(Consumer<Commit> observer) {
     observers.add(observer);
   }
 
@@ -199,13 +200,13 @@ public final class SimulatedZooKeeper {
       }
     }
     long order = FIRST_ORDER + ORDER_STEP * draft.commit();
-    var done = new Done(order, session, ops);
-    observers.forEach(observer -> observer.accept(done));
-    sessions.values().forEach(SimulatedStoreSession::fallBehind);
+    var commit = new Commit(order, session, ops);
+    observers.forEach(observer -> observer.accept(commit));
+    sessions.values().forEach(SimulatedStoreSession::scheduleCatchUp);
     return new CommitResult.Committed(order);
   }
 
-  void ended(long sessionId) {
+  void onSessionEnded(long sessionId) {
     sessions.remove(sessionId);
     List<StoreOp> deletions = new ArrayList<>();
     for (String path : tree.ephemerals(sessionId)) {
@@ -215,7 +216,7 @@ public final class SimulatedZooKeeper {
   }
 
   long latency() {
-    long most = simulation.random().nextInt(100) == 0 ? 20 * maxLatency : maxLatency;
-    return simulation.between(minLatency, most);
+    long max = simulation.random().nextInt(100) == 0 ? 20 * maxLatency : maxLatency;
+    return simulation.randomBetween(minLatency, max);
   }
 }

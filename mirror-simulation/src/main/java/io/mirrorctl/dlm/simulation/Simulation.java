@@ -29,8 +29,8 @@ public final class Simulation {
   private final PriorityQueue<Event> events = new PriorityQueue<>();
   private long now;
   private long scheduled;
-  private long done;
-  private final Thread own = Thread.currentThread();
+  private long executed;
+  private final Thread ownerThread = Thread.currentThread();
   private Throwable failure;
 
   public Simulation(long seed) {
@@ -79,11 +79,11 @@ public final class Simulation {
   }
 
   /**
-   * Returns a uniformly distributed value from {@code least} (inclusive) to {@code limit}
+   * Returns a uniformly distributed value from {@code min} (inclusive) to {@code limit}
    * (exclusive).
    */
-  long between(long least, long limit) {
-    return limit <= least ? least : random.nextLong(least, limit);
+  long randomBetween(long min, long limit) {
+    return limit <= min ? min : random.nextLong(min, limit);
   }
 
   /** Fails the run after the current event has finished. */
@@ -98,7 +98,7 @@ public final class Simulation {
    * run on the simulation's thread.
    */
   void checkOwnerThread(Thread carrier) {
-    if (!carrier.equals(own)) {
+    if (!carrier.equals(ownerThread)) {
       fail(
           new AssertionError(
               ("%s: thread \"%s\" resumed a simulated thread: some code waited on the"
@@ -110,7 +110,7 @@ public final class Simulation {
 
   /** Returns the number of events executed so far. */
   public long events() {
-    return done;
+    return executed;
   }
 
   /** Executes the next event, and returns whether there was one. */
@@ -120,7 +120,7 @@ public final class Simulation {
       return false;
     }
     now = next.time;
-    if (++done > MAX_EVENTS) {
+    if (++executed > MAX_EVENTS) {
       throw new AssertionError(
           "%s: the run did not finish within %d events".formatted(this, MAX_EVENTS));
     }
@@ -130,8 +130,8 @@ public final class Simulation {
         throw new RunFailure("%s: %s".formatted(this, failure.getMessage()), failure);
       }
     } catch (RuntimeException | Error e) {
-      throw e instanceof RunFailure broken
-          ? broken
+      throw e instanceof RunFailure runFailure
+          ? runFailure
           : new RunFailure("%s: %s".formatted(this, e), e);
     }
     return true;

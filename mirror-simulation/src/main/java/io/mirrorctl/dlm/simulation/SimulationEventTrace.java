@@ -5,26 +5,27 @@ import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
 /**
- * The event log of a simulation run. It always maintains a hash of the events, by which runs can be compared, and also produces text if a consumer is attached.
+ * The event log of a simulation run. It always maintains a hash of the events, by which runs can be
+ * compared, and also produces text if a consumer is attached.
  */
 final class SimulationEventTrace {
   private final Simulation simulation;
-  private final Consumer<String> reader;
-  private final boolean isRead;
+  private final Consumer<String> sink;
+  private final boolean hasSink;
   private long hash = 1;
 
-  private SimulationEventTrace(Simulation simulation, Consumer<String> reader, boolean isRead) {
+  private SimulationEventTrace(Simulation simulation, Consumer<String> sink, boolean hasSink) {
     this.simulation = simulation;
-    this.reader = reader;
-    this.isRead = isRead;
+    this.sink = sink;
+    this.hasSink = hasSink;
   }
 
   static SimulationEventTrace hashOnly(Simulation simulation) {
     return new SimulationEventTrace(simulation, _ -> {}, false);
   }
 
-  static SimulationEventTrace readBy(Simulation simulation, Consumer<String> reader) {
-    return new SimulationEventTrace(simulation, reader, true);
+  static SimulationEventTrace withSink(Simulation simulation, Consumer<String> sink) {
+    return new SimulationEventTrace(simulation, sink, true);
   }
 
   /**
@@ -34,15 +35,15 @@ final class SimulationEventTrace {
    *     the same seed
    */
   @FormatMethod
-  void log(@FormatString String what, Object... args) {
+  void log(@FormatString String format, Object... args) {
     mix(simulation.nanos());
     for (Object arg : args) {
       mix(arg.toString().hashCode());
     }
-    if (isRead) {
+    if (hasSink) {
       long micros = simulation.nanos() / 1000;
-      reader.accept(
-          "%4d.%06d  %s".formatted(micros / 1_000_000, micros % 1_000_000, what.formatted(args)));
+      sink.accept(
+          "%4d.%06d  %s".formatted(micros / 1_000_000, micros % 1_000_000, format.formatted(args)));
     }
   }
 

@@ -12,7 +12,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -35,18 +35,20 @@ final class SimulationFaultInjector {
    */
   private static final int MAX_UNNOTICED_MILLIS = 1500;
 
-  private final SimulatedCluster world;
+  private final SimulatedCluster cluster;
   private final Simulation simulation;
   private final SplittableRandom random;
   private final AllHostsCrashScenario blackouts;
   private int count;
-  private boolean deadStay;
+  private boolean restartsDisabled;
 
-  SimulationFaultInjector(SimulatedCluster world) {
-    this.world = world;
-    this.simulation = world.simulation();
+  SimulationFaultInjector(SimulatedCluster cluster) {
+    this.cluster = cluster;
+    this.simulation = cluster.simulation();
     this.random = simulation.random().split();
-    this.blackouts = new AllHostsCrashScenario(world, host -> operate(host, "fail", this::failAny));
+    this.blackouts =
+        new AllHostsCrashScenario(
+            cluster, host -> runCommand(host, "fail", this::failRandomMember));
   }
 
   int count() {
@@ -54,74 +56,78 @@ final class SimulationFaultInjector {
   }
 
   /** Stops this injector from restarting dead nodes. */
-  void deadStay() {
-    deadStay = true;
+  void disableRestarts() {
+    restartsDisabled = true;
   }
 
   private void restart(SimulatedHost host) {
-    if (!deadStay) {
+    if (!restartsDisabled) {
       host.restart();
     }
   }
 
   /** Injects one more randomly chosen fault. */
-  void next() {
+  void injectNext() {
     count++;
-    SimulatedHost host = any(world.hosts());
-    switch (any(world.profile().faults())) {
+    SimulatedHost host = pickRandom(cluster.hosts());
+    switch (pickRandom(cluster.profile().faults())) {
       case KILL -> kill(host);
       case PAUSE -> pause(host);
       case CUT -> cut(host);
       case EXPIRE -> expire(host);
-      case NO_SERVERS -> stopServers();
+      case ZOOKEEPER_OUTAGE -> stopServers();
       case STOP_ARRAY -> stopArray(host);
       case LEAVE -> {
-        world.trace().log("operator at %s: leave", host.toString());
+        cluster.trace().log("operator at %s: leave", host.toString());
         host.leave();
       }
-      case SLOW_DISK -> slow(any(world.disks()));
+      case SLOW_DISK -> slow(pickRandom(cluster.disks()));
       case POWER_CUT -> {
-        world.powerCut();
-        later(() -> world.hosts().forEach(this::restart));
+        cluster.powerCut();
+        afterRandomDelay(() -> cluster.hosts().forEach(this::restart));
       }
-      case HANGING_DISK -> hang(any(world.disks()), randomDuration());
-      case SILENT_DISK -> hang(any(world.disks()), Duration.ofSeconds(20 + random.nextInt(100)));
-      case LOST_DISK -> breakDisk(any(world.disks()));
-      case BAD_SECTORS -> badSectors(any(world.disks()));
-      case WEAK_DISK -> weaken(any(world.disks()), 0);
-      case SLOW_DATA -> weaken(any(world.disks()), SimulatedCluster.DATA / 512);
+      case HANGING_DISK -> hang(pickRandom(cluster.disks()), randomDuration());
+      case SILENT_DISK ->
+          hang(pickRandom(cluster.disks()), Duration.ofSeconds(20 + random.nextInt(100)));
+      case LOST_DISK -> breakDisk(pickRandom(cluster.disks()));
+      case BAD_SECTORS -> scheduleBadSectors(pickRandom(cluster.disks()));
+      case SLOW_WRITES -> slowDownWrites(pickRandom(cluster.disks()), 0);
+      case SLOW_DATA ->
+          slowDownWrites(pickRandom(cluster.disks()), SimulatedCluster.DATA_OFFSET / 512);
       case NO_STORAGE -> loseStorage();
-      case NO_SPACE -> fill();
-      case BAD_EVERYWHERE -> spoilAll();
+      case NO_SPACE -> exhaustSpace();
+      case BAD_EVERYWHERE -> injectBadSectorsEverywhere();
       case LOST_SECTORS -> loseSectors(host);
-      case LOST_PATH -> losePath(host, any(world.disks()));
-      case CLOGGED_PATH -> clogPath(host, any(world.disks()));
-      case LOST_WAY -> loseWay(host, any(world.disks()));
-      case CUT_WAY -> cutWays(host, any(world.disks()));
-      case OTHER_DISK -> new SwappedDiskFault(world, any(world.disks())).begin();
+      case LOST_PATH -> losePath(host, pickRandom(cluster.disks()));
+      case STALLED_PATH -> stallPath(host, pickRandom(cluster.disks()));
+      case SHORT_DISCONNECT -> disconnectBriefly(host, pickRandom(cluster.disks()));
+      case LONG_DISCONNECT -> disconnectPaths(host, pickRandom(cluster.disks()));
+      case SWAPPED_DISK -> new SwappedDiskFault(cluster, pickRandom(cluster.disks())).begin();
       case FAIL_MEMBER -> failMember(host);
       case CHECK ->
-          operate(
+          runCommand(
               host,
               "check",
               array -> {
                 var _ = array.sync().scrub(new Scrubbing.Correction.Off());
               });
-      case MEND -> startRepairingCheck();
+      case REPAIRING_CHECK -> startRepairingCheck();
       case CORRUPTION -> {
-        ChecksumInvariantChecker check = world.checksums().orElseThrow();
+        ChecksumInvariantChecker check = cluster.checksums().orElseThrow();
         if (check.corrupt()) {
-          later(() -> operate(host, "read corrupt blocks", check::readUnwritten));
+          afterRandomDelay(() -> runCommand(host, "read corrupt blocks", check::readUnwritten));
         }
       }
-      case SWITCH_CHECKSUMS -> operate(host, "grow --checksums", ChecksumInvariantChecker::toggle);
-      case MOVE_CHECKSUMS -> operate(host, "grow", world.checksums().orElseThrow()::grow);
-      case WRONG_PAGE -> world.checksums().orElseThrow().corruptPage(any(world.disks()));
-      case RE_ADD -> operate(host, "re-add", this::reAddAll);
+      case TOGGLE_CHECKSUMS ->
+          runCommand(host, "grow --checksums", ChecksumInvariantChecker::toggle);
+      case MOVE_CHECKSUMS -> runCommand(host, "grow", cluster.checksums().orElseThrow()::grow);
+      case CORRUPT_CHECKSUM_PAGE ->
+          cluster.checksums().orElseThrow().corruptPage(pickRandom(cluster.disks()));
+      case RE_ADD -> runCommand(host, "re-add", this::reAddAll);
       case ADD -> add(host);
-      case REMOVE -> operate(host, "remove", this::removeFaulty);
+      case REMOVE -> runCommand(host, "remove", this::removeFaulty);
       case GROW ->
-          operate(
+          runCommand(
               host,
               "grow",
               array ->
@@ -131,11 +137,11 @@ final class SimulationFaultInjector {
                       .growSize(SimulatedCluster.ARRAY_SECTORS, false, random.nextBoolean()));
       case REPLACE -> replace(host);
       case BLACKOUT -> blackouts.run();
-      case OUTAGE -> outage(any(world.disks()));
+      case OUTAGE -> outage(pickRandom(cluster.disks()));
     }
   }
 
-  private <T> T any(List<T> all) {
+  private <T> T pickRandom(List<T> all) {
     return all.get(random.nextInt(all.size()));
   }
 
@@ -144,15 +150,15 @@ final class SimulationFaultInjector {
     return Duration.ofNanos(MILLI << random.nextInt(14)).plusNanos(random.nextLong(MILLI));
   }
 
-  private void later(Runnable end) {
+  private void afterRandomDelay(Runnable end) {
     simulation.after(randomDuration(), end);
   }
 
   private void kill(SimulatedHost host) {
-    atCriticalMoment(host, "dies", this::die);
+    atTriggerPoint(host, "dies", this::killOrCrash);
   }
 
-  private void die(SimulatedHost host) {
+  private void killOrCrash(SimulatedHost host) {
     if (random.nextInt(4) == 0) {
       host.kill();
     } else {
@@ -165,11 +171,11 @@ final class SimulationFaultInjector {
    * Runs a recovery action after a random delay. The action runs earlier if another node first
    * reaches one of the profile's fault injection points.
    */
-  private void scheduleRecovery(Runnable back) {
-    later(back);
-    Moment moment = any(world.profile().moments());
-    if (!moment.isFrequent()) {
-      world.moments().await(Optional.empty(), moment, 1, _ -> back.run());
+  private void scheduleRecovery(Runnable recovery) {
+    afterRandomDelay(recovery);
+    TriggerPoint point = pickRandom(cluster.profile().triggerPoints());
+    if (!point.isFrequent()) {
+      cluster.triggers().schedule(Optional.empty(), point, 1, _ -> recovery.run());
     }
   }
 
@@ -177,70 +183,77 @@ final class SimulationFaultInjector {
    * Schedules a fault at one of the profile's injection points, for example between two disk
    * requests of the node.
    */
-  private void atCriticalMoment(SimulatedHost host, String what, Consumer<SimulatedHost> fate) {
-    Moment moment = any(world.profile().moments());
-    int times = 1 + random.nextInt(moment == Moment.REQUEST ? 40 : 10);
-    if (moment.isFrequent()) {
-      world.trace().log("FAULT: %s %s at %s number %d", host.toString(), what, moment, times);
-      world.moments().await(Optional.of(host), moment, times, fate);
+  private void atTriggerPoint(SimulatedHost host, String what, Consumer<SimulatedHost> fault) {
+    TriggerPoint point = pickRandom(cluster.profile().triggerPoints());
+    int times = 1 + random.nextInt(point == TriggerPoint.REQUEST ? 40 : 10);
+    if (point.isFrequent()) {
+      cluster.trace().log("FAULT: %s %s at %s number %d", host.toString(), what, point, times);
+      cluster.triggers().schedule(Optional.of(host), point, times, fault);
     } else {
       boolean another = random.nextBoolean();
-      world
+      cluster
           .trace()
           .log(
               "FAULT: %s reaches %s number %d %s",
-              another ? "a node that writes after another" : "the node that", moment, times, what);
-      world
-          .moments()
-          .await(
+              another ? "a node that writes after another" : "the node that", point, times, what);
+      cluster
+          .triggers()
+          .schedule(
               Optional.empty(),
-              moment,
+              point,
               times,
-              another ? who -> atNextWrite(anyBut(who), fate) : fate);
-      provoke(moment);
+              another
+                  ? triggeringHost -> atNextWrite(randomOtherHost(triggeringHost), fault)
+                  : fault);
+      provoke(point);
     }
   }
 
-  private void atNextWrite(SimulatedHost host, Consumer<SimulatedHost> fate) {
-    world.moments().await(Optional.of(host), Moment.WRITE, 1 + random.nextInt(4), fate);
+  private void atNextWrite(SimulatedHost host, Consumer<SimulatedHost> fault) {
+    cluster
+        .triggers()
+        .schedule(Optional.of(host), TriggerPoint.WRITE, 1 + random.nextInt(4), fault);
   }
 
-  private SimulatedHost anyBut(SimulatedHost host) {
-    return any(world.hosts().stream().filter(other -> other != host).toList());
+  private SimulatedHost randomOtherHost(SimulatedHost host) {
+    return pickRandom(cluster.hosts().stream().filter(other -> other != host).toList());
   }
 
   /** Increases the chance that some node reaches the given fault injection point. */
-  private void provoke(Moment moment) {
-    SimulatedHost host = any(world.hosts());
-    if (moment == Moment.CHANGE || moment == Moment.FILLING) {
+  private void provoke(TriggerPoint point) {
+    SimulatedHost host = pickRandom(cluster.hosts());
+    if (point == TriggerPoint.CHANGE || point == TriggerPoint.FILLING) {
       failMember(host);
     } else {
-      world.moments().await(Optional.of(host), Moment.REQUEST, 1 + random.nextInt(40), this::die);
+      cluster
+          .triggers()
+          .schedule(
+              Optional.of(host), TriggerPoint.REQUEST, 1 + random.nextInt(40), this::killOrCrash);
     }
   }
 
   private void pause(SimulatedHost host) {
-    atCriticalMoment(
+    atTriggerPoint(
         host,
         "is paused",
         victim -> {
           SimulatedNode process = victim.process();
           process.pause();
-          later(() -> {
-            world.trace().log("%s resumes", victim.toString());
+          afterRandomDelay(() -> {
+            cluster.trace().log("%s resumes", victim.toString());
             process.resume();
           });
         });
   }
 
   private void cut(SimulatedHost host) {
-    atCriticalMoment(
+    atTriggerPoint(
         host,
         "cannot reach the ZooKeeper servers",
         victim -> {
           SimulatedNode process = victim.process();
           process.cut();
-          later(process::restore);
+          afterRandomDelay(process::restore);
         });
   }
 
@@ -249,104 +262,110 @@ final class SimulationFaultInjector {
    * without one until its lease expires.
    */
   private void expire(SimulatedHost host) {
-    atCriticalMoment(
+    atTriggerPoint(
         host,
         "loses its session",
         victim -> {
           if (random.nextBoolean()) {
             SimulatedNode process = victim.process();
             process.cut();
-            later(process::restore);
+            afterRandomDelay(process::restore);
           }
-          victim.life().ifPresent(life -> world.servers().expire(life.session()));
+          victim.incarnation().ifPresent(life -> cluster.zooKeeper().expire(life.session()));
         });
   }
 
   private void stopServers() {
-    world.trace().log("FAULT: the servers are down");
-    world.servers().stop();
-    later(world.servers()::start);
+    cluster.trace().log("FAULT: the servers are down");
+    cluster.zooKeeper().stop();
+    afterRandomDelay(cluster.zooKeeper()::start);
   }
 
   private void stopArray(SimulatedHost host) {
-    world.trace().log("%s is asked to stop the array", host.toString());
-    host.want(false);
-    scheduleRecovery(() -> host.want(true));
+    cluster.trace().log("%s is asked to stop the array", host.toString());
+    host.setArrayWanted(false);
+    scheduleRecovery(() -> host.setArrayWanted(true));
   }
 
   private void slow(SimulatedSharedDisk disk) {
     int times = 2 + random.nextInt(100);
-    world.trace().log("FAULT: %s is %d times slower", disk.name(), times);
-    disk.slow(times);
-    later(disk::heal);
+    cluster.trace().log("FAULT: %s is %d times slower", disk.name(), times);
+    disk.slowDown(times);
+    afterRandomDelay(disk::heal);
   }
 
   private void hang(SimulatedSharedDisk disk, Duration time) {
-    world.trace().log("FAULT: %s hangs", disk.name());
+    cluster.trace().log("FAULT: %s hangs", disk.name());
     disk.hang();
     simulation.after(time, disk::heal);
   }
 
   private void breakDisk(SimulatedSharedDisk disk) {
-    world.trace().log("FAULT: %s is gone", disk.name());
-    disk.fail(SimFault.everything(IoFailure.GONE));
-    later(disk::heal);
+    cluster.trace().log("FAULT: %s is gone", disk.name());
+    disk.inject(SimFault.everything(IoFailure.GONE));
+    afterRandomDelay(disk::heal);
   }
 
   private void outage(SimulatedSharedDisk disk) {
     if (random.nextInt(4) == 0) {
-      world.trace().log("FAULT: %s is full", disk.name());
-      disk.fail(
+      cluster.trace().log("FAULT: %s is full", disk.name());
+      disk.inject(
           SimFault.writes(
-              SectorRange.ofLength(SimulatedCluster.DATA / 512, SimulatedCluster.ARRAY_SECTORS),
+              SectorRange.ofLength(
+                  SimulatedCluster.DATA_OFFSET / 512, SimulatedCluster.ARRAY_SECTORS),
               IoFailure.NO_SPACE));
-      later(disk::heal);
+      afterRandomDelay(disk::heal);
     } else {
       breakDisk(disk);
     }
-    world
-        .moments()
-        .await(Optional.empty(), Moment.FILLING, 1 + random.nextInt(8), this::interruptRebuild);
+    cluster
+        .triggers()
+        .schedule(
+            Optional.empty(), TriggerPoint.FILLING, 1 + random.nextInt(8), this::interruptRebuild);
   }
 
   private void interruptRebuild(SimulatedHost rebuilding) {
-    world.trace().log("FAULT: a second failure while %s rebuilds a disk", rebuilding.toString());
+    cluster.trace().log("FAULT: a second failure while %s rebuilds a disk", rebuilding.toString());
     switch (random.nextInt(3)) {
-      case 0 -> die(rebuilding);
-      case 1 -> die(anyBut(rebuilding));
-      default -> breakDisk(any(world.disks()));
+      case 0 -> killOrCrash(rebuilding);
+      case 1 -> killOrCrash(randomOtherHost(rebuilding));
+      default -> breakDisk(pickRandom(cluster.disks()));
     }
   }
 
-  private void badSectors(SimulatedSharedDisk disk) {
-    Moment moment = any(world.profile().moments());
-    world.trace().log("FAULT: %s has bad sectors at the next %s", disk.name(), moment);
-    world.moments().await(Optional.empty(), moment, 1 + random.nextInt(4), _ -> spoil(disk));
+  private void scheduleBadSectors(SimulatedSharedDisk disk) {
+    TriggerPoint point = pickRandom(cluster.profile().triggerPoints());
+    cluster.trace().log("FAULT: %s has bad sectors at the next %s", disk.name(), point);
+    cluster
+        .triggers()
+        .schedule(Optional.empty(), point, 1 + random.nextInt(4), _ -> injectBadSectors(disk));
   }
 
-  private void weaken(SimulatedSharedDisk disk, long sector) {
-    world
+  private void slowDownWrites(SimulatedSharedDisk disk, long sector) {
+    cluster
         .trace()
         .log("FAULT: %s is very slow for some writes from sector %d onward", disk.name(), sector);
-    disk.weaken(sector);
+    disk.slowDownWrites(sector);
     simulation.after(Duration.ofSeconds(5), disk::heal);
   }
 
-  private void spoil(SimulatedSharedDisk disk) {
+  private void injectBadSectors(SimulatedSharedDisk disk) {
     long first =
-        SimulatedCluster.DATA / 512 + busySector() + random.nextInt(3 * SimulatedCluster.CLIENTS);
+        SimulatedCluster.DATA_OFFSET / 512
+            + busySector()
+            + random.nextInt(3 * SimulatedCluster.CLIENTS);
     var range = new SectorRange(first, first + 1 + random.nextInt(16));
     boolean reads = random.nextInt(4) == 0;
-    world
+    cluster
         .trace()
         .log(
             "%s cannot %s sectors %d to %d",
             disk.name(), reads ? "read" : "write", range.start(), range.end());
-    disk.fail(
+    disk.inject(
         reads
             ? SimFault.reads(range, IoFailure.MEDIUM).healedByRewrite()
             : SimFault.writes(range, IoFailure.MEDIUM));
-    later(disk::heal);
+    afterRandomDelay(disk::heal);
   }
 
   /** Makes all disks unavailable. The outage is usually no longer than a single disk request. */
@@ -356,19 +375,19 @@ final class SimulationFaultInjector {
     onAllDisks("are gone", time, () -> List.of(SimFault.everything(IoFailure.GONE)));
   }
 
-  private void fill() {
+  private void exhaustSpace() {
     onAllDisks(
         "have no space",
         Duration.ofMillis(1 + random.nextInt(300)),
-        () -> List.of(SimFault.writes(someSectors(), IoFailure.NO_SPACE)));
+        () -> List.of(SimFault.writes(randomBusyRange(), IoFailure.NO_SPACE)));
   }
 
-  private void spoilAll() {
+  private void injectBadSectorsEverywhere() {
     onAllDisks(
         "have bad sectors",
         Duration.ofMillis(100 + random.nextInt(900)),
         () -> {
-          SectorRange range = someSectors();
+          SectorRange range = randomBusyRange();
           return List.of(
               SimFault.reads(range, IoFailure.MEDIUM), SimFault.writes(range, IoFailure.MEDIUM));
         });
@@ -380,13 +399,13 @@ final class SimulationFaultInjector {
    */
   private void loseSectors(SimulatedHost host) {
     long first =
-        SimulatedCluster.DATA / 512
-            + world.regionStart(host)
+        SimulatedCluster.DATA_OFFSET / 512
+            + cluster.regionStart(host)
             + SimulatedCluster.REGION_SECTORS / 2
             + random.nextInt(SimulatedCluster.REGION_SECTORS / 2);
     var range = SectorRange.ofLength(first, 1 + random.nextInt(2));
-    world.trace().log("FAULT: no disk can read sectors %s", range);
-    world.disks().forEach(disk -> disk.fail(SimFault.reads(range, IoFailure.MEDIUM)));
+    cluster.trace().log("FAULT: no disk can read sectors %s", range);
+    cluster.disks().forEach(disk -> disk.inject(SimFault.reads(range, IoFailure.MEDIUM)));
     failMember(host);
   }
 
@@ -395,82 +414,84 @@ final class SimulationFaultInjector {
    * returns a sector where clients are currently writing.
    */
   private int busySector() {
-    return world.copied().orElse(world.regionStart(any(world.hosts())));
+    return cluster.copyPosition().orElse(cluster.regionStart(pickRandom(cluster.hosts())));
   }
 
-  private SectorRange someSectors() {
-    long first = SimulatedCluster.DATA / 512 + busySector();
+  private SectorRange randomBusyRange() {
+    long first = SimulatedCluster.DATA_OFFSET / 512 + busySector();
     return SectorRange.ofLength(
         first + random.nextInt(SimulatedCluster.REGION_SECTORS / 2),
         SimulatedCluster.REGION_SECTORS / 4);
   }
 
   private void onAllDisks(String what, Duration time, Supplier<List<SimFault>> faults) {
-    Moment moment = any(world.profile().moments());
-    world.trace().log("FAULT: all disks %s at the next %s", what, moment);
-    world
-        .moments()
-        .await(
+    TriggerPoint point = pickRandom(cluster.profile().triggerPoints());
+    cluster.trace().log("FAULT: all disks %s at the next %s", what, point);
+    cluster
+        .triggers()
+        .schedule(
             Optional.empty(),
-            moment,
+            point,
             1 + random.nextInt(4),
             _ -> {
-              world.trace().log("all disks %s", what);
+              cluster.trace().log("all disks %s", what);
               List<SimFault> same = faults.get();
-              world.disks().forEach(disk -> same.forEach(disk::fail));
-              simulation.after(time, () -> world.disks().forEach(SimulatedSharedDisk::heal));
+              cluster.disks().forEach(disk -> same.forEach(disk::inject));
+              simulation.after(time, () -> cluster.disks().forEach(SimulatedSharedDisk::heal));
             });
   }
 
   private void losePath(SimulatedHost host, SimulatedSharedDisk disk) {
-    world.trace().log("FAULT: %s cannot reach %s", host.toString(), disk.name());
-    host.ways().cut(disk);
-    later(() -> host.ways().restore(disk));
+    cluster.trace().log("FAULT: %s cannot reach %s", host.toString(), disk.name());
+    host.connectivity().cut(disk);
+    afterRandomDelay(() -> host.connectivity().restore(disk));
   }
 
-  private void clogPath(SimulatedHost host, SimulatedSharedDisk disk) {
-    world.trace().log("FAULT: %s waits for %s", host.toString(), disk.name());
-    host.ways().clog(disk);
+  private void stallPath(SimulatedHost host, SimulatedSharedDisk disk) {
+    cluster.trace().log("FAULT: %s waits for %s", host.toString(), disk.name());
+    host.connectivity().stall(disk);
     simulation.after(
-        Duration.ofMillis(200 + random.nextInt(10_000)), () -> host.ways().restore(disk));
+        Duration.ofMillis(200 + random.nextInt(10_000)), () -> host.connectivity().restore(disk));
   }
 
   /** Interrupts the path from a host to a disk, usually for longer than the disk timeout. */
-  private void loseWay(SimulatedHost host, SimulatedSharedDisk disk) {
-    world.trace().log("FAULT: %s loses its path to %s", host.toString(), disk.name());
-    host.ways().clog(disk);
+  private void disconnectBriefly(SimulatedHost host, SimulatedSharedDisk disk) {
+    cluster.trace().log("FAULT: %s loses its path to %s", host.toString(), disk.name());
+    host.connectivity().stall(disk);
     simulation.after(
         Duration.ofMillis(random.nextInt(MAX_UNNOTICED_MILLIS)),
-        () -> host.ways().detectDisconnection(disk));
-    simulation.after(Duration.ofMillis(random.nextInt(3000)), () -> host.ways().restore(disk));
+        () -> host.connectivity().detectDisconnection(disk));
+    simulation.after(
+        Duration.ofMillis(random.nextInt(3000)), () -> host.connectivity().restore(disk));
   }
 
   /**
    * Disconnects the host from the disk. Occasionally, this method instead disconnects the host from
    * all disks, or all hosts from the disk.
    */
-  private void cutWays(SimulatedHost host, SimulatedSharedDisk disk) {
+  private void disconnectPaths(SimulatedHost host, SimulatedSharedDisk disk) {
     int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
     switch (random.nextInt(6)) {
-      case 0 -> world.disks().forEach(each -> cutWay(host, each, millis));
-      case 1 -> world.hosts().forEach(each -> cutWay(each, disk, millis));
-      default -> cutWay(host, disk, millis);
+      case 0 -> cluster.disks().forEach(each -> disconnectPath(host, each, millis));
+      case 1 -> cluster.hosts().forEach(each -> disconnectPath(each, disk, millis));
+      default -> disconnectPath(host, disk, millis);
     }
   }
 
-  private void cutWay(SimulatedHost host, SimulatedSharedDisk disk, int leastMillis) {
-    world.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
-    HostConnectivity ways = host.ways();
-    ways.clog(disk);
+  private void disconnectPath(SimulatedHost host, SimulatedSharedDisk disk, int minMillis) {
+    cluster.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
+    HostConnectivity connectivity = host.connectivity();
+    connectivity.stall(disk);
     simulation.after(
         Duration.ofMillis(random.nextInt(MAX_UNNOTICED_MILLIS)),
-        () -> ways.detectDisconnection(disk));
+        () -> connectivity.detectDisconnection(disk));
     if (random.nextInt(3) == 0) {
-      ways.inDisk(disk, true);
-      simulation.after(Duration.ofMillis(random.nextInt(8000)), () -> ways.inDisk(disk, false));
+      connectivity.setDiskBusy(disk, true);
+      simulation.after(
+          Duration.ofMillis(random.nextInt(8000)), () -> connectivity.setDiskBusy(disk, false));
     }
     simulation.after(
-        Duration.ofMillis(leastMillis + random.nextInt(1000)), () -> ways.restore(disk));
+        Duration.ofMillis(minMillis + random.nextInt(1000)), () -> connectivity.restore(disk));
   }
 
   // ---- operators
@@ -479,8 +500,8 @@ final class SimulationFaultInjector {
     void run(ClusterArray array) throws IOException;
   }
 
-  private void operate(SimulatedHost host, String what, Command command) {
-    operate(host, what, command, () -> {});
+  private void runCommand(SimulatedHost host, String what, Command command) {
+    runCommand(host, what, command, () -> {});
   }
 
   /**
@@ -488,21 +509,21 @@ final class SimulationFaultInjector {
    *
    * @param next runs when the command has ended, whatever its outcome
    */
-  private void operate(SimulatedHost host, String what, Command command, Runnable next) {
+  private void runCommand(SimulatedHost host, String what, Command command, Runnable next) {
     Optional<ClusterArray> array = host.array();
     if (array.isPresent()) {
-      world.trace().log("operator at %s: %s", host.toString(), what);
+      cluster.trace().log("operator at %s: %s", host.toString(), what);
       CompletableFuture<Void> done =
-          host.life()
+          host.incarnation()
               .orElseThrow()
-              .ask(() -> {
+              .submit(() -> {
                 command.run(array.get());
                 return null;
               });
       BackgroundTasks.onCompletion(
           done,
           (_, failure) -> {
-            world
+            cluster
                 .trace()
                 .log(
                     "operator at %s: %s %s",
@@ -510,7 +531,7 @@ final class SimulationFaultInjector {
                     what,
                     failure == null ? "done" : "failed: " + failure.getMessage());
             if (failure != null && host.process().isKilled()) {
-              world.commandDied();
+              cluster.onCommandInterrupted();
             }
             next.run();
           });
@@ -519,14 +540,14 @@ final class SimulationFaultInjector {
 
   /** Fails a member and re-adds it later. */
   private void failMember(SimulatedHost host) {
-    operate(host, "fail", this::failAny, () -> later(this::repair));
+    runCommand(host, "fail", this::failRandomMember, () -> afterRandomDelay(this::repair));
   }
 
-  private void failAny(ClusterArray array) throws IOException {
-    array.array().members().fail(any(array.array().status().members()).disk());
+  private void failRandomMember(ClusterArray array) throws IOException {
+    array.array().members().fail(pickRandom(array.array().status().members()).disk());
   }
 
-  private interface OnDisk {
+  private interface DiskCommand {
     void run(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
@@ -541,7 +562,7 @@ final class SimulationFaultInjector {
         "replace",
         (array, disk) ->
             array.replace(
-                any(array.array().status().members()).disk(),
+                pickRandom(array.array().status().members()).disk(),
                 disk,
                 true,
                 SearchTime.limited(host.env())));
@@ -549,23 +570,25 @@ final class SimulationFaultInjector {
 
   /** Starts a check on a random node to repair checksum errors. */
   void startRepairingCheck() {
-    operate(
-        any(world.hosts()), "check --mend", world.checksums().orElseThrow()::startRepairingCheck);
+    runCommand(
+        pickRandom(cluster.hosts()),
+        "check --mend",
+        cluster.checksums().orElseThrow()::startRepairingCheck);
   }
 
   /**
    * Injects a second fault at a time when a disk holds incorrect data. The fault is either a node
    * crash during a repair, or a disk replacement. The fault must not damage the correct copies.
    */
-  void disturbWhileDataIsWrong() {
-    SimulatedHost host = any(world.hosts());
+  void injectFaultDuringCorruption() {
+    SimulatedHost host = pickRandom(cluster.hosts());
     if (random.nextBoolean()) {
       startRepairingCheck();
       simulation.run(Duration.ofMillis(random.nextInt(300)));
       host.crash();
       host.restart();
     } else {
-      operate(host, "remove", this::removeFaulty, () -> replace(host));
+      runCommand(host, "remove", this::removeFaulty, () -> replace(host));
       simulation.run(Duration.ofSeconds(1));
     }
   }
@@ -573,17 +596,17 @@ final class SimulationFaultInjector {
   /**
    * Runs a command on a disk that is not in the array. Does nothing if the array uses every disk.
    */
-  private void withUnusedDisk(SimulatedHost host, String what, OnDisk command) {
-    operate(
+  private void withUnusedDisk(SimulatedHost host, String what, DiskCommand command) {
+    runCommand(
         host,
         what,
         array -> {
           List<String> known =
               array.array().status().members().stream().map(MemberStatus::disk).toList();
           Optional<SimulatedSharedDisk> free =
-              world.disks().stream().filter(disk -> !known.contains(disk.name())).findFirst();
+              cluster.disks().stream().filter(disk -> !known.contains(disk.name())).findFirst();
           if (free.isPresent()) {
-            command.run(array, host.life().orElseThrow().open(free.get()));
+            command.run(array, host.incarnation().orElseThrow().open(free.get()));
           }
         });
   }
@@ -619,15 +642,15 @@ final class SimulationFaultInjector {
 
   /** Ends all faults, except that dead nodes stay dead. */
   void heal() {
-    world.moments().end();
-    world.servers().start();
-    world.disks().forEach(SimulatedSharedDisk::heal);
-    for (SimulatedHost host : world.hosts()) {
-      host.want(true);
+    cluster.triggers().cancelAll();
+    cluster.zooKeeper().start();
+    cluster.disks().forEach(SimulatedSharedDisk::heal);
+    for (SimulatedHost host : cluster.hosts()) {
+      host.setArrayWanted(true);
       host.process().restore();
       host.process().resume();
-      host.beginToServe();
-      world.disks().forEach(disk -> host.ways().restore(disk));
+      host.resetServed();
+      cluster.disks().forEach(disk -> host.connectivity().restore(disk));
     }
   }
 
@@ -636,14 +659,14 @@ final class SimulationFaultInjector {
    * node, because a node may have joined with a member missing.
    */
   void repair() {
-    world.hosts().stream()
+    cluster.hosts().stream()
         .filter(host -> host.array().isPresent())
         .forEach(host -> {
-          operate(
+          runCommand(
               host,
               "re-add",
-              world.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
-          if (world.profile().faults().contains(SimulatedFaultType.ADD)) {
+              cluster.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
+          if (cluster.profile().faults().contains(SimulatedFaultType.ADD)) {
             add(host);
           }
         });

@@ -11,7 +11,7 @@ import java.util.function.Consumer;
  */
 final class SimulationFaultTriggers {
   /** An action of a node that can trigger a fault. */
-  enum Moment {
+  enum TriggerPoint {
     /** Any request to a disk. */
     REQUEST,
     /** The node is writing new client data, which has not reached any disk yet. */
@@ -36,25 +36,28 @@ final class SimulationFaultTriggers {
      * Returns whether this action counts as the action that a pending fault is waiting for ({@code
      * awaited}).
      */
-    private boolean isOf(Moment awaited) {
+    private boolean matches(TriggerPoint awaited) {
       return this == awaited
           || (awaited == REQUEST && this != RENEWAL)
           || (awaited == COPYING && this == FILLING);
     }
   }
 
-  private static final class Awaited {
+  private static final class PendingFault {
     private final Optional<SimulatedHost> host;
-    private final Moment moment;
-    private final Consumer<SimulatedHost> fate;
-    private int left;
+    private final TriggerPoint point;
+    private final Consumer<SimulatedHost> fault;
+    private int remaining;
 
-    private Awaited(
-        Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {
+    private PendingFault(
+        Optional<SimulatedHost> host,
+        TriggerPoint point,
+        int count,
+        Consumer<SimulatedHost> fault) {
       this.host = host;
-      this.moment = moment;
-      this.left = count;
-      this.fate = fate;
+      this.point = point;
+      this.remaining = count;
+      this.fault = fault;
     }
   }
 
@@ -65,8 +68,8 @@ final class SimulationFaultTriggers {
   private static final long IMMEDIATE_NANOS = 50_000;
 
   private final Simulation simulation;
-  private final List<Awaited> awaited = new ArrayList<>();
-  private boolean over;
+  private final List<PendingFault> awaited = new ArrayList<>();
+  private boolean cancelled;
 
   SimulationFaultTriggers(Simulation simulation) {
     this.simulation = simulation;
@@ -74,46 +77,47 @@ final class SimulationFaultTriggers {
 
   /**
    * Schedules a fault for a node. The fault occurs soon after the node has performed the action
-   * {@code moment} a total of {@code count} times.
+   * {@code point} a total of {@code count} times.
    *
    * @param host the node; any node if empty
    */
-  void await(Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {
-    if (!over) {
-      awaited.add(new Awaited(host, moment, count, fate));
+  void schedule(
+      Optional<SimulatedHost> host, TriggerPoint point, int count, Consumer<SimulatedHost> fault) {
+    if (!cancelled) {
+      awaited.add(new PendingFault(host, point, count, fault));
     }
   }
 
   /** Called when a node submits a request. */
-  void happens(SimulatedHost host, Moment moment) {
-    for (Awaited one : List.copyOf(awaited)) {
-      if (moment.isOf(one.moment)
-          && one.host.filter(wanted -> wanted != host).isEmpty()
-          && --one.left == 0) {
-        awaited.remove(one);
+  void onReached(SimulatedHost host, TriggerPoint point) {
+    for (PendingFault pending : List.copyOf(awaited)) {
+      if (point.matches(pending.point)
+          && pending.host.filter(wanted -> wanted != host).isEmpty()
+          && --pending.remaining == 0) {
+        awaited.remove(pending);
         SimulatedNode process = host.process();
         simulation.afterNanos(
-            delay(one.moment),
+            delay(pending.point),
             () -> {
-              if (!over && process.equals(host.process())) {
-                one.fate.accept(host);
+              if (!cancelled && process.equals(host.process())) {
+                pending.fault.accept(host);
               }
             });
       }
     }
   }
 
-  private long delay(Moment moment) {
-    return switch (moment) {
+  private long delay(TriggerPoint point) {
+    return switch (point) {
       case RENEWAL -> 0;
-      case WRITE -> simulation.between(0, IMMEDIATE_NANOS);
-      default -> simulation.between(0, ROUND_TRIP_NANOS);
+      case WRITE -> simulation.randomBetween(0, IMMEDIATE_NANOS);
+      default -> simulation.randomBetween(0, ROUND_TRIP_NANOS);
     };
   }
 
   /** Cancels all pending faults and ignores future ones. */
-  void end() {
-    over = true;
+  void cancelAll() {
+    cancelled = true;
     awaited.clear();
   }
 }

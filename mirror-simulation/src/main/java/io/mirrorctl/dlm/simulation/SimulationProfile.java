@@ -5,11 +5,11 @@ import static io.mirrorctl.dlm.simulation.SimulatedFaultType.*;
 import static io.mirrorctl.dlm.simulation.SimulatedFaultType.BLACKOUT;
 import static io.mirrorctl.dlm.simulation.SimulatedFaultType.CORRUPTION;
 import static io.mirrorctl.dlm.simulation.SimulatedFaultType.MOVE_CHECKSUMS;
-import static io.mirrorctl.dlm.simulation.SimulatedFaultType.SWITCH_CHECKSUMS;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.TOGGLE_CHECKSUMS;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
-import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -19,32 +19,37 @@ import java.util.stream.Stream;
  * produce the same run, regardless of which other profiles exist.
  *
  * @param faults the faults to inject; a fault that is listed twice occurs twice as often
- * @param moments the points in a node's execution at which the node is killed, paused or
+ * @param triggerPoints the points in a node's execution at which the node is killed, paused or
  *     disconnected
  * @param load the client workload
- * @param pace the latencies, rates and timeouts
+ * @param timing the latencies, rates and timeouts
  * @param isNew whether the array is new and needs an initial resync
- * @param startsRequests whether clients and nodes start some requests in batches, without a thread
+ * @param batchesRequests whether clients and nodes start some requests in batches, without a thread
  *     per request
  */
 public record SimulationProfile(
     String name,
     ImmutableList<SimulatedFaultType> faults,
-    ImmutableList<Moment> moments,
+    ImmutableList<TriggerPoint> triggerPoints,
     Load load,
-    Pace pace,
+    Timing timing,
     boolean isNew,
-    boolean startsRequests) {
+    boolean batchesRequests) {
 
   /**
    * The workload of the clients.
    *
    * @param hotStripes the number of sectors per client that receive most requests
-   * @param stayMillis the time after which the requests move to another region
-   * @param restMicros the maximum pause of a client between two requests
-   * @param flushes the number of flushes per hundred requests
+   * @param regionMillis the time after which the requests move to another region
+   * @param maxPauseMicros the maximum pause of a client between two requests
+   * @param flushPercent the number of flushes per hundred requests
    */
-  record Load(AccessPattern where, int hotStripes, int stayMillis, int restMicros, int flushes) {}
+  record Load(
+      AccessPattern pattern,
+      int hotStripes,
+      int regionMillis,
+      int maxPauseMicros,
+      int flushPercent) {}
 
   /**
    * The latencies, rates and timeouts of a run.
@@ -53,18 +58,14 @@ public record SimulationProfile(
    *     response
    * @param serverMicros the maximum latency of the ZooKeeper servers, applied once to the request
    *     and once to the response
-   * @param slowestCopying a node's minimum copy rate, in bytes per second; the actual rate is up to
+   * @param minCopyRate a node's minimum copy rate, in bytes per second; the actual rate is up to
    *     128 times as high
-   * @param lastMillis how long the run continues after the last fault is scheduled; that fault may
+   * @param tailMillis how long the run continues after the last fault is scheduled; that fault may
    *     still be waiting for its trigger
    * @param diskTimeoutMillis how long a disk may be unresponsive
    */
-  record Pace(
-      int diskMicros,
-      int serverMicros,
-      int slowestCopying,
-      int lastMillis,
-      int diskTimeoutMillis) {}
+  record Timing(
+      int diskMicros, int serverMicros, int minCopyRate, int tailMillis, int diskTimeoutMillis) {}
 
   /** The name suffix of the profiles in which requests are started in batches. */
   private static final String BATCHED_SUFFIX = "-together";
@@ -72,37 +73,47 @@ public record SimulationProfile(
   /** The access pattern of the clients. */
   enum AccessPattern {
     /** All clients use the same region. */
-    TOGETHER,
+    SAME_REGION,
     /**
      * All clients use the same region. After a short random delay, a client sends a write a second
      * time if the first attempt is still in flight.
      */
-    TWICE,
+    DUPLICATE_WRITES,
     /** The clients of each node use a separate region, so that nodes do not set the same bits. */
-    APART,
+    SEPARATE_REGIONS,
     /** Clients mostly use the region that is being copied between members. */
     COPYING,
     /**
      * Clients mostly use the region that is being copied, as with {@link #COPYING}. Each client is
      * bound to one node and sends requests as soon as that node has started the array.
      */
-    AT_HOME,
+    HOME_NODE,
     /**
      * All clients use the same region. In addition, any client may write a few shared sectors,
      * because the array keeps concurrent writes coherent.
      */
-    DISPUTED,
-    /** Like {@link #DISPUTED}, but clients write the shared sectors as one atomic block. */
+    CONTENDED,
+    /** Like {@link #CONTENDED}, but clients write the shared sectors as one atomic block. */
     ATOMIC;
 
     /** Returns whether most requests go to the region that is being copied between members. */
     boolean isCopying() {
-      return this == COPYING || this == AT_HOME;
+      return this == COPYING || this == HOME_NODE;
     }
   }
 
   private static final List<SimulatedFaultType> NODE_FAULTS =
-      List.of(KILL, KILL, PAUSE, PAUSE, CUT, EXPIRE, NO_SERVERS, STOP_ARRAY, SLOW_DISK, POWER_CUT);
+      List.of(
+          KILL,
+          KILL,
+          PAUSE,
+          PAUSE,
+          CUT,
+          EXPIRE,
+          ZOOKEEPER_OUTAGE,
+          STOP_ARRAY,
+          SLOW_DISK,
+          POWER_CUT);
 
   private static final List<SimulatedFaultType> MEMBER_FAULTS =
       List.of(HANGING_DISK, LOST_DISK, BAD_SECTORS, LOST_PATH, FAIL_MEMBER, FAIL_MEMBER, CHECK);
@@ -112,9 +123,9 @@ public record SimulationProfile(
       new SimulationProfile(
           "nodes",
           ImmutableList.copyOf(NODE_FAULTS),
-          ImmutableList.of(Moment.REQUEST),
-          new Load(AccessPattern.TOGETHER, 3, 60_000, 20_000, 10),
-          new Pace(2000, 2000, 16 << 10, 0, 20_000),
+          ImmutableList.of(TriggerPoint.REQUEST),
+          new Load(AccessPattern.SAME_REGION, 3, 60_000, 20_000, 10),
+          new Timing(2000, 2000, 16 << 10, 0, 20_000),
           false,
           false);
 
@@ -145,8 +156,8 @@ public record SimulationProfile(
                   BAD_SECTORS,
                   FAIL_MEMBER,
                   FAIL_MEMBER))
-          .at(Moment.REQUEST, Moment.COPYING)
-          .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2));
+          .at(TriggerPoint.REQUEST, TriggerPoint.COPYING)
+          .with(new Load(AccessPattern.SAME_REGION, 10, 300, 8_000, 2));
 
   /** The array has checksums. Nodes die or leave, disks are replaced, and the power fails. */
   private static final SimulationProfile CHECKSUMS =
@@ -154,10 +165,10 @@ public record SimulationProfile(
           .named("checksums")
           .with(
               ImmutableList.of(
-                  MEND,
-                  MEND,
-                  MEND,
-                  WRONG_PAGE,
+                  REPAIRING_CHECK,
+                  REPAIRING_CHECK,
+                  REPAIRING_CHECK,
+                  CORRUPT_CHECKSUM_PAGE,
                   KILL,
                   KILL,
                   STOP_ARRAY,
@@ -166,9 +177,9 @@ public record SimulationProfile(
                   FAIL_MEMBER,
                   ADD,
                   REPLACE))
-          .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
-          .with(new Load(AccessPattern.APART, 10, 700, 40_000, 2))
-          .copyingAtLeast(1 << 20)
+          .at(TriggerPoint.WRITE, TriggerPoint.COPYING, TriggerPoint.TAKEOVER)
+          .with(new Load(AccessPattern.SEPARATE_REGIONS, 10, 700, 40_000, 2))
+          .withMinCopyRate(1 << 20)
           .continuingFor(2000);
 
   /** The profiles in which each request has its own thread. */
@@ -180,40 +191,45 @@ public record SimulationProfile(
           MEMBERS
               .named("takeovers")
               .with(ImmutableList.of(KILL, KILL, KILL, PAUSE, CUT, EXPIRE, FAIL_MEMBER))
-              .at(Moment.WRITE, Moment.WRITE, Moment.COPYING, Moment.CHANGE, Moment.TAKEOVER)
-              .with(new Load(AccessPattern.APART, 10, 700, 8_000, 2)),
+              .at(
+                  TriggerPoint.WRITE,
+                  TriggerPoint.WRITE,
+                  TriggerPoint.COPYING,
+                  TriggerPoint.CHANGE,
+                  TriggerPoint.TAKEOVER)
+              .with(new Load(AccessPattern.SEPARATE_REGIONS, 10, 700, 8_000, 2)),
           // ZooKeeper sessions expire, sometimes during a lease renewal.
           NODES
               .named("sessions")
-              .with(ImmutableList.of(EXPIRE, EXPIRE, CUT, PAUSE, PAUSE, NO_SERVERS))
-              .at(Moment.REQUEST, Moment.RENEWAL)
-              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2)),
+              .with(ImmutableList.of(EXPIRE, EXPIRE, CUT, PAUSE, PAUSE, ZOOKEEPER_OUTAGE))
+              .at(TriggerPoint.REQUEST, TriggerPoint.RENEWAL)
+              .with(new Load(AccessPattern.SAME_REGION, 5, 2000, 6_000, 2)),
           // ZooKeeper responds slowly.
           NODES
               .named("slow-servers")
-              .with(ImmutableList.of(EXPIRE, CUT, CUT, CUT, PAUSE, KILL, NO_SERVERS))
-              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2))
-              .latencies(2000, 40_000),
+              .with(ImmutableList.of(EXPIRE, CUT, CUT, CUT, PAUSE, KILL, ZOOKEEPER_OUTAGE))
+              .with(new Load(AccessPattern.SAME_REGION, 5, 2000, 6_000, 2))
+              .withLatencies(2000, 40_000),
           // Clients write to the region that is being copied, and nodes die.
           MEMBERS
               .named("copying")
               .with(ImmutableList.of(KILL, KILL, STOP_ARRAY, FAIL_MEMBER, FAIL_MEMBER, FAIL_MEMBER))
-              .at(Moment.WRITE, Moment.COPYING)
+              .at(TriggerPoint.WRITE, TriggerPoint.COPYING)
               .with(new Load(AccessPattern.COPYING, 3, 30, 4_000, 2))
-              .latencies(10_000, 500)
-              .copyingAtLeast(128 << 10),
+              .withLatencies(10_000, 500)
+              .withMinCopyRate(128 << 10),
           // The power fails repeatedly.
           NODES
               .named("power")
               .with(ImmutableList.of(POWER_CUT, SLOW_DISK))
-              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 0)),
+              .with(new Load(AccessPattern.SAME_REGION, 10, 300, 8_000, 0)),
           STORAGE,
           // Nodes leave and rejoin a new array during its initial resync.
           MEMBERS
               .named("joining")
-              .with(ImmutableList.of(STOP_ARRAY, STOP_ARRAY, FAIL_MEMBER, WEAK_DISK))
-              .at(Moment.COPYING)
-              .with(new Load(AccessPattern.AT_HOME, 2, 300, 4_000, 2))
+              .with(ImmutableList.of(STOP_ARRAY, STOP_ARRAY, FAIL_MEMBER, SLOW_WRITES))
+              .at(TriggerPoint.COPYING)
+              .with(new Load(AccessPattern.HOME_NODE, 2, 300, 4_000, 2))
               .onNewArray(),
           // An operator adds, removes and replaces disks while nodes die.
           MEMBERS
@@ -221,68 +237,68 @@ public record SimulationProfile(
               .with(
                   ImmutableList.of(
                       ADD, ADD, REMOVE, REPLACE, REPLACE, FAIL_MEMBER, RE_ADD, KILL, KILL, CHECK))
-              .at(Moment.REQUEST, Moment.CHANGE, Moment.COPYING)
+              .at(TriggerPoint.REQUEST, TriggerPoint.CHANGE, TriggerPoint.COPYING)
               .with(new Load(AccessPattern.COPYING, 5, 300, 6_000, 2))
-              .copyingAtLeast(128 << 10),
+              .withMinCopyRate(128 << 10),
           // Some sectors cannot be read or written on any disk, and nodes die.
           STORAGE
               .named("failures")
               .with(ImmutableList.of(BAD_EVERYWHERE, BAD_EVERYWHERE, KILL))
-              .at(Moment.WRITE)
-              .with(new Load(AccessPattern.TOGETHER, 16, 100, 8_000, 2)),
+              .at(TriggerPoint.WRITE)
+              .with(new Load(AccessPattern.SAME_REGION, 16, 100, 8_000, 2)),
           // Clients of several nodes write the same sectors, and nodes die or leave.
           MEMBERS
               .named("coherent")
               .with(ImmutableList.of(KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, LEAVE, FAIL_MEMBER))
-              .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
-              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2)),
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE, TriggerPoint.COPYING)
+              .with(new Load(AccessPattern.CONTENDED, 3, 2000, 6_000, 2)),
           // The array grows under load, and nodes die.
           MEMBERS
               .named("growing")
               .with(ImmutableList.of(GROW, GROW, GROW, KILL, KILL, PAUSE, STOP_ARRAY, FAIL_MEMBER))
-              .at(Moment.WRITE, Moment.CHANGE, Moment.COPYING)
-              .with(new Load(AccessPattern.TOGETHER, 10, 60_000, 8_000, 2)),
+              .at(TriggerPoint.WRITE, TriggerPoint.CHANGE, TriggerPoint.COPYING)
+              .with(new Load(AccessPattern.SAME_REGION, 10, 60_000, 8_000, 2)),
           // Disks have bad sectors during a takeover.
           STORAGE
               .named("sectors")
               .with(ImmutableList.of(BAD_SECTORS, BAD_SECTORS, KILL))
-              .at(Moment.REQUEST, Moment.TAKEOVER, Moment.TAKEOVER)
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .at(TriggerPoint.REQUEST, TriggerPoint.TAKEOVER, TriggerPoint.TAKEOVER)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 8_000, 2))
               .continuingFor(2500),
           // Nodes die while a member is being rebuilt.
           MEMBERS
               .named("filling")
               .with(ImmutableList.of(KILL))
-              .at(Moment.FILLING)
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .at(TriggerPoint.FILLING)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 8_000, 2))
               .continuingFor(2500),
           // Nodes start or run without a path to some disks.
           MEMBERS
               .named("paths")
               .with(ImmutableList.of(POWER_CUT, LOST_PATH, LOST_PATH, LOST_PATH, FAIL_MEMBER))
-              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2)),
+              .with(new Load(AccessPattern.SAME_REGION, 10, 300, 8_000, 2)),
           // After an outage, a disk server temporarily exports the wrong disk: an empty disk, a
           // disk of another array, the other member, or an older snapshot.
           MEMBERS
               .named("exchanged")
-              .with(ImmutableList.of(OTHER_DISK, OTHER_DISK, OTHER_DISK, KILL, STOP_ARRAY))
-              .with(new Load(AccessPattern.APART, 10, 2000, 8_000, 2))
+              .with(ImmutableList.of(SWAPPED_DISK, SWAPPED_DISK, SWAPPED_DISK, KILL, STOP_ARRAY))
+              .with(new Load(AccessPattern.SEPARATE_REGIONS, 10, 2000, 8_000, 2))
               .continuingFor(8000),
           // Requests reach a disk seconds late, while members are failed and re-added.
           MEMBERS
               .named("clogged")
               .with(
                   ImmutableList.of(
-                      CLOGGED_PATH,
-                      CLOGGED_PATH,
-                      CLOGGED_PATH,
+                      STALLED_PATH,
+                      STALLED_PATH,
+                      STALLED_PATH,
                       FAIL_MEMBER,
                       RE_ADD,
                       KILL,
                       KILL,
                       LEAVE))
-              .at(Moment.REQUEST, Moment.COPYING, Moment.CHANGE)
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .at(TriggerPoint.REQUEST, TriggerPoint.COPYING, TriggerPoint.CHANGE)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
           // Slow disks are failed and re-added while old requests are still in flight.
           MEMBERS
@@ -290,24 +306,24 @@ public record SimulationProfile(
               .with(
                   ImmutableList.of(
                       HANGING_DISK,
-                      WEAK_DISK,
-                      WEAK_DISK,
+                      SLOW_WRITES,
+                      SLOW_WRITES,
                       SLOW_DISK,
                       SLOW_DISK,
                       FAIL_MEMBER,
                       RE_ADD,
                       RE_ADD,
                       KILL))
-              .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
           // Disks are unresponsive for up to two minutes, while nodes die, leave or lose their
           // sessions.
           MEMBERS
               .named("hanging")
               .with(ImmutableList.of(SILENT_DISK, SILENT_DISK, KILL, KILL, EXPIRE, CUT, LEAVE))
-              .at(Moment.RENEWAL)
-              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 60_000, 2))
+              .at(TriggerPoint.RENEWAL)
+              .with(new Load(AccessPattern.SAME_REGION, 5, 2000, 60_000, 2))
               .continuingFor(45_000),
           // Clients of several nodes write the same sectors atomically, while nodes die or leave
           // and the power fails.
@@ -316,37 +332,56 @@ public record SimulationProfile(
               .with(
                   ImmutableList.of(
                       KILL, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, FAIL_MEMBER, POWER_CUT))
-              .at(Moment.WRITE, Moment.WRITE, Moment.TAKEOVER, Moment.COPYING)
+              .at(
+                  TriggerPoint.WRITE,
+                  TriggerPoint.WRITE,
+                  TriggerPoint.TAKEOVER,
+                  TriggerPoint.COPYING)
               .with(new Load(AccessPattern.ATOMIC, 3, 2000, 6_000, 2)),
           // Some writes take seconds, and clients resend them in the meantime. Members fail, nodes
           // die, and the power fails.
           MEMBERS
               .named("slow-writes")
               .with(ImmutableList.of(SLOW_DATA, SLOW_DATA, SLOW_DATA, FAIL_MEMBER, KILL, POWER_CUT))
-              .at(Moment.REQUEST)
-              .with(new Load(AccessPattern.TWICE, 10, 300, 8_000, 2))
+              .at(TriggerPoint.REQUEST)
+              .with(new Load(AccessPattern.DUPLICATE_WRITES, 10, 300, 8_000, 2))
               .continuingFor(4000),
           MEMBERS
               .named("lost-way")
-              .with(ImmutableList.of(LOST_WAY, LOST_WAY, LOST_WAY, LOST_WAY, KILL, FAIL_MEMBER))
-              .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2))
+              .with(
+                  ImmutableList.of(
+                      SHORT_DISCONNECT,
+                      SHORT_DISCONNECT,
+                      SHORT_DISCONNECT,
+                      SHORT_DISCONNECT,
+                      KILL,
+                      FAIL_MEMBER))
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE)
+              .with(new Load(AccessPattern.CONTENDED, 3, 2000, 6_000, 2))
               .withDiskTimeout(100)
               .continuingFor(3000),
           // Nodes lose their paths to disk servers for seconds, and other nodes have the servers
           // terminate the sessions on those paths.
           MEMBERS
               .named("cut-way")
-              .with(ImmutableList.of(CUT_WAY, CUT_WAY, CUT_WAY, CUT_WAY, KILL, PAUSE, FAIL_MEMBER))
-              .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 20_000, 2))
+              .with(
+                  ImmutableList.of(
+                      LONG_DISCONNECT,
+                      LONG_DISCONNECT,
+                      LONG_DISCONNECT,
+                      LONG_DISCONNECT,
+                      KILL,
+                      PAUSE,
+                      FAIL_MEMBER))
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE)
+              .with(new Load(AccessPattern.CONTENDED, 3, 2000, 20_000, 2))
               .continuingFor(6000),
           // Members are rebuilt while some sectors are unreadable on all disks, and nodes die.
           MEMBERS
               .named("rescue")
               .with(ImmutableList.of(LOST_SECTORS, LOST_SECTORS, LOST_SECTORS, KILL, POWER_CUT))
-              .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 40_000, 2))
+              .at(TriggerPoint.WRITE, TriggerPoint.COPYING, TriggerPoint.CHANGE)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 40_000, 2))
               .continuingFor(5000),
           CHECKSUMS,
           // Data is corrupted while clients write, nodes die and members are replaced.
@@ -358,41 +393,41 @@ public record SimulationProfile(
                       CORRUPTION,
                       CORRUPTION,
                       CORRUPTION,
-                      MEND,
+                      REPAIRING_CHECK,
                       KILL,
                       KILL,
                       LEAVE,
                       ADD,
                       REPLACE,
                       REPLACE))
-              .with(new Load(AccessPattern.TOGETHER, 10, Integer.MAX_VALUE, 40_000, 2)),
+              .with(new Load(AccessPattern.SAME_REGION, 10, Integer.MAX_VALUE, 40_000, 2)),
           // Checksums are turned on, turned off and moved while nodes die and join.
           CHECKSUMS
               .named("checksums-changes")
               .with(
                   ImmutableList.of(
-                      SWITCH_CHECKSUMS,
-                      SWITCH_CHECKSUMS,
-                      SWITCH_CHECKSUMS,
+                      TOGGLE_CHECKSUMS,
+                      TOGGLE_CHECKSUMS,
+                      TOGGLE_CHECKSUMS,
                       MOVE_CHECKSUMS,
                       MOVE_CHECKSUMS,
                       MOVE_CHECKSUMS,
-                      MEND,
+                      REPAIRING_CHECK,
                       KILL,
                       KILL,
                       KILL,
                       STOP_ARRAY,
                       POWER_CUT,
                       FAIL_MEMBER))
-              .at(Moment.WRITE, Moment.CHANGE, Moment.CHANGE),
+              .at(TriggerPoint.WRITE, TriggerPoint.CHANGE, TriggerPoint.CHANGE),
           // Disks with checksums fail, and nodes are paused or lose their sessions.
           CHECKSUMS
               .named("checksums-errors")
               .with(
                   ImmutableList.of(
-                      MEND,
-                      MEND,
-                      MEND,
+                      REPAIRING_CHECK,
+                      REPAIRING_CHECK,
+                      REPAIRING_CHECK,
                       BAD_SECTORS,
                       BAD_EVERYWHERE,
                       LOST_DISK,
@@ -409,8 +444,8 @@ public record SimulationProfile(
               .with(
                   ImmutableList.of(
                       POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
-              .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
-              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 5)),
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE, TriggerPoint.COPYING)
+              .with(new Load(AccessPattern.CONTENDED, 3, 2000, 6_000, 5)),
           // Disks fail and return, nodes die during the rebuilds, and no operator intervenes.
           MEMBERS
               .named("unattended")
@@ -423,16 +458,16 @@ public record SimulationProfile(
                       LOST_PATH,
                       STOP_ARRAY,
                       POWER_CUT))
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 100_000, 10))
-              .copyingAtLeast(64 << 10)
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 100_000, 10))
+              .withMinCopyRate(64 << 10)
               .continuingFor(8000),
           // All hosts crash, one host returns with a single disk, and ZooKeeper may have been
           // restored from a backup.
           MEMBERS
               .named("stale")
               .with(ImmutableList.of(BLACKOUT))
-              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 60_000, 10))
-              .copyingAtLeast(1 << 20));
+              .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 60_000, 10))
+              .withMinCopyRate(1 << 20));
 
   /**
    * All profiles. Each scenario appears twice: with a thread per request, and with batched
@@ -455,13 +490,14 @@ public record SimulationProfile(
 
   /**
    * Returns whether nodes re-add disks automatically. In profiles without automatic re-add, the
-   * simulated operator re-adds disks almost immediately. That exercises more race conditions than automatic re-add, which waits first.
+   * simulated operator re-adds disks almost immediately. That exercises more race conditions than
+   * automatic re-add, which waits first.
    */
   boolean reAddsAutomatically() {
     return isUnattended()
-        || faults.contains(LOST_WAY)
-        || faults.contains(CUT_WAY)
-        || faults.contains(OTHER_DISK);
+        || faults.contains(SHORT_DISCONNECT)
+        || faults.contains(LONG_DISCONNECT)
+        || faults.contains(SWAPPED_DISK);
   }
 
   /**
@@ -469,7 +505,7 @@ public record SimulationProfile(
    * locks.
    */
   WriteCoherenceMode coherence() {
-    return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC
+    return load.pattern() == AccessPattern.CONTENDED || load.pattern() == AccessPattern.ATOMIC
         ? WriteCoherenceMode.RANGE_LOCKS
         : WriteCoherenceMode.CLIENTS;
   }
@@ -485,62 +521,65 @@ public record SimulationProfile(
   }
 
   private SimulationProfile named(String other) {
-    return new SimulationProfile(other, faults, moments, load, pace, isNew, startsRequests);
+    return new SimulationProfile(
+        other, faults, triggerPoints, load, timing, isNew, batchesRequests);
   }
 
   private SimulationProfile with(ImmutableList<SimulatedFaultType> other) {
-    return new SimulationProfile(name, other, moments, load, pace, isNew, startsRequests);
+    return new SimulationProfile(name, other, triggerPoints, load, timing, isNew, batchesRequests);
   }
 
-  private SimulationProfile at(Moment... other) {
+  private SimulationProfile at(TriggerPoint... other) {
     return new SimulationProfile(
-        name, faults, ImmutableList.copyOf(other), load, pace, isNew, startsRequests);
+        name, faults, ImmutableList.copyOf(other), load, timing, isNew, batchesRequests);
   }
 
   private SimulationProfile with(Load other) {
-    return new SimulationProfile(name, faults, moments, other, pace, isNew, startsRequests);
+    return new SimulationProfile(
+        name, faults, triggerPoints, other, timing, isNew, batchesRequests);
   }
 
-  private SimulationProfile with(Pace other) {
-    return new SimulationProfile(name, faults, moments, load, other, isNew, startsRequests);
+  private SimulationProfile with(Timing other) {
+    return new SimulationProfile(name, faults, triggerPoints, load, other, isNew, batchesRequests);
   }
 
   private SimulationProfile onNewArray() {
-    return new SimulationProfile(name, faults, moments, load, pace, true, startsRequests);
+    return new SimulationProfile(name, faults, triggerPoints, load, timing, true, batchesRequests);
   }
 
   private SimulationProfile withBatchedRequests() {
-    return new SimulationProfile(name, faults, moments, load, pace, isNew, true);
+    return new SimulationProfile(name, faults, triggerPoints, load, timing, isNew, true);
   }
 
-  private SimulationProfile latencies(int disk, int server) {
+  private SimulationProfile withLatencies(int disk, int server) {
     return with(
-        new Pace(disk, server, pace.slowestCopying, pace.lastMillis, pace.diskTimeoutMillis));
+        new Timing(disk, server, timing.minCopyRate, timing.tailMillis, timing.diskTimeoutMillis));
   }
 
-  private SimulationProfile copyingAtLeast(int bytesPerSecond) {
+  private SimulationProfile withMinCopyRate(int bytesPerSecond) {
     return with(
-        new Pace(
-            pace.diskMicros,
-            pace.serverMicros,
+        new Timing(
+            timing.diskMicros,
+            timing.serverMicros,
             bytesPerSecond,
-            pace.lastMillis,
-            pace.diskTimeoutMillis));
+            timing.tailMillis,
+            timing.diskTimeoutMillis));
   }
 
   private SimulationProfile continuingFor(int millis) {
     return with(
-        new Pace(
-            pace.diskMicros,
-            pace.serverMicros,
-            pace.slowestCopying,
+        new Timing(
+            timing.diskMicros,
+            timing.serverMicros,
+            timing.minCopyRate,
             millis,
-            pace.diskTimeoutMillis));
+            timing.diskTimeoutMillis));
   }
 
   private SimulationProfile withDiskTimeout(int millis) {
     return with(
-        new Pace(pace.diskMicros, pace.serverMicros, pace.slowestCopying, pace.lastMillis, millis));
+        new Timing(
+            timing.diskMicros, timing.serverMicros, timing.minCopyRate, timing.tailMillis, millis));
   }
 
   @Override

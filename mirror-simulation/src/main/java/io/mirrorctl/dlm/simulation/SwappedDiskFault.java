@@ -27,47 +27,47 @@ final class SwappedDiskFault {
    * The time after which the rollback detection counters (traces) on the members reflect all
    * earlier writes.
    */
-  private static final Duration OLD = Duration.ofSeconds(4);
+  private static final Duration TRACE_UPDATE_DELAY = Duration.ofSeconds(4);
 
   /** The time that the array needs to stop using a member once it has begun to fail it. */
-  private static final Duration SETTLED = Duration.ofSeconds(2);
+  private static final Duration EXCLUSION_DELAY = Duration.ofSeconds(2);
 
-  private final SimulatedCluster world;
+  private final SimulatedCluster cluster;
   private final Simulation simulation;
   private final SimulatedSharedDisk member;
-  private final SimulatedSharedDisk other;
-  private final byte[] before;
+  private final SimulatedSharedDisk substitute;
+  private final byte[] snapshot;
   private final boolean isOlderState;
-  private Optional<SimulatedSharedDisk> half = Optional.empty();
+  private Optional<SimulatedSharedDisk> siblingMember = Optional.empty();
 
-  SwappedDiskFault(SimulatedCluster world, SimulatedSharedDisk member) {
-    this.world = world;
-    this.simulation = world.simulation();
+  SwappedDiskFault(SimulatedCluster cluster, SimulatedSharedDisk member) {
+    this.cluster = cluster;
+    this.simulation = cluster.simulation();
     this.member = member;
-    this.before = content(member);
-    int bytes = before.length;
-    this.other =
+    this.snapshot = content(member);
+    int bytes = snapshot.length;
+    this.substitute =
         new SimulatedSharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
     int kind = simulation.random().nextInt(4);
     this.isOlderState = kind == 3;
     switch (kind) {
       case 0 -> {} // The other disk is blank.
-      case 1 -> makeArray(other.storage(), new SimDisk("its other half", bytes));
+      case 1 -> createArray(substitute.storage(), new SimDisk("its other half", bytes));
       case 2 -> {
         List<SimulatedSharedDisk> others =
-            world.disks().stream().filter(disk -> !disk.equals(member)).toList();
-        half = Optional.of(others.get(simulation.random().nextInt(others.size())));
+            cluster.disks().stream().filter(disk -> !disk.equals(member)).toList();
+        siblingMember = Optional.of(others.get(simulation.random().nextInt(others.size())));
       }
-      default -> other.storage().corrupt(0, before);
+      default -> substitute.storage().corrupt(0, snapshot);
     }
-    other.latency(500);
+    substitute.setMaxLatency(500);
   }
 
   private static byte[] content(SimulatedSharedDisk disk) {
     return disk.storage().peek(0, (int) disk.storage().sizeBytes());
   }
 
-  private void makeArray(SimDisk... disks) {
+  private void createArray(SimDisk... disks) {
     try {
       ArrayCreation.plan(
               new ArrayCreation.Request(
@@ -91,7 +91,7 @@ final class SwappedDiskFault {
   }
 
   void begin() {
-    simulation.after(OLD, this::startOutage);
+    simulation.after(TRACE_UPDATE_DELAY, this::startOutage);
   }
 
   /**
@@ -99,40 +99,41 @@ final class SwappedDiskFault {
    * missed writes only by comparing it with the other disks.
    */
   private void startOutage() {
-    if (world.isCalm()) {
+    if (cluster.isFinalPhase()) {
       return;
     }
-    boolean isOneAway =
-        world.disks().stream()
-            .anyMatch(disk -> world.hosts().stream().anyMatch(host -> host.ways().isClogged(disk)));
-    if (isOneAway) {
+    boolean isAnyDiskDown =
+        cluster.disks().stream()
+            .anyMatch(disk ->
+                cluster.hosts().stream().anyMatch(host -> host.connectivity().isStalled(disk)));
+    if (isAnyDiskDown) {
       simulation.after(OUTAGE, this::startOutage);
       return;
     }
-    world.trace().log("FAULT: the server of %s is down", member.name());
-    world.hosts().forEach(host -> host.ways().clog(member));
+    cluster.trace().log("FAULT: the server of %s is down", member.name());
+    cluster.hosts().forEach(host -> host.connectivity().stall(member));
     simulation.after(
         OUTAGE,
         () -> {
-          if (!isOlderState || !Arrays.equals(data(before), data(content(member)))) {
-            world.trace().log("the server of %s exports a different disk", member.name());
-            half.ifPresent(disk -> other.storage().corrupt(0, content(disk)));
-            world.hosts().forEach(host -> host.life().ifPresent(this::presentOtherDisk));
+          if (!isOlderState || !Arrays.equals(data(snapshot), data(content(member)))) {
+            cluster.trace().log("the server of %s exports a different disk", member.name());
+            siblingMember.ifPresent(disk -> substitute.storage().corrupt(0, content(disk)));
+            cluster.hosts().forEach(host -> host.incarnation().ifPresent(this::presentOtherDisk));
           }
           simulation.after(OUTAGE, this::endOutage);
         });
   }
 
   private static byte[] data(byte[] disk) {
-    return Arrays.copyOfRange(disk, (int) SimulatedCluster.DATA, disk.length);
+    return Arrays.copyOfRange(disk, (int) SimulatedCluster.DATA_OFFSET, disk.length);
   }
 
-  private void presentOtherDisk(SimulatedHost.Life life) {
-    for (SimulatedDiskPath path : member.pathsOf(life)) {
+  private void presentOtherDisk(SimulatedHost.Incarnation incarnation) {
+    for (SimulatedDiskPath path : member.pathsOf(incarnation)) {
       var _ =
-          life.ask(() -> {
-            if (path.admits(other)) {
-              simulation.after(SETTLED, () -> checkMemberIsExcluded(life));
+          incarnation.submit(() -> {
+            if (path.admits(substitute)) {
+              simulation.after(EXCLUSION_DELAY, () -> checkMemberIsExcluded(incarnation));
             }
             return null;
           });
@@ -144,35 +145,36 @@ final class SwappedDiskFault {
    * uses that member. Once a member is out of use, its contents do not matter, because the array
    * rebuilds it when it returns.
    */
-  private void checkMemberIsExcluded(SimulatedHost.Life life) {
+  private void checkMemberIsExcluded(SimulatedHost.Incarnation incarnation) {
     boolean isUsed =
-        life.array().stream()
+        incarnation.array().stream()
             .flatMap(array -> array.array().status().members().stream())
             .filter(status -> status.disk().equals(member.name()))
             .map(MemberStatus::state)
             .anyMatch(state -> state.receives());
     if (isUsed || !isOlderState) {
       simulation.fail(
-          new AssertionError("%s mistakes another disk for %s".formatted(life, member.name())));
+          new AssertionError(
+              "%s mistakes another disk for %s".formatted(incarnation, member.name())));
     }
   }
 
   private void endOutage() {
-    world.trace().log("the server of %s exports the original disk again", member.name());
-    for (SimulatedHost host : world.hosts()) {
-      host.life().ifPresent(this::presentOriginalDisk);
-      host.ways().restore(member);
+    cluster.trace().log("the server of %s exports the original disk again", member.name());
+    for (SimulatedHost host : cluster.hosts()) {
+      host.incarnation().ifPresent(this::presentOriginalDisk);
+      host.connectivity().restore(member);
     }
   }
 
-  private void presentOriginalDisk(SimulatedHost.Life life) {
-    for (SimulatedDiskPath path : member.pathsOf(life)) {
+  private void presentOriginalDisk(SimulatedHost.Incarnation incarnation) {
+    for (SimulatedDiskPath path : member.pathsOf(incarnation)) {
       var _ =
-          life.ask(() -> {
+          incarnation.submit(() -> {
             if (!path.admits(member)) {
               simulation.fail(
                   new AssertionError(
-                      "%s mistakes %s for another disk".formatted(life, member.name())));
+                      "%s mistakes %s for another disk".formatted(incarnation, member.name())));
             }
             return null;
           });

@@ -43,20 +43,20 @@ public final class WholeClusterSimulation {
     return run(profile, simulation, SimulationEventTrace.hashOnly(simulation));
   }
 
-  /** Runs one simulation and passes each logged event to {@code reader} as a line of text. */
-  public static RunResult run(SimulationProfile profile, long seed, Consumer<String> reader) {
+  /** Runs one simulation and passes each logged event to {@code sink} as a line of text. */
+  public static RunResult run(SimulationProfile profile, long seed, Consumer<String> sink) {
     var simulation = new Simulation(seed);
-    return run(profile, simulation, SimulationEventTrace.readBy(simulation, reader));
+    return run(profile, simulation, SimulationEventTrace.withSink(simulation, sink));
   }
 
   private static RunResult run(
       SimulationProfile profile, Simulation simulation, SimulationEventTrace trace) {
     Optional<Throwable> finding = Optional.empty();
-    var world = new SimulatedCluster(profile, simulation, trace);
+    var cluster = new SimulatedCluster(profile, simulation, trace);
     try {
-      world.begin();
-      world.injectFaults();
-      world.end();
+      cluster.start();
+      cluster.injectFaults();
+      cluster.recoverAndVerify();
     } catch (Error | RuntimeException | IOException e) {
       finding = Optional.of(e);
     }
@@ -64,7 +64,7 @@ public final class WholeClusterSimulation {
         profile,
         simulation.seed(),
         simulation.events(),
-        world.faults(),
+        cluster.faultCount(),
         simulation.time(),
         trace.hash(),
         finding);

@@ -23,7 +23,7 @@ public final class ArrayCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      ArrayDetail array = ask(console, new NodeRequest.Detail(array()));
+      ArrayDetail array = send(console, new NodeRequest.Detail(array()));
       console.print(
           ArrayStatusFormatter.detail(array, TargetStatusFormatter.lun(array.name(), targets())));
       return ExitCode.DONE;
@@ -57,9 +57,9 @@ public final class ArrayCommands {
       OptionalLong millis =
           timeout == null
               ? OptionalLong.empty()
-              : OptionalLong.of(time("--timeout", timeout).toMillis());
-      return ArrayStatusFormatter.outcome(
-          console, follow(console, new NodeRequest.Wait(array, state, millis)), null);
+              : OptionalLong.of(parseDuration("--timeout", timeout).toMillis());
+      return ArrayStatusFormatter.printOutcome(
+          console, sendWithProgress(console, new NodeRequest.Wait(array, state, millis)), null);
     }
 
     private NodeRequest.Wait.Until until() {
@@ -76,10 +76,10 @@ public final class ArrayCommands {
   public static final class Sync extends ArraySubcommand {
 
     @ArgGroup(multiplicity = "1", exclusive = false)
-    private Wish wish;
+    private SyncOptions options;
 
     /** The options, of which at least one is required. */
-    private static final class Wish {
+    private static final class SyncOptions {
       @Option(
           names = "--pause",
           description = "Pause all background copying and checking until --resume.")
@@ -107,25 +107,25 @@ public final class ArrayCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      if (wish.pause && wish.resume) {
+      if (options.pause && options.resume) {
         throw usage("--pause and --resume cannot be combined");
       }
-      if (wish.min != null && wish.min.isMax()) {
+      if (options.min != null && options.min.isMax()) {
         throw usage("--min requires a numeric rate");
       }
-      if (wish.min != null && wish.max != null && wish.min.bytes() > wish.max.bytes()) {
-        throw usage("--min %s is more than --max %s", wish.min, wish.max);
+      if (options.min != null && options.max != null && options.min.bytes() > options.max.bytes()) {
+        throw usage("--min %s is more than --max %s", options.min, options.max);
       }
       var request =
           new NodeRequest.Sync(
               array(),
-              wish.pause,
-              wish.resume,
-              wish.cancel,
-              wish.min == null ? OptionalLong.empty() : OptionalLong.of(wish.min.bytes()),
-              wish.max == null
+              options.pause,
+              options.resume,
+              options.cancel,
+              options.min == null ? OptionalLong.empty() : OptionalLong.of(options.min.bytes()),
+              options.max == null
                   ? OptionalLong.empty()
-                  : OptionalLong.of(wish.max.isMax() ? 0 : wish.max.bytes()));
+                  : OptionalLong.of(options.max.isMax() ? 0 : options.max.bytes()));
       return change(console, request, false, null);
     }
   }
@@ -147,11 +147,13 @@ public final class ArrayCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       String name = array();
-      var _ = ask(console, forget ? new NodeRequest.Forget(name) : new NodeRequest.Stop(name));
-      Optional<NodeRequest.Autostart.Names> autostart = askIfKnown(new NodeRequest.Autostart());
+      var _ = send(console, forget ? new NodeRequest.Forget(name) : new NodeRequest.Stop(name));
+      Optional<NodeRequest.Autostart.Names> autostart =
+          sendIfSupported(new NodeRequest.Autostart());
       if (autostart.isPresent() && autostart.get().configured().contains(name)) {
         console.note(
-            "%s starts again when the node restarts, because the node's configuration lists it", name);
+            "%s starts again when the node restarts, because the node's configuration lists it",
+            name);
       } else if (autostart.isPresent() && autostart.get().remembered().contains(name)) {
         console.note(
             "%1$s starts again when the node restarts; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",

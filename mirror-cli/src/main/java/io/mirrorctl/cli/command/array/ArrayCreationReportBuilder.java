@@ -31,8 +31,8 @@ final class ArrayCreationReportBuilder {
         .field("setName", "Name", request.setName())
         .field("uuid", "UUID", created ? MdUuid.format(plan.setUuid()) : null, uuid(plan, created))
         .field("level", "Level", "raid1")
-        .field("sizeBytes", "Size", bytes, ByteSize.text(bytes))
-        .field("dataOffsetBytes", "Data offset", dataOffset, ByteSize.text(dataOffset))
+        .field("sizeBytes", "Size", bytes, ByteSize.format(bytes))
+        .field("dataOffsetBytes", "Data offset", dataOffset, ByteSize.format(dataOffset))
         .field(
             "clean",
             "State",
@@ -57,7 +57,7 @@ final class ArrayCreationReportBuilder {
     String reads = request.checksums().get().name().toLowerCase(Locale.ROOT);
     return CommandOutputReport.builder()
         .group("checksums", CommandOutputReport.builder().data("verifyReads", reads).build())
-        .text("Checksums", "on, " + ArrayStatusFormatter.verified(reads))
+        .text("Checksums", "on, " + ArrayStatusFormatter.describeVerifyReads(reads))
         .build();
   }
 
@@ -74,7 +74,7 @@ final class ArrayCreationReportBuilder {
   }
 
   private static String bitmapText(ArrayCreation.Request request, MemberLayout layout) {
-    String chunk = ", chunks of " + ByteSize.text(layout.bitmapChunkBytes());
+    String chunk = ", chunks of " + ByteSize.format(layout.bitmapChunkBytes());
     return switch (layout.bitmapKind()) {
       case BitmapKind.NONE -> "none";
       case BitmapKind.INTERNAL -> "internal" + chunk;
@@ -87,9 +87,9 @@ final class ArrayCreationReportBuilder {
   private static List<CommandOutputReport> members(ArrayCreation.Request request) {
     List<CommandOutputReport> rows = new ArrayList<>();
     for (BlockDevice member : request.members()) {
-      boolean slow = request.writeMostly().contains(member);
+      boolean writeMostly = request.writeMostly().contains(member);
       int number = request.numbers().get(rows.size());
-      rows.add(row(number, member, slow ? "member, write-mostly" : "member", slow));
+      rows.add(row(number, member, writeMostly ? "member, write-mostly" : "member", writeMostly));
     }
     for (BlockDevice spare : request.spares()) {
       rows.add(row(request.numbers().get(rows.size()), spare, "spare", false));

@@ -20,9 +20,9 @@ final class ArrayStatusFormatter {
   /**
    * Returns the full report for an array.
    *
-   * @param more additional information about the array
+   * @param extra additional information about the array
    */
-  static CommandOutputReport detail(ArrayDetail array, CommandOutputReport more) {
+  static CommandOutputReport detail(ArrayDetail array, CommandOutputReport extra) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .field("name", "Array", array.name())
@@ -49,7 +49,7 @@ final class ArrayStatusFormatter {
     return report
         .group("sync", array.sync().map(ArrayStatusFormatter::syncData))
         .data("notices", array.notices())
-        .addAll(more)
+        .addAll(extra)
         .line("")
         .table("members", array.members().stream().map(ArrayStatusFormatter::member).toList())
         .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList())
@@ -61,22 +61,24 @@ final class ArrayStatusFormatter {
       report.data("checksums", null);
       return;
     }
-    ArrayDetail.ChecksumState on = array.checksums().get();
+    ArrayDetail.ChecksumState checksumState = array.checksums().get();
     report
         .text("Checksums", checksums(array))
         .group(
             "checksums",
             CommandOutputReport.builder()
-                .data("coveredBytes", on.coveredBytes())
-                .data("verifyReads", on.verifyReads())
-                .data("unresolvedBlocks", on.unresolvedBlocks())
+                .data("coveredBytes", checksumState.coveredBytes())
+                .data("verifyReads", checksumState.verifyReads())
+                .data("unresolvedBlocks", checksumState.unresolvedBlocks())
                 .build());
-    if (on.unresolvedBlocks() > 0) {
+    if (checksumState.unresolvedBlocks() > 0) {
       report.text(
           "Unresolved",
           "a block with no correct copy was found %s; mirrorctl check %s lists the remaining damage"
               .formatted(
-                  on.unresolvedBlocks() == 1 ? "once" : on.unresolvedBlocks() + " times",
+                  checksumState.unresolvedBlocks() == 1
+                      ? "once"
+                      : checksumState.unresolvedBlocks() + " times",
                   array.name()));
     }
   }
@@ -85,14 +87,16 @@ final class ArrayStatusFormatter {
   static String checksums(ArrayDetail array) {
     return array
         .checksums()
-        .map(on ->
+        .map(checksumState ->
             "on, %d %% covered, %s"
-                .formatted(100 * on.coveredBytes() / array.sizeBytes(), verified(on.verifyReads())))
+                .formatted(
+                    100 * checksumState.coveredBytes() / array.sizeBytes(),
+                    describeVerifyReads(checksumState.verifyReads())))
         .orElse("off");
   }
 
   /** Returns a human-readable description of a {@code verifyReads} value. */
-  static String verified(String reads) {
+  static String describeVerifyReads(String reads) {
     return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
   }
 
@@ -129,7 +133,7 @@ final class ArrayStatusFormatter {
   }
 
   private static String size(long bytes) {
-    return "%d (%s)".formatted(bytes, ByteSize.text(bytes));
+    return "%d (%s)".formatted(bytes, ByteSize.format(bytes));
   }
 
   private static String state(ArrayDetail array) {
@@ -142,7 +146,7 @@ final class ArrayStatusFormatter {
         : "%s, chunks of %s, %s"
             .formatted(
                 array.bitmap().kind(),
-                ByteSize.text(array.bitmap().chunkBytes()),
+                ByteSize.format(array.bitmap().chunkBytes()),
                 array.slots().stream()
                     .filter(slot -> slot.dirtyChunks().isPresent())
                     .map(slot ->
@@ -166,7 +170,7 @@ final class ArrayStatusFormatter {
 
   private static String stateOf(ArrayDetail.Member member) {
     return member.state()
-        + (member.badBytes() > 0 ? ", " + ByteSize.text(member.badBytes()) + " bad" : "")
+        + (member.badBytes() > 0 ? ", " + ByteSize.format(member.badBytes()) + " bad" : "")
         + (member.wrongBlocks() > 0 ? ", " + wrongBlocks(member.wrongBlocks()) : "")
         + (member.writeMostly() ? ", write-mostly" : "")
         + member.cause().map(cause -> ": " + cause).orElse("");
@@ -184,13 +188,13 @@ final class ArrayStatusFormatter {
   /**
    * Prints the state of an array after a change.
    *
-   * @param deed returns a human-readable description of the change; null if the array's state
-   *     already shows it
+   * @param describeChange returns a human-readable description of the change; null if the array's
+   *     state already shows it
    */
-  static ExitCode outcome(
-      Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
-    if (deed != null && console.isHumanReadable()) {
-      console.print(CommandOutputReport.builder().line(deed.apply(array)).build());
+  static ExitCode printOutcome(
+      Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> describeChange) {
+    if (describeChange != null && console.isHumanReadable()) {
+      console.print(CommandOutputReport.builder().line(describeChange.apply(array)).build());
     }
     console.print(
         console.isHumanReadable()

@@ -37,21 +37,22 @@ abstract class ArraySubcommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     var detail = new NodeRequest.Detail(array());
     List<String> names = disks(List.of(typed));
-    List<String> own =
-        ask(console, detail).members().stream().map(ArrayDetail.Member::path).toList();
-    return names.stream().map(name -> resolveMemberName(own, name)).toList();
+    List<String> memberPaths =
+        send(console, detail).members().stream().map(ArrayDetail.Member::path).toList();
+    return names.stream().map(name -> resolveMemberName(memberPaths, name)).toList();
   }
 
-  private static String resolveMemberName(List<String> own, String name) {
-    return own.contains(name)
+  private static String resolveMemberName(List<String> memberPaths, String name) {
+    return memberPaths.contains(name)
         ? name
-        : own.stream().filter(disk -> isSameDisk(disk, name)).findFirst().orElse(name);
+        : memberPaths.stream().filter(disk -> isSameDisk(disk, name)).findFirst().orElse(name);
   }
 
   /**
-   * Sends the request and waits for the response. During the wait, this method shows the progress of the resync, rebuild or check.
+   * Sends the request and waits for the response. During the wait, this method shows the progress
+   * of the resync, rebuild or check.
    */
-  final <T> T follow(Console console, NodeRequest<T> request)
+  final <T> T sendWithProgress(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return SyncProgressDisplay.follow(console.progress(Env.system()), node(), request);
   }
@@ -61,56 +62,56 @@ abstract class ArraySubcommand extends NodeSubcommand {
    */
   final ArrayDetail await(Console console, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
-    return follow(console, new NodeRequest.Wait(array(), until, OptionalLong.empty()));
+    return sendWithProgress(console, new NodeRequest.Wait(array(), until, OptionalLong.empty()));
   }
 
   /**
    * Requests a change and prints the resulting state of the array.
    *
    * @param wait whether to wait until no data remains to be copied
-   * @param deed returns a human-readable description of what was done; null if the state of the
-   *     array makes that clear
+   * @param describeChange returns a human-readable description of what was done; null if the state
+   *     of the array makes that clear
    */
   final ExitCode change(
       Console console,
       NodeRequest<ArrayDetail> request,
       boolean wait,
-      @Nullable Function<ArrayDetail, String> deed)
+      @Nullable Function<ArrayDetail, String> describeChange)
       throws IOException, InterruptedException {
     if (!wait) {
-      return ArrayStatusFormatter.outcome(console, ask(console, request), deed);
+      return ArrayStatusFormatter.printOutcome(console, send(console, request), describeChange);
     }
-    ArrayDetail before = ask(console, new NodeRequest.Detail(array()));
-    ArrayDetail _ = ask(console, request);
+    ArrayDetail before = send(console, new NodeRequest.Detail(array()));
+    ArrayDetail _ = send(console, request);
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
-    ExitCode done = ArrayStatusFormatter.outcome(console, after, deed);
+    ExitCode exitCode = ArrayStatusFormatter.printOutcome(console, after, describeChange);
     checkNoBadBlocks(before, after);
-    if (after.checksums().isPresent() && !rebuilt(before, after).isEmpty()) {
+    if (after.checksums().isPresent() && !rebuiltMembers(before, after).isEmpty()) {
       checkUndamaged();
     }
-    return done;
+    return exitCode;
   }
 
-  private static List<ArrayDetail.Member> rebuilt(ArrayDetail before, ArrayDetail after) {
+  private static List<ArrayDetail.Member> rebuiltMembers(ArrayDetail before, ArrayDetail after) {
     return after.members().stream()
         .filter(member -> member.state().equals("in-sync"))
         .filter(member ->
             before.members().stream()
-                .noneMatch(
-                    was -> was.path().equals(member.path()) && was.state().equals("in-sync")))
+                .noneMatch(previous ->
+                    previous.path().equals(member.path()) && previous.state().equals("in-sync")))
         .toList();
   }
 
   private void checkUndamaged() throws IOException, InterruptedException {
     long damaged =
-        askIfKnown(new NodeRequest.Damage(array(), false))
+        sendIfSupported(new NodeRequest.Damage(array(), false))
             .orElse(DamageReport.EMPTY)
             .bytes(DamageReport.Kind.DAMAGED);
     if (damaged > 0) {
       throw new CommandException(
           ExitCode.FAILED,
           "the rebuild is complete, but %s did not match the checksums on any disk; mirrorctl check %s --mend repairs what it can and lists the remaining sectors"
-              .formatted(ByteSize.text(damaged), array()));
+              .formatted(ByteSize.format(damaged), array()));
     }
   }
 
@@ -119,7 +120,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
    */
   private static void checkNoBadBlocks(ArrayDetail before, ArrayDetail after)
       throws CommandException {
-    for (ArrayDetail.Member member : rebuilt(before, after)) {
+    for (ArrayDetail.Member member : rebuiltMembers(before, after)) {
       if (member.badBytes() > 0) {
         throw new CommandException(
             ExitCode.FAILED,
@@ -128,8 +129,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
                     + " backup; overwriting the sectors repairs them")
                 .formatted(
                     member.path(),
-                    ByteSize.text(member.badBytes()),
-                    ShellQuoter.of(member.path())));
+                    ByteSize.format(member.badBytes()),
+                    ShellQuoter.quote(member.path())));
       }
     }
   }

@@ -101,11 +101,11 @@ public final class AssembleCommand extends NodeSubcommand {
         disks.isEmpty()
             ? new NodeRequest.Detail(array)
             : new NodeRequest.Assemble(array, distinctDisks(disks), run, readOnly, force, coherent);
-    ArrayDetail detail = ask(console, request);
+    ArrayDetail detail = send(console, request);
     if (remember) {
-      var _ = ask(console, new NodeRequest.Remember(array));
+      var _ = send(console, new NodeRequest.Remember(array));
     }
-    return ArrayStatusFormatter.outcome(console, detail, null);
+    return ArrayStatusFormatter.printOutcome(console, detail, null);
   }
 
   private ExitCode scan(Console console) throws IOException, InterruptedException {
@@ -114,7 +114,7 @@ public final class AssembleCommand extends NodeSubcommand {
           "--scan cannot be combined with an array name or with array options; specify"
               + " arrays and their options in the node's configuration file");
     }
-    DiskScanResult result = ask(console, new NodeRequest.Scan());
+    DiskScanResult result = send(console, new NodeRequest.Scan());
     result.unreadable().forEach(reason -> console.note("left out: %s", reason));
     console.print(report(result));
     return result.complete() ? ExitCode.DONE : ExitCode.FAILED;

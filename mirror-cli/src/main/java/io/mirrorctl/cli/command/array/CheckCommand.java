@@ -94,7 +94,7 @@ public final class CheckCommand extends NodeSubcommand {
   }
 
   private ExitCode list(Console console, String array) throws IOException, InterruptedException {
-    DamageReport recorded = ask(console, new NodeRequest.Damage(array, acknowledge));
+    DamageReport recorded = send(console, new NodeRequest.Damage(array, acknowledge));
     console.print(DataDamageReportFormatter.list(console, array, recorded));
     return DataDamageReportFormatter.hasFaults(recorded) ? ExitCode.FAILED : ExitCode.DONE;
   }
@@ -106,7 +106,7 @@ public final class CheckCommand extends NodeSubcommand {
   private ExitCode checkAll(Console console) throws IOException, InterruptedException {
     Set<ExitCode> outcomes = EnumSet.of(ExitCode.DONE);
     List<CommandOutputReport> reports = new ArrayList<>();
-    for (ArraySummary array : ask(console, new NodeRequest.Status(false))) {
+    for (ArraySummary array : send(console, new NodeRequest.Status(false))) {
       try {
         Optional<String> reason = reasonToSkip(console, array);
         if (reason.isPresent()) {
@@ -120,7 +120,7 @@ public final class CheckCommand extends NodeSubcommand {
         }
       } catch (CommandException e) {
         console.note("cannot check %s: %s", array.name(), e.getMessage());
-        outcomes.add(e.code() == ExitCode.FAILED ? incomplete() : e.code());
+        outcomes.add(e.code() == ExitCode.FAILED ? incompleteExitCode() : e.code());
       }
     }
     if (!console.isHumanReadable()) {
@@ -134,7 +134,7 @@ public final class CheckCommand extends NodeSubcommand {
     if (array.state().equals("waiting")) {
       return Optional.of("it is not running");
     }
-    ArrayDetail detail = ask(console, new NodeRequest.Detail(array.name()));
+    ArrayDetail detail = send(console, new NodeRequest.Detail(array.name()));
     if (detail.readOnly()) {
       return Optional.of("it is read-only");
     }
@@ -148,43 +148,46 @@ public final class CheckCommand extends NodeSubcommand {
 
   private ExitCode check(Console console, String array, Consumer<CommandOutputReport> output)
       throws IOException, InterruptedException {
-    try (var breakOff = new ScrubInterruptHandler(node(), array)) {
+    try (var interruptHandler = new ScrubInterruptHandler(node(), array)) {
       ConsistencyCheckResult result = request(console, array);
       output.accept(ScrubReportFormatter.of(console, array, result));
-      return breakOff.ends(verdict(result));
+      return interruptHandler.complete(exitCode(result));
     }
   }
 
   private ConsistencyCheckResult request(Console console, String array)
       throws IOException, InterruptedException {
     try {
-      return follow(console, new NodeRequest.Check(array, mend, restart));
+      return sendWithProgress(console, new NodeRequest.Check(array, mend, restart));
     } catch (CommandException e) {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
       return new ConsistencyCheckResult(
-          scrub(console, NodeRequest.Scrub.checking(array).withMend(mend)), 0, DamageReport.EMPTY);
+          legacyCheck(console, NodeRequest.Scrub.checking(array).withMend(mend)),
+          0,
+          DamageReport.EMPTY);
     }
   }
 
-  private <T> T follow(Console console, NodeRequest<T> request)
+  private <T> T sendWithProgress(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return SyncProgressDisplay.follow(console.progress(Env.system()), node(), request);
   }
 
   /**
-   * Runs the check with a request type that older nodes understand. The node may still run an old release, because the monthly check can start between an upgrade and the node's restart.
+   * Runs the check with a request type that older nodes understand. The node may still run an old
+   * release, because the monthly check can start between an upgrade and the node's restart.
    */
-  private ScrubResult scrub(Console console, NodeRequest.Scrub request)
+  private ScrubResult legacyCheck(Console console, NodeRequest.Scrub request)
       throws IOException, InterruptedException {
     try {
-      return follow(console, request);
+      return sendWithProgress(console, request);
     } catch (CommandException e) {
       if (!mend || e.code() != ExitCode.USAGE) {
         throw e;
       }
-      ScrubResult result = follow(console, NodeRequest.Scrub.checking(request.array()));
+      ScrubResult result = sendWithProgress(console, NodeRequest.Scrub.checking(request.array()));
       console.note(
           "the node runs an older release without checksums, so it has only compared the"
               + " disks; restart the node with this release");
@@ -192,14 +195,14 @@ public final class CheckCommand extends NodeSubcommand {
     }
   }
 
-  private ExitCode verdict(ConsistencyCheckResult result) {
+  private ExitCode exitCode(ConsistencyCheckResult result) {
     if (result.found().leavesFaults() || DataDamageReportFormatter.hasFaults(result.recorded())) {
       return ExitCode.FAILED;
     }
-    return result.found().complete() ? ExitCode.DONE : incomplete();
+    return result.found().complete() ? ExitCode.DONE : incompleteExitCode();
   }
 
-  private ExitCode incomplete() {
+  private ExitCode incompleteExitCode() {
     return test.isGiven() ? ExitCode.UNKNOWN : ExitCode.FAILED;
   }
 }

@@ -7,7 +7,7 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -60,8 +60,8 @@ import picocli.CommandLine.Parameters;
 public final class CreateCommand extends DiskSubcommand {
   private static final int MAX_MEMBERS = 8;
   private static final String MISSING = "missing";
-  private static final long SMALLEST_CHUNK = 4 << 10;
-  private static final long LARGEST_CHUNK = 2L << 30;
+  private static final long MIN_CHUNK_BYTES = 4 << 10;
+  private static final long MAX_CHUNK_BYTES = 2L << 30;
 
   @Parameters(
       index = "0",
@@ -211,8 +211,8 @@ public final class CreateCommand extends DiskSubcommand {
   /** Returns whether the size is a valid bitmap chunk size. */
   static boolean isValidChunkSize(ByteSize size) {
     return Long.bitCount(size.bytes()) == 1
-        && size.bytes() >= SMALLEST_CHUNK
-        && size.bytes() <= LARGEST_CHUNK;
+        && size.bytes() >= MIN_CHUNK_BYTES
+        && size.bytes() <= MAX_CHUNK_BYTES;
   }
 
   @Override
@@ -233,26 +233,26 @@ public final class CreateCommand extends DiskSubcommand {
     List<String> allTyped = new ArrayList<>(typed);
     allTyped.addAll(spares);
     List<String> all = distinctDisks(allTyped);
-    List<String> slow = disks(writeMostly);
-    for (int i = 0; i < slow.size(); i++) {
-      if (!members.contains(slow.get(i))) {
+    List<String> writeMostlyDisks = disks(writeMostly);
+    for (int i = 0; i < writeMostlyDisks.size(); i++) {
+      if (!members.contains(writeMostlyDisks.get(i))) {
         throw usage("--write-mostly %s: name one of the members", writeMostly.get(i));
       }
     }
     CommandOutputReport report;
     UUID uuid;
-    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks(), all)) {
+    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
         SharedDiskCheck.check(devices);
       }
       var request =
           new ArrayCreation.Request(
-              setName(kind),
+              superblockName(kind),
               devices.subList(0, members.size()),
-              vacant(),
+              missingRoles(),
               devices.subList(members.size(), devices.size()),
-              slow.stream().map(open::named).toList(),
+              writeMostlyDisks.stream().map(open::named).toList(),
               kind,
               nodes == null ? MemberLayout.DEFAULT_NODES : nodes,
               kind == BitmapKind.CLUSTERED ? cluster : "",
@@ -275,11 +275,11 @@ public final class CreateCommand extends DiskSubcommand {
     if (!dryRun
         && kind != BitmapKind.CLUSTERED
         && all.stream().anyMatch(CreateCommand::isBlockDevice)) {
-      MdadmAutoAssemblyExclusion.apply(HostFilesAndPrograms.local(), uuid, start)
+      MdadmAutoAssemblyExclusion.apply(HostSystem.local(), uuid, start)
           .ifPresent(note -> console.note("%s", note));
     }
     if (starter.isPresent() && !dryRun) {
-      starter.get().start(all, !vacant().isEmpty(), console);
+      starter.get().start(all, !missingRoles().isEmpty(), console);
       report =
           CommandOutputReport.builder()
               .addAll(report)
@@ -294,7 +294,8 @@ public final class CreateCommand extends DiskSubcommand {
       console.note("an array of one member has no redundancy until you add a second member");
     } else if (members.size() == 1) {
       console.note(
-          "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellQuoter.of(name));
+          "nothing is mirrored until you add a disk: mirrorctl add %s DISK",
+          ShellQuoter.quote(name));
     }
     return ExitCode.DONE;
   }
@@ -309,19 +310,19 @@ public final class CreateCommand extends DiskSubcommand {
    * requested.
    */
   private void adoptCluster(StartAfterCreateOption starter) {
-    Optional<String> ofNode = starter.topology().cluster();
-    if (cluster != null && !ofNode.equals(Optional.of(cluster))) {
+    Optional<String> nodeCluster = starter.topology().cluster();
+    if (cluster != null && !nodeCluster.equals(Optional.of(cluster))) {
       throw usage(
           "the node is not in cluster %s, so it could not start the array; omit --cluster or --start",
           cluster);
     }
-    if (ofNode.isPresent() && (bitmap == null || bitmap == Bitmap.clustered)) {
-      cluster = ofNode.get();
+    if (nodeCluster.isPresent() && (bitmap == null || bitmap == Bitmap.clustered)) {
+      cluster = nodeCluster.get();
       nodes = requireNonNullElse(nodes, starter.slots());
     }
   }
 
-  private ImmutableSortedSet<Integer> vacant() {
+  private ImmutableSortedSet<Integer> missingRoles() {
     return IntStream.range(0, disks.size())
         .filter(role -> disks.get(role).equals(MISSING))
         .boxed()
@@ -336,12 +337,12 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   private BitmapKind bitmapKind() {
-    Optional<String> objection =
+    Optional<String> nameError =
         SuperblockArrayName.validationError(name)
             .or(() ->
                 Optional.ofNullable(cluster).flatMap(SuperblockArrayName::clusterValidationError));
-    if (objection.isPresent()) {
-      throw usage("%s", objection.get());
+    if (nameError.isPresent()) {
+      throw usage("%s", nameError.get());
     }
     boolean clustered =
         bitmap == null ? cluster != null || nodes != null : bitmap == Bitmap.clustered;
@@ -363,7 +364,7 @@ public final class CreateCommand extends DiskSubcommand {
     if (bitmapChunk != null && !isValidChunkSize(bitmapChunk)) {
       throw usage("--bitmap-chunk %s: a power of two from 4K to 2G is expected", bitmapChunk);
     }
-    int _ = parsed(() -> checkLogicalBlock(logicalBlock));
+    int _ = parseArgument(() -> checkLogicalBlock(logicalBlock));
     if (nodes != null && (nodes < 2 || nodes > 256)) {
       throw usage("--nodes %d: a value from 2 to 256 is expected", nodes);
     }
@@ -397,10 +398,10 @@ public final class CreateCommand extends DiskSubcommand {
     return bytes;
   }
 
-  private String setName(BitmapKind kind) {
+  private String superblockName(BitmapKind kind) {
     return kind == BitmapKind.CLUSTERED
-        ? SuperblockArrayName.inSuperblock(cluster, name)
-        : SuperblockArrayName.onHost(HostName.local(), name);
+        ? SuperblockArrayName.withPrefix(cluster, name)
+        : SuperblockArrayName.withHostPrefix(HostName.local(), name);
   }
 
   /** The values of {@code --verify-reads}, spelled as on the command line. */

@@ -56,7 +56,7 @@ final class DataDamageReportFormatter {
     if (recorded.checkPositionBytes() > 0) {
       report.line(
           "the last check was interrupted; the next one continues at "
-              + ByteSize.text(recorded.checkPositionBytes()));
+              + ByteSize.format(recorded.checkPositionBytes()));
     }
     return report.build();
   }
@@ -68,7 +68,7 @@ final class DataDamageReportFormatter {
                 result.found().mismatches().stream()
                     .map(range -> new SectorRange(range.firstSector(), range.lastSector() + 1))
                     .toList())
-            .inUnitsOf(ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES);
+            .alignedTo(ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES);
     return result.recorded().entries().stream()
         .filter(entry -> {
           var sectors = new SectorRange(entry.firstSector(), entry.lastSector() + 1);

@@ -32,8 +32,8 @@ public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
   /**
-   * The largest factor by which the array may shrink if {@code --size} is given without a unit. A larger shrink is
-   * refused even with --force.
+   * The largest factor by which the array may shrink if {@code --size} is given without a unit. A
+   * larger shrink is refused even with --force.
    */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
 
@@ -208,18 +208,20 @@ public final class GrowCommand extends ArraySubcommand {
     if (!typed.chars().allMatch(Character::isDigit)) {
       return;
     }
-    long current = ask(console, new NodeRequest.Detail(array())).sizeBytes();
+    long current = send(console, new NodeRequest.Detail(array())).sizeBytes();
     if (size.bytes() < (force ? current / IMPLAUSIBLE_SHRINK_FACTOR : current)) {
       throw new CommandException(
           size.bytes() < MIN_ARRAY_BYTES ? ExitCode.USAGE : ExitCode.PROTECTED,
           "%1$s: --size %2$s means %2$s bytes, and shrinking the array from %3$s to %4$s loses data; if you meant KiB, as in mdadm, use --size %2$sK; if you meant to shrink the array, specify the size with a unit"
-              .formatted(array(), typed, ByteSize.text(current), size));
+              .formatted(array(), typed, ByteSize.format(current), size));
     }
   }
 
   private ExitCode change(Console console, NodeRequest<ArrayDetail> request)
       throws IOException, InterruptedException {
-    return dryRun.isGiven() ? runDry(console, request) : change(console, request, wait, null);
+    return dryRun.isGiven()
+        ? performDryRun(console, request)
+        : change(console, request, wait, null);
   }
 
   private ExitCode changeChecksums(Console console) throws IOException, InterruptedException {
@@ -239,13 +241,13 @@ public final class GrowCommand extends ArraySubcommand {
             Optional.ofNullable(checksums).map(Switch.on::equals),
             Optional.ofNullable(verifyReads).map(typed -> typed.reads));
     if (dryRun.isGiven()) {
-      return runDry(console, change);
+      return performDryRun(console, change);
     }
-    ArrayDetail array = ask(console, change);
+    ArrayDetail array = send(console, change);
     if (wait && checksums == Switch.on) {
       array = await(console, NodeRequest.Wait.Until.CHECKSUMS);
     }
-    return ArrayStatusFormatter.outcome(
+    return ArrayStatusFormatter.printOutcome(
         console, array, after -> "checksums: " + ArrayStatusFormatter.checksums(after));
   }
 
@@ -267,7 +269,7 @@ public final class GrowCommand extends ArraySubcommand {
       throw usage(
           "--logical-block-size cannot be combined with other changes; use a separate command");
     }
-    int bytes = parsed(() -> CreateCommand.checkLogicalBlock(logicalBlock));
+    int bytes = parseArgument(() -> CreateCommand.checkLogicalBlock(logicalBlock));
     return change(console, new NodeRequest.ChangeLogicalBlocks(array(), bytes));
   }
 

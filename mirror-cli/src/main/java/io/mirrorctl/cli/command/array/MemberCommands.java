@@ -44,7 +44,7 @@ public final class MemberCommands {
       if (!Set.of("failed", "faulty").contains(disk)) {
         return List.of(named);
       }
-      List<ArrayDetail.Member> members = ask(console, new NodeRequest.Detail(array())).members();
+      List<ArrayDetail.Member> members = send(console, new NodeRequest.Detail(array())).members();
       return members.stream().anyMatch(member -> member.path().equals(named))
           ? List.of(named)
           : members.stream()
@@ -81,7 +81,7 @@ public final class MemberCommands {
       String disk = disk(console);
       var add = new NodeRequest.Add(array(), disk, force);
       return dryRun.isGiven()
-          ? runDry(console, add)
+          ? performDryRun(console, add)
           : change(console, add, wait, array -> DiskChange.given(array, disk).sentence());
     }
   }
@@ -105,7 +105,7 @@ public final class MemberCommands {
       String disk = disk(console);
       var reAdd = new NodeRequest.ReAdd(array(), disk);
       return dryRun.isGiven()
-          ? runDry(console, reAdd)
+          ? performDryRun(console, reAdd)
           : change(console, reAdd, wait, array -> DiskChange.given(array, disk).sentence());
     }
   }
@@ -119,14 +119,14 @@ public final class MemberCommands {
   public static final class Replace extends ArraySubcommand {
 
     @Parameters(index = "1", paramLabel = "OLD", description = "The member to be replaced.")
-    private String old;
+    private String oldDisk;
 
     @Option(
         names = "--with",
         paramLabel = "NEW",
         required = true,
         description = "The new disk, or a spare of the array.")
-    private String with;
+    private String newDisk;
 
     @Option(
         names = "--force",
@@ -140,11 +140,11 @@ public final class MemberCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      List<String> disks = resolveMemberNames(console, old, with);
+      List<String> disks = resolveMemberNames(console, oldDisk, newDisk);
       String added = disks.getLast();
       var replace = new NodeRequest.Replace(array(), disks.getFirst(), added, force);
       return dryRun.isGiven()
-          ? runDry(console, replace)
+          ? performDryRun(console, replace)
           : change(console, replace, wait, array -> DiskChange.given(array, added).sentence());
     }
   }
@@ -183,10 +183,10 @@ public final class MemberCommands {
         return change(console, new NodeRequest.Detail(array()), false, _ -> "no member is faulty");
       }
       if (dryRun.isGiven()) {
-        return runDry(console, requests.toArray(NodeRequest<?>[]::new));
+        return performDryRun(console, requests.toArray(NodeRequest<?>[]::new));
       }
       for (NodeRequest.Remove request : requests.subList(0, requests.size() - 1)) {
-        ArrayDetail _ = ask(console, request);
+        ArrayDetail _ = send(console, request);
       }
       return change(
           console,

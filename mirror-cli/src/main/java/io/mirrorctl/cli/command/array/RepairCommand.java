@@ -51,25 +51,25 @@ public final class RepairCommand extends ArraySubcommand {
         from.isPresent()
             ? Optional.of(resolveMemberNames(console, from.get()).getFirst())
             : Optional.empty();
-    try (var breakOff = new ScrubInterruptHandler(node(), array())) {
+    try (var interruptHandler = new ScrubInterruptHandler(node(), array())) {
       if (source.isPresent() && !force && hasChecksums(console, source.get())) {
-        ScrubResult before = follow(console, NodeRequest.Scrub.checking(array()));
+        ScrubResult before = sendWithProgress(console, NodeRequest.Scrub.checking(array()));
         if (!before.complete()) {
           console.print(ScrubReportFormatter.of(console, array(), before));
-          return breakOff.ends(ExitCode.FAILED);
+          return interruptHandler.complete(ExitCode.FAILED);
         }
-        refuseIfWrong(array(), source.get(), before);
+        rejectCorruptSource(array(), source.get(), before);
       }
-      ScrubResult result = follow(console, NodeRequest.Scrub.repairing(array(), source));
+      ScrubResult result = sendWithProgress(console, NodeRequest.Scrub.repairing(array(), source));
       console.print(ScrubReportFormatter.of(console, array(), result));
       source
-          .filter(disk -> wasProvedWrong(disk, result))
+          .filter(disk -> hasProvenCorruption(disk, result))
           .ifPresent(disk ->
               console.note(
                   "--from copied blocks from %s that failed their checksums; compare the affected"
                       + " files with a backup",
                   disk));
-      return breakOff.ends(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
+      return interruptHandler.complete(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
     }
   }
 
@@ -79,13 +79,14 @@ public final class RepairCommand extends ArraySubcommand {
    */
   private boolean hasChecksums(Console console, String disk)
       throws IOException, InterruptedException {
-    ArrayDetail array = ask(console, new NodeRequest.Detail(array()));
+    ArrayDetail array = send(console, new NodeRequest.Detail(array()));
     return array.checksums().isPresent()
         && array.members().stream().anyMatch(member -> member.path().equals(disk));
   }
 
-  static void refuseIfWrong(String array, String disk, ScrubResult found) throws CommandException {
-    if (wasProvedWrong(disk, found)) {
+  static void rejectCorruptSource(String array, String disk, ScrubResult found)
+      throws CommandException {
+    if (hasProvenCorruption(disk, found)) {
       throw new CommandException(
           ExitCode.PROTECTED,
           ("%s has blocks that fail their checksums; to keep the correct copies, run"
@@ -104,7 +105,7 @@ public final class RepairCommand extends ArraySubcommand {
     }
   }
 
-  private static boolean wasProvedWrong(String disk, ScrubResult result) {
+  private static boolean hasProvenCorruption(String disk, ScrubResult result) {
     return result.mismatches().stream()
         .anyMatch(range -> range.wrong().contains(disk) && !range.matchesNowhere());
   }

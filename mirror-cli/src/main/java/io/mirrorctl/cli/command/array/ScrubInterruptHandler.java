@@ -23,21 +23,21 @@ final class ScrubInterruptHandler implements AutoCloseable {
 
   private final NodeClient node;
   private final String array;
-  private final CompletableFuture<ExitCode> end = new CompletableFuture<>();
+  private final CompletableFuture<ExitCode> exitCode = new CompletableFuture<>();
   private final ShutdownHook hook;
 
   ScrubInterruptHandler(NodeClient node, String array) {
     this.node = node;
     this.array = array;
-    this.hook = new ShutdownHook("mirror-break-off", this::interrupted);
+    this.hook = new ShutdownHook("mirror-break-off", this::onInterrupt);
   }
 
-  private void interrupted() {
+  private void onInterrupt() {
     try {
-      var _ = node.ask(NodeRequest.Sync.cancelling(array));
-      Runtime.getRuntime().halt(end.get(TIMEOUT_SECONDS, TimeUnit.SECONDS).code());
+      var _ = node.call(NodeRequest.Sync.cancelling(array));
+      Runtime.getRuntime().halt(exitCode.get(TIMEOUT_SECONDS, TimeUnit.SECONDS).code());
     } catch (IOException | ExecutionException | TimeoutException e) {
-      end.cancel(false); // The process exits as it normally does after a signal.
+      exitCode.cancel(false); // The process exits as it normally does after a signal.
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -47,14 +47,14 @@ final class ScrubInterruptHandler implements AutoCloseable {
    * Records that all output has been printed and that the process should exit with the given
    * status. Returns that status.
    */
-  ExitCode ends(ExitCode code) {
-    end.complete(code);
+  ExitCode complete(ExitCode code) {
+    exitCode.complete(code);
     return code;
   }
 
   @Override
   public void close() {
-    end.cancel(false); // Cancelling has no effect if the exit status has already been set.
+    exitCode.cancel(false); // Cancelling has no effect if the exit status has already been set.
     hook.close();
   }
 }

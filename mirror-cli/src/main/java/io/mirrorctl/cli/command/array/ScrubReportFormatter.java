@@ -35,7 +35,7 @@ final class ScrubReportFormatter {
     if (result.resumedAtBytes() > 0) {
       report.line(
           "this run continued an interrupted check at %s; to check everything again: mirrorctl check %s --restart"
-              .formatted(ByteSize.text(result.resumedAtBytes()), array));
+              .formatted(ByteSize.format(result.resumedAtBytes()), array));
     }
     DataDamageReportFormatter.lines(array, result.recorded(), recorded).forEach(report::line);
     return report.build();
@@ -78,7 +78,7 @@ final class ScrubReportFormatter {
                         result.action(),
                         array,
                         result.complete() ? "done" : "interrupted",
-                        ByteSize.text(result.checkedBytes()),
+                        ByteSize.format(result.checkedBytes()),
                         differences(result),
                         checksumErrors(result)));
     result.mismatches().forEach(range -> report.line(text(range)));
@@ -94,7 +94,7 @@ final class ScrubReportFormatter {
     if (result.mismatchBytes() == 0) {
       return "no differences";
     }
-    String differing = ByteSize.text(result.mismatchBytes());
+    String differing = ByteSize.format(result.mismatchBytes());
     if (isRepair(result)) {
       return differing + " differed and were made equal";
     }
@@ -104,7 +104,7 @@ final class ScrubReportFormatter {
     return result.mendedBytes() == 0
         ? differing + " differ"
         : "%s differed, of which %s were repaired"
-            .formatted(differing, ByteSize.text(result.mendedBytes()));
+            .formatted(differing, ByteSize.format(result.mendedBytes()));
   }
 
   private static String checksumErrors(ScrubResult result) {
@@ -112,7 +112,8 @@ final class ScrubReportFormatter {
         ? ""
         : "; %s %s their checksums on no disk"
             .formatted(
-                ByteSize.text(result.checksumErrorBytes()), isRepair(result) ? "matched" : "match");
+                ByteSize.format(result.checksumErrorBytes()),
+                isRepair(result) ? "matched" : "match");
   }
 
   private static String text(ScrubResult.Range range) {
@@ -140,7 +141,7 @@ final class ScrubReportFormatter {
           .forEach(disk ->
               advice.add(
                   "if %s returns corrupt data again, replace it: mirrorctl replace %s %s --with DISK"
-                      .formatted(disk, array, ShellQuoter.of(disk))));
+                      .formatted(disk, array, ShellQuoter.quote(disk))));
     } else if (result.provenBytes() > 0 && !isRepair(result)) {
       advice.add("to repair the corrupt blocks: mirrorctl check %s --mend".formatted(array));
     }

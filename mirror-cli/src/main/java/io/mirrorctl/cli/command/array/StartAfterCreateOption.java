@@ -24,8 +24,8 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
   /** Checks, before any disk is written, that the node is running and that the name is free. */
   static StartAfterCreateOption prepare(NodeClient node, String name, Console console)
       throws IOException, InterruptedException {
-    try (var _ = WaitReasonPrinter.with(console, node)) {
-      NodeRequest.Autostart.Names autostart = node.ask(new NodeRequest.Autostart());
+    try (var _ = WaitReasonPrinter.start(console, node)) {
+      NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
       if (autostart.configured().contains(name)) {
         throw new CommandException(
             ExitCode.FAILED,
@@ -39,7 +39,7 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
             "the node already has an array %1$s; choose another name, or first run mirrorctl stop %1$s --forget"
                 .formatted(name));
       }
-      return new StartAfterCreateOption(node, name, node.ask(new NodeRequest.Discover()));
+      return new StartAfterCreateOption(node, name, node.call(new NodeRequest.Discover()));
     } catch (CommandException e) {
       throw e.code() == ExitCode.NO_NODE
           ? new CommandException(
@@ -61,12 +61,12 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
       throws IOException, InterruptedException {
     String retry =
         "mirrorctl assemble %s %s --remember"
-                .formatted(name, disks.stream().map(ShellQuoter::of).collect(joining(" ")))
+                .formatted(name, disks.stream().map(ShellQuoter::quote).collect(joining(" ")))
             + (degraded ? " --run" : "");
-    try (var _ = WaitReasonPrinter.with(console, node)) {
-      var _ = node.ask(NodeRequest.Assemble.of(name, disks).withRun(degraded));
+    try (var _ = WaitReasonPrinter.start(console, node)) {
+      var _ = node.call(NodeRequest.Assemble.of(name, disks).withRun(degraded));
       retry = "mirrorctl assemble %s --remember".formatted(name);
-      var _ = node.ask(new NodeRequest.Remember(name));
+      var _ = node.call(new NodeRequest.Remember(name));
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.FAILED,

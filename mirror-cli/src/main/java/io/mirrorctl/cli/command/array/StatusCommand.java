@@ -52,7 +52,7 @@ public final class StatusCommand extends NodeSubcommand {
     while (watch) {
       try {
         var _ = printStatus(console);
-      } catch (NodeClient.NodeEnded e) {
+      } catch (NodeClient.NodeDisconnectedException e) {
         // The next refresh shows the current state.
       }
       boolean _ = NEVER.await(1, TimeUnit.SECONDS);
@@ -65,11 +65,11 @@ public final class StatusCommand extends NodeSubcommand {
   private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
-    try (var _ = WaitReasonPrinter.with(console, node)) {
+    try (var _ = WaitReasonPrinter.start(console, node)) {
       arrays = node.status();
     }
-    Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
-    Optional<Health> health = askIfKnown(new NodeRequest.Problems());
+    Map<String, List<String>> risks = sendIfSupported(new NodeRequest.Risks()).orElse(Map.of());
+    Optional<Health> health = sendIfSupported(new NodeRequest.Problems());
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .addAll(
@@ -79,7 +79,7 @@ public final class StatusCommand extends NodeSubcommand {
                     risks,
                     health,
                     targets(),
-                    askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
+                    sendIfSupported(new NodeRequest.DiskIo()).orElse(null)));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, console)));
     console.print(report.build());
     console.checkOutputWritten();
@@ -148,7 +148,7 @@ public final class StatusCommand extends NodeSubcommand {
                   array.name(),
                   array.state(),
                   array.readOnly() ? " (read-only)" : "",
-                  ByteSize.text(array.sizeBytes()),
+                  ByteSize.format(array.sizeBytes()),
                   array.raidDisks(),
                   array.inSync(),
                   array.map(),
@@ -193,10 +193,11 @@ public final class StatusCommand extends NodeSubcommand {
    * this node.
    */
   private static String alias(ArraySummary array) {
-    String called = array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");
-    return called.isEmpty() || called.equals(array.name())
+    String superblockName =
+        array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");
+    return superblockName.isEmpty() || superblockName.equals(array.name())
         ? ""
-        : "  (%s in its superblocks)".formatted(called);
+        : "  (%s in its superblocks)".formatted(superblockName);
   }
 
   private static CommandOutputReport summary(

@@ -43,7 +43,7 @@ public final class ClusterCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       var eject = new NodeRequest.Eject(nodeName(victim), fenced);
-      return dryRun.isGiven() ? runDry(console, eject) : sendAndPrint(console, eject);
+      return dryRun.isGiven() ? performDryRun(console, eject) : sendAndPrint(console, eject);
     }
   }
 

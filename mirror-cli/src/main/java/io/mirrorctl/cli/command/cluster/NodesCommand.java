@@ -24,13 +24,13 @@ import picocli.CommandLine.Command;
 public class NodesCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    ClusterMembers members = ask(console, new NodeRequest.Members());
+    ClusterMembers members = send(console, new NodeRequest.Members());
     console.print(
         report(
             members,
-            askIfAvailable(new NodeRequest.Fencing()),
-            askIfAvailable(new NodeRequest.Quorum()),
-            askIfAvailable(new NodeRequest.AwayNodes())));
+            sendIfAvailable(new NodeRequest.Fencing()),
+            sendIfAvailable(new NodeRequest.Quorum()),
+            sendIfAvailable(new NodeRequest.AwayNodes())));
     return ExitCode.DONE;
   }
 
@@ -38,10 +38,10 @@ public class NodesCommand extends NodeSubcommand {
    * Sends a request and returns the response. Returns empty if the node is out of its cluster or
    * its release is too old to know the request.
    */
-  private <A> Optional<A> askIfAvailable(NodeRequest<A> request)
+  private <A> Optional<A> sendIfAvailable(NodeRequest<A> request)
       throws IOException, InterruptedException {
     try {
-      return Optional.of(node().ask(request));
+      return Optional.of(node().call(request));
     } catch (CommandException e) {
       return Optional.empty();
     }
@@ -52,13 +52,13 @@ public class NodesCommand extends NodeSubcommand {
    *
    * @param fencing the fencing state, or empty if the node does not report it
    * @param quorum the quorum state, or empty if the node does not report it
-   * @param away the absent nodes, or empty if the node does not report them
+   * @param offlineNodes the absent nodes, or empty if the node does not report them
    */
   private static CommandOutputReport report(
       ClusterMembers members,
       Optional<FencingReport> fencing,
       Optional<QuorumReport> quorum,
-      Optional<List<OfflineNode>> away) {
+      Optional<List<OfflineNode>> offlineNodes) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .field("cluster", "Cluster", members.cluster())
@@ -66,22 +66,22 @@ public class NodesCommand extends NodeSubcommand {
             .field("state", "State", members.state())
             .field("epoch", "Epoch", members.epoch());
     fencing.ifPresent(rule -> report.text("Fencing", rule.text()).group("fencing", fencing(rule)));
-    quorum.ifPresent(agreement -> add(report, agreement));
+    quorum.ifPresent(agreement -> addQuorum(report, agreement));
     report
-        .text("ZooKeeper", use(members.zookeeper()))
-        .group("zookeeper", useData(members.zookeeper()))
+        .text("ZooKeeper", usageText(members.zookeeper()))
+        .group("zookeeper", usageData(members.zookeeper()))
         .line("")
         .table("nodes", members.nodes().stream().map(NodesCommand::member).toList());
-    away.ifPresent(nodes -> {
+    offlineNodes.ifPresent(nodes -> {
       if (!nodes.isEmpty()) {
         report.line("");
       }
-      report.table("away", nodes.stream().map(NodesCommand::away).toList());
+      report.table("away", nodes.stream().map(NodesCommand::offlineNodeRow).toList());
     });
     return report.build();
   }
 
-  private static CommandOutputReport away(OfflineNode node) {
+  private static CommandOutputReport offlineNodeRow(OfflineNode node) {
     Optional<String> since =
         Optional.of(node.sinceMillis())
             .filter(millis -> millis > 0)
@@ -94,7 +94,7 @@ public class NodesCommand extends NodeSubcommand {
         .build();
   }
 
-  private static void add(CommandOutputReport.Builder report, QuorumReport quorum) {
+  private static void addQuorum(CommandOutputReport.Builder report, QuorumReport quorum) {
     if (!quorum.stage().equals(Stage.STABLE.name())) {
       report.text("Regroup", "%s, as %s".formatted(quorum.stage(), quorum.cause()));
     }
@@ -132,17 +132,17 @@ public class NodesCommand extends NodeSubcommand {
         .build();
   }
 
-  private static String use(ClusterMembers.ZooKeeperUse use) {
+  private static String usageText(ClusterMembers.ZooKeeperUse usage) {
     return "%d commits, %d of them renewals, %d reads, %d change notifications"
-        .formatted(use.commits(), use.renewals(), use.reads(), use.changes());
+        .formatted(usage.commits(), usage.renewals(), usage.reads(), usage.changes());
   }
 
-  private static CommandOutputReport useData(ClusterMembers.ZooKeeperUse use) {
+  private static CommandOutputReport usageData(ClusterMembers.ZooKeeperUse usage) {
     return CommandOutputReport.builder()
-        .data("commits", use.commits())
-        .data("renewals", use.renewals())
-        .data("reads", use.reads())
-        .data("changes", use.changes())
+        .data("commits", usage.commits())
+        .data("renewals", usage.renewals())
+        .data("reads", usage.reads())
+        .data("changes", usage.changes())
         .build();
   }
 

@@ -74,7 +74,7 @@ public final class OkToStopCommand extends NodeSubcommand {
   }
 
   private HostShutdownReadiness check() throws IOException, InterruptedException {
-    return askIfKnown(new NodeRequest.OkToStop())
+    return sendIfSupported(new NodeRequest.OkToStop())
         .orElseThrow(() ->
             new CommandException(
                 ExitCode.FAILED,

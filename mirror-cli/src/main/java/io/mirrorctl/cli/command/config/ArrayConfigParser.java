@@ -44,20 +44,20 @@ public final class ArrayConfigParser {
             + " value must be the same on all nodes. `--coherent` does not apply to arrays in"
             + " the file.");
 
-    private final String meaning;
+    private final String description;
 
     /**
      * Creates a key.
      *
-     * @param meaning the description of the key, in Markdown
+     * @param description the description of the key, in Markdown
      */
-    Key(String meaning) {
-      this.meaning = meaning;
+    Key(String description) {
+      this.description = description;
     }
 
     /** Returns the description of the key's value, in Markdown. */
-    public String meaning() {
-      return meaning;
+    public String description() {
+      return description;
     }
 
     /** Returns the key as it is spelled in the file. */
@@ -68,7 +68,7 @@ public final class ArrayConfigParser {
   }
 
   private final List<WantedArray> arrays = new ArrayList<>();
-  private final Map<String, ConfigValue.Location> places = new HashMap<>();
+  private final Map<String, ConfigValue.Location> locations = new HashMap<>();
   private final Map<String, ConfigValue.Location> withoutCoherentKey = new HashMap<>();
 
   /** Returns the arrays that have been read. */
@@ -86,11 +86,11 @@ public final class ArrayConfigParser {
 
   /** Reads the value of {@code arrays}. */
   void read(ConfigValue value) throws CommandException {
-    if (!(value instanceof ConfigValue.Items items)) {
+    if (!(value instanceof ConfigValue.Sequence items)) {
       throw value.unexpected(ARRAYS, "a list: - name: ...");
     }
     for (ConfigValue item : items.values()) {
-      if (!(item instanceof ConfigValue.Table table)) {
+      if (!(item instanceof ConfigValue.Mapping table)) {
         throw item.error(
             ARRAYS,
             "has %s as an item, but each item must have a name, and disks or uuid"
@@ -100,7 +100,7 @@ public final class ArrayConfigParser {
     }
   }
 
-  private void add(ConfigValue.Table table) throws CommandException {
+  private void add(ConfigValue.Mapping table) throws CommandException {
     Optional<String> name = Optional.empty();
     Optional<UUID> uuid = Optional.empty();
     List<String> disks = List.of();
@@ -114,9 +114,9 @@ public final class ArrayConfigParser {
         case NAME -> name = Optional.of(name(key, value));
         case UUID -> uuid = Optional.of(uuid(key, value));
         case DISKS -> disks = disks(key, value, ArrayConfigParser::disk);
-        case RUN -> run = Optional.of(value.flag(key));
-        case READONLY -> readOnly = value.flag(key);
-        case COHERENT -> coherent = value.flag(key);
+        case RUN -> run = Optional.of(value.requireBoolean(key));
+        case READONLY -> readOnly = value.requireBoolean(key);
+        case COHERENT -> coherent = value.requireBoolean(key);
       }
     }
     if (name.isEmpty()) {
@@ -129,7 +129,7 @@ public final class ArrayConfigParser {
               .formatted(name.get()));
     }
     if (!table.values().containsKey(Key.COHERENT.toString())) {
-      withoutCoherentKey.put(name.get(), places.get(name.get()));
+      withoutCoherentKey.put(name.get(), locations.get(name.get()));
     }
     arrays.add(
         new WantedArray(
@@ -156,7 +156,7 @@ public final class ArrayConfigParser {
               WantedArray.checkName(text);
               return text;
             });
-    ConfigValue.Location before = places.putIfAbsent(name, value.place());
+    ConfigValue.Location before = locations.putIfAbsent(name, value.location());
     if (before != null) {
       throw value.error(
           key,
@@ -172,7 +172,7 @@ public final class ArrayConfigParser {
         throw value.error(
             key,
             "is already the UUID of %s, in line %d"
-                .formatted(other.name(), places.get(other.name()).line()));
+                .formatted(other.name(), locations.get(other.name()).line()));
       }
     }
     return uuid;
@@ -183,7 +183,7 @@ public final class ArrayConfigParser {
         NbdUri.hasNbdScheme(text) || text.startsWith("/"),
         "\"%s\" is neither an absolute path nor an NBD URL",
         text);
-    return DiskOpener.name(text);
+    return DiskOpener.canonicalName(text);
   }
 
   /** Reads a list of disks, which may be written on a single line. */
@@ -198,11 +198,11 @@ public final class ArrayConfigParser {
 
   private static List<ConfigValue> list(String key, ConfigValue value) throws CommandException {
     return switch (value) {
-      case ConfigValue.Items items when !items.values().isEmpty() -> items.values();
-      case ConfigValue.Scalar word ->
+      case ConfigValue.Sequence items when !items.values().isEmpty() -> items.values();
+      case ConfigValue.Scalar scalar ->
           DISK_SEPARATOR
-              .splitAsStream(word.text())
-              .map(disk -> (ConfigValue) new ConfigValue.Scalar(word.place(), disk))
+              .splitAsStream(scalar.text())
+              .map(disk -> (ConfigValue) new ConfigValue.Scalar(scalar.location(), disk))
               .toList();
       default -> throw value.unexpected(key, "a list of disks");
     };

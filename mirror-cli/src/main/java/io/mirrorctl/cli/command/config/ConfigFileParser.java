@@ -30,7 +30,7 @@ import tools.jackson.dataformat.yaml.YAMLParser;
 final class ConfigFileParser {
   private static final int MAX_DEPTH = 8;
 
-  private static final Pattern PLACE = Pattern.compile("line ([0-9]{1,9}), column");
+  private static final Pattern ERROR_LOCATION = Pattern.compile("line ([0-9]{1,9}), column");
   private static final YAMLFactory YAML =
       YAMLFactory.builder()
           .streamReadConstraints(StreamReadConstraints.builder().maxNestingDepth(MAX_DEPTH).build())
@@ -50,10 +50,10 @@ final class ConfigFileParser {
    * @throws CommandException if the file does not contain a valid table; the message names the file
    *     and the line
    */
-  static ConfigValue.Table read(Path file) throws IOException {
+  static ConfigValue.Mapping read(Path file) throws IOException {
     try (YAMLParser parser =
         (YAMLParser) YAML.createParser(ObjectReadContext.empty(), text(file))) {
-      return new ConfigFileParser(file, parser).all();
+      return new ConfigFileParser(file, parser).parseDocument();
     } catch (CharacterCodingException e) {
       throw new CommandException(
           ExitCode.USAGE, file + ": is neither UTF-8 nor UTF-16; save it as UTF-8", e);
@@ -83,8 +83,8 @@ final class ConfigFileParser {
   /** Returns UTF-16 if the bytes begin with its byte order mark, and UTF-8 otherwise. */
   private static Charset charset(byte[] bytes) {
     int mark = bytes.length < Character.BYTES ? 0 : ByteBuffer.wrap(bytes).getChar();
-    boolean isMarked = mark == 0xfeff || mark == 0xfffe;
-    return isMarked ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
+    boolean hasByteOrderMark = mark == 0xfeff || mark == 0xfffe;
+    return hasByteOrderMark ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
   }
 
   /**
@@ -92,9 +92,9 @@ final class ConfigFileParser {
    * position.
    */
   private static int line(JacksonException e) {
-    Matcher place = PLACE.matcher(e.getOriginalMessage());
-    if (place.find()) {
-      return Integer.parseInt(place.group(1));
+    Matcher location = ERROR_LOCATION.matcher(e.getOriginalMessage());
+    if (location.find()) {
+      return Integer.parseInt(location.group(1));
     }
     return e.getLocation() == null ? 1 : Math.max(1, e.getLocation().getLineNr());
   }
@@ -111,63 +111,63 @@ final class ConfigFileParser {
         .orElse("it cannot be read");
   }
 
-  private ConfigValue.Table all() throws CommandException {
+  private ConfigValue.Mapping parseDocument() throws CommandException {
     if (parser.nextToken() == null) {
-      return new ConfigValue.Table(new ConfigValue.Location(file, 1), ImmutableMap.of());
+      return new ConfigValue.Mapping(new ConfigValue.Location(file, 1), ImmutableMap.of());
     }
     ConfigValue root = value("the file");
-    if (!(root instanceof ConfigValue.Table table)) {
-      throw root.place()
-          .wrong(
+    if (!(root instanceof ConfigValue.Mapping table)) {
+      throw root.location()
+          .error(
               "lines of the form KEY: VALUE are expected, with an ordinary space after"
                   + " the colon");
     }
     if (parser.nextToken() != null) {
-      throw place()
-          .wrong("a second document begins here; the file must contain only one YAML document");
+      throw currentLocation()
+          .error("a second document begins here; the file must contain only one YAML document");
     }
     return table;
   }
 
   private ConfigValue value(String key) throws CommandException {
-    ConfigValue.Location place = place();
+    ConfigValue.Location location = currentLocation();
     if (parser.isCurrentAlias()) {
-      throw place.wrong(
+      throw location.error(
           key
               + ": YAML anchors and aliases are not supported; write the value out, or"
               + " quote it if it begins with *");
     }
     return switch (parser.currentToken()) {
-      case START_OBJECT -> table(place);
+      case START_OBJECT -> table(location);
       case START_ARRAY -> {
         var items = ImmutableList.<ConfigValue>builder();
         while (parser.nextToken() != JsonToken.END_ARRAY) {
           items.add(value(key));
         }
-        yield new ConfigValue.Items(place, items.build());
+        yield new ConfigValue.Sequence(location, items.build());
       }
-      case VALUE_NULL -> new ConfigValue.Empty(place);
+      case VALUE_NULL -> new ConfigValue.Empty(location);
       case VALUE_STRING, VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT, VALUE_TRUE, VALUE_FALSE ->
-          new ConfigValue.Scalar(place, parser.getString());
-      default -> throw place.wrong(key + ": text, a number, true or false is expected");
+          new ConfigValue.Scalar(location, parser.getString());
+      default -> throw location.error(key + ": text, a number, true or false is expected");
     };
   }
 
-  private ConfigValue.Table table(ConfigValue.Location place) throws CommandException {
+  private ConfigValue.Mapping table(ConfigValue.Location location) throws CommandException {
     var values = ImmutableMap.<String, ConfigValue>builder();
     Set<String> keys = new HashSet<>();
     while (parser.nextToken() != JsonToken.END_OBJECT) {
       String key = parser.currentName();
       if (!keys.add(key)) {
-        throw place().wrong(key + ": appears more than once; remove the duplicate");
+        throw currentLocation().error(key + ": appears more than once; remove the duplicate");
       }
       parser.nextToken();
       values.put(key, value(key));
     }
-    return new ConfigValue.Table(place, values.buildOrThrow());
+    return new ConfigValue.Mapping(location, values.buildOrThrow());
   }
 
-  private ConfigValue.Location place() {
+  private ConfigValue.Location currentLocation() {
     return new ConfigValue.Location(file, parser.currentTokenLocation().getLineNr());
   }
 }

@@ -18,8 +18,8 @@ public sealed interface ConfigValue {
    */
   record Location(Path file, int line) {
     /** Returns a usage error for this location. */
-    CommandException wrong(String what) {
-      return new CommandException(ExitCode.USAGE, this + ": " + what);
+    CommandException error(String problem) {
+      return new CommandException(ExitCode.USAGE, this + ": " + problem);
     }
 
     @Override
@@ -28,11 +28,11 @@ public sealed interface ConfigValue {
     }
   }
 
-  Location place();
+  Location location();
 
   /** Returns a usage error that describes a problem with this value of the given key. */
-  default CommandException error(String key, String what) {
-    return place().wrong(key + ": " + what);
+  default CommandException error(String key, String problem) {
+    return location().error(key + ": " + problem);
   }
 
   /** Returns a usage error stating that this value does not have the type that the key requires. */
@@ -41,9 +41,9 @@ public sealed interface ConfigValue {
   }
 
   /** Returns this value as a scalar. Throws a usage error if the value is not a scalar. */
-  default Scalar word(String key) throws CommandException {
-    if (this instanceof Scalar word) {
-      return word;
+  default Scalar asScalar(String key) throws CommandException {
+    if (this instanceof Scalar scalar) {
+      return scalar;
     }
     throw unexpected(key, "a single value");
   }
@@ -56,31 +56,32 @@ public sealed interface ConfigValue {
    */
   default <T> T parse(String key, Function<String, T> parser) throws CommandException {
     try {
-      return parser.apply(word(key).text());
+      return parser.apply(asScalar(key).text());
     } catch (IllegalArgumentException e) {
       throw error(key, e.getMessage());
     }
   }
 
   /** Returns this value as a boolean. Throws a usage error if the value is not a boolean. */
-  default boolean flag(String key) throws CommandException {
-    Scalar word = word(key);
-    return word.asBoolean()
-        .orElseThrow(() -> error(key, "is %s, but must be true or false".formatted(word.text())));
+  default boolean requireBoolean(String key) throws CommandException {
+    Scalar scalar = asScalar(key);
+    return scalar
+        .asBoolean()
+        .orElseThrow(() -> error(key, "is %s, but must be true or false".formatted(scalar.text())));
   }
 
   /** Returns a description of this value's type, for error messages. */
   default String kind() {
     return switch (this) {
       case Scalar _ -> "a single value";
-      case Items _ -> "a list";
-      case Table _ -> "a set of keys";
+      case Sequence _ -> "a list";
+      case Mapping _ -> "a set of keys";
       case Empty _ -> "empty";
     };
   }
 
   /** A scalar value (a string, a number, {@code true} or {@code false}) as it was written. */
-  record Scalar(Location place, String text) implements ConfigValue {
+  record Scalar(Location location, String text) implements ConfigValue {
     /** Returns the value as a boolean, if any version of YAML treats its spelling as a boolean. */
     Optional<Boolean> asBoolean() {
       return switch (text) {
@@ -92,11 +93,12 @@ public sealed interface ConfigValue {
   }
 
   /** A list. */
-  record Items(Location place, ImmutableList<ConfigValue> values) implements ConfigValue {}
+  record Sequence(Location location, ImmutableList<ConfigValue> values) implements ConfigValue {}
 
   /** A mapping from keys to values, in file order. */
-  record Table(Location place, ImmutableMap<String, ConfigValue> values) implements ConfigValue {}
+  record Mapping(Location location, ImmutableMap<String, ConfigValue> values)
+      implements ConfigValue {}
 
   /** A key without a value. */
-  record Empty(Location place) implements ConfigValue {}
+  record Empty(Location location) implements ConfigValue {}
 }

@@ -29,14 +29,14 @@ import picocli.CommandLine.ParseResult;
  *
  * @param settings the options in the file
  * @param scan the configured disks and arrays
- * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by
- *     array name
+ * @param withoutCoherentKey the locations of the array entries that have no {@code coherent} key,
+ *     by array name
  * @param targets the configured iSCSI targets
  */
 public record NodeConfigFile(
     ImmutableList<Setting> settings,
     ScanConfig scan,
-    Map<String, ConfigValue.Location> silentOnOrder,
+    Map<String, ConfigValue.Location> withoutCoherentKey,
     List<WantedTarget> targets) {
   private static final String DISKS = "disks";
   private static final String ARRAYS = "arrays";
@@ -63,7 +63,8 @@ public record NodeConfigFile(
    *
    * @param arguments the equivalent command-line arguments
    */
-  public record Setting(String key, ConfigValue.Location place, ImmutableList<String> arguments) {}
+  public record Setting(
+      String key, ConfigValue.Location location, ImmutableList<String> arguments) {}
 
   /**
    * Reads a configuration file.
@@ -73,7 +74,7 @@ public record NodeConfigFile(
    *     key
    */
   public static NodeConfigFile read(Path file, CommandSpec node) throws IOException {
-    ConfigValue.Table all = ConfigFileParser.read(file);
+    ConfigValue.Mapping all = ConfigFileParser.read(file);
     var settings = ImmutableList.<Setting>builder();
     var arrays = new ArrayConfigParser();
     List<String> disks = List.of();
@@ -88,7 +89,7 @@ public record NodeConfigFile(
         default ->
             settings.add(
                 new Setting(
-                    key, value.place(), arguments(option(key, value, node), key, key, value)));
+                    key, value.location(), arguments(option(key, value, node), key, key, value)));
       }
     }
     return new NodeConfigFile(
@@ -106,7 +107,7 @@ public record NodeConfigFile(
       throw value.error(
           key,
           "is not known here; "
-              + SpellingSuggester.of(key, known)
+              + SpellingSuggester.suggest(key, known)
                   .map("did you mean %s?"::formatted)
                   .orElse("the valid keys are " + String.join(", ", known)));
     }
@@ -139,25 +140,25 @@ public record NodeConfigFile(
    * Converts the value of a key to the equivalent command-line arguments.
    *
    * @param key the option's name without dashes
-   * @param place the human-readable path of the key, for error messages
+   * @param keyPath the human-readable path of the key, for error messages
    */
   static ImmutableList<String> arguments(
-      OptionSpec option, String key, String place, ConfigValue value) throws CommandException {
+      OptionSpec option, String key, String keyPath, ConfigValue value) throws CommandException {
     var arguments = ImmutableList.<String>builder();
     switch (value) {
-      case ConfigValue.Scalar word -> arguments.addAll(argument(option, key, place, word));
-      case ConfigValue.Items items when option.isMultiValue() -> {
+      case ConfigValue.Scalar scalar -> arguments.addAll(argument(option, key, keyPath, scalar));
+      case ConfigValue.Sequence items when option.isMultiValue() -> {
         for (ConfigValue item : items.values()) {
-          if (!(item instanceof ConfigValue.Scalar word)) {
+          if (!(item instanceof ConfigValue.Scalar scalar)) {
             throw item.error(
-                place, "its items must be single values, but this item is " + item.kind());
+                keyPath, "its items must be single values, but this item is " + item.kind());
           }
-          arguments.addAll(argument(option, key, place, word));
+          arguments.addAll(argument(option, key, keyPath, scalar));
         }
       }
       default ->
           throw value.unexpected(
-              place,
+              keyPath,
               isFlag(option)
                   ? "true or false"
                   : option.isMultiValue() ? "a value, or a list of them" : "a value");
@@ -170,26 +171,27 @@ public record NodeConfigFile(
   }
 
   private static List<String> argument(
-      OptionSpec option, String key, String place, ConfigValue.Scalar word)
+      OptionSpec option, String key, String keyPath, ConfigValue.Scalar scalar)
       throws CommandException {
-    boolean mayStandAlone = option.arity().min() == 0;
-    if (isFlag(option) || (mayStandAlone && word.asBoolean().isPresent())) {
-      return word.flag(place) ? List.of("--" + key) : List.of();
+    boolean valueIsOptional = option.arity().min() == 0;
+    if (isFlag(option) || (valueIsOptional && scalar.asBoolean().isPresent())) {
+      return scalar.requireBoolean(keyPath) ? List.of("--" + key) : List.of();
     }
-    return List.of("--%s=%s".formatted(key, word.text()));
+    return List.of("--%s=%s".formatted(key, scalar.text()));
   }
 
   /**
    * Returns the arguments for the options in the file that the command line does not override.
    *
-   * @param typed tests whether the option with the given name is on the command line
+   * @param isOnCommandLine tests whether the option with the given name is on the command line
    */
-  public List<String> argumentsNotOverridden(Predicate<String> typed) {
-    boolean typedZooKeeper =
-        ZOOKEEPER_LOCATION_OPTIONS.stream().anyMatch(key -> typed.test("--" + key));
+  public List<String> argumentsNotOverridden(Predicate<String> isOnCommandLine) {
+    boolean overridesZooKeeper =
+        ZOOKEEPER_LOCATION_OPTIONS.stream().anyMatch(key -> isOnCommandLine.test("--" + key));
     return settings.stream()
-        .filter(setting -> !typed.test("--" + setting.key()))
-        .filter(setting -> !typedZooKeeper || !ZOOKEEPER_LOCATION_OPTIONS.contains(setting.key()))
+        .filter(setting -> !isOnCommandLine.test("--" + setting.key()))
+        .filter(
+            setting -> !overridesZooKeeper || !ZOOKEEPER_LOCATION_OPTIONS.contains(setting.key()))
         .flatMap(setting -> setting.arguments().stream())
         .toList();
   }
@@ -200,28 +202,26 @@ public record NodeConfigFile(
    * expect it to. Earlier releases ignore the option for those arrays, so applying it could give
    * the nodes of one cluster different settings, which is not allowed.
    */
-  public List<String> silentOnOrder(List<WantedArray> arrays) {
+  public List<String> coherentKeyWarnings(List<WantedArray> arrays) {
     return arrays.stream()
-        .filter(array -> silentOnOrder.containsKey(array.name()))
+        .filter(array -> withoutCoherentKey.containsKey(array.name()))
         .map(array ->
             "%s: --coherent does not apply to %s; add coherent: true or coherent: false here, with the same value on all nodes"
-                .formatted(silentOnOrder.get(array.name()), array.name()))
+                .formatted(withoutCoherentKey.get(array.name()), array.name()))
         .toList();
   }
 
-  /**
-   * Appends to an error message the file and line of each setting that the message mentions.
-   */
+  /** Appends to an error message the file and line of each setting that the message mentions. */
   public String withLocations(String message) {
-    String places =
+    String locations =
         settings.stream()
-            .filter(setting -> isNamed("--" + setting.key(), message))
-            .map(setting -> setting.place().toString())
+            .filter(setting -> isMentioned("--" + setting.key(), message))
+            .map(setting -> setting.location().toString())
             .collect(joining(", "));
-    return places.isEmpty() ? message : "%s (%s)".formatted(message, places);
+    return locations.isEmpty() ? message : "%s (%s)".formatted(message, locations);
   }
 
-  private static boolean isNamed(String option, String message) {
+  private static boolean isMentioned(String option, String message) {
     return Pattern.compile(Pattern.quote(option) + "(?![a-z-])").matcher(message).find();
   }
 
@@ -229,9 +229,9 @@ public record NodeConfigFile(
    * Converts the options with which a node was started to the keys and values of a configuration
    * file. Paths are made absolute, because the next start may use a different working directory.
    */
-  public static Map<String, Object> keysOf(ParseResult typed) {
+  public static Map<String, Object> toSettings(ParseResult parsed) {
     Map<String, Object> settings = new LinkedHashMap<>();
-    for (OptionSpec option : typed.matchedOptions()) {
+    for (OptionSpec option : parsed.matchedOptions()) {
       String key = option.longestName().substring(2);
       if (isAllowedInFile(key, option)) {
         List<String> values =

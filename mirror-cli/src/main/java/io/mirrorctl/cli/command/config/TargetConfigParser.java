@@ -66,16 +66,16 @@ public final class TargetConfigParser {
   }
 
   private static WantedTarget target(ConfigValue value) throws CommandException {
-    if (!(value instanceof ConfigValue.Table table)
+    if (!(value instanceof ConfigValue.Mapping table)
         || !(table.values().get(NAME) instanceof ConfigValue.Scalar name)) {
       throw value.error(TARGETS, "a target has no name; add name: IQN");
     }
-    List<String> words = new ArrayList<>();
-    words.add(name.text());
+    List<String> arguments = new ArrayList<>();
+    arguments.add(name.text());
     for (Map.Entry<String, ConfigValue> entry : table.values().entrySet()) {
       String key = entry.getKey();
       if (OPTIONS.contains(key)) {
-        words.addAll(option(new TargetCommand.Create(), TARGETS, key, entry.getValue()));
+        arguments.addAll(option(new TargetCommand.Create(), TARGETS, key, entry.getValue()));
       } else if (!KEYS.containsKey(key)) {
         throw entry
             .getValue()
@@ -85,23 +85,24 @@ public final class TargetConfigParser {
                     + String.join(", ", Sets.union(KEYS.keySet(), OPTIONS)));
       }
     }
-    var made = (TargetChangeRequest.Create) change(new TargetCommand.Create(), words, name, NAME);
-    String iqn = made.target();
+    var create =
+        (TargetChangeRequest.Create) toRequest(new TargetCommand.Create(), arguments, name, NAME);
+    String iqn = create.target();
     List<TargetChangeRequest.Map> luns = new ArrayList<>();
     for (ConfigValue lun : items(table, LUNS)) {
       luns.add(
-          (TargetChangeRequest.Map) change(new TargetCommand.MapLun(), "array", iqn, lun, LUNS));
+          (TargetChangeRequest.Map) toRequest(new TargetCommand.MapLun(), "array", iqn, lun, LUNS));
     }
     List<TargetChangeRequest.Allow> initiators = new ArrayList<>();
     for (ConfigValue initiator : items(table, INITIATORS)) {
       initiators.add(
           (TargetChangeRequest.Allow)
-              change(new TargetCommand.Allow(), NAME, iqn, initiator, INITIATORS));
+              toRequest(new TargetCommand.Allow(), NAME, iqn, initiator, INITIATORS));
     }
-    return new WantedTarget(iqn, made.mode(), luns, initiators);
+    return new WantedTarget(iqn, create.mode(), luns, initiators);
   }
 
-  private static List<ConfigValue> items(ConfigValue.Table table, String key)
+  private static List<ConfigValue> items(ConfigValue.Mapping table, String key)
       throws CommandException {
     ConfigValue value = table.values().get(key);
     return value == null ? List.of() : items(TARGETS + "." + key, value);
@@ -109,8 +110,8 @@ public final class TargetConfigParser {
 
   private static List<ConfigValue> items(String key, ConfigValue value) throws CommandException {
     return switch (value) {
-      case ConfigValue.Items items -> items.values();
-      case ConfigValue.Scalar word -> List.of(word);
+      case ConfigValue.Sequence items -> items.values();
+      case ConfigValue.Scalar scalar -> List.of(scalar);
       default -> throw value.unexpected(key, "a list");
     };
   }
@@ -119,48 +120,48 @@ public final class TargetConfigParser {
    * Converts one item of a LUN or initiator list into the target change that the equivalent command
    * would make.
    *
-   * @param what the key whose value becomes the command's second parameter, after the target name.
-   *     If the item is a scalar, the item itself becomes the second parameter.
+   * @param parameterKey the key whose value becomes the command's second parameter, after the
+   *     target name. If the item is a scalar, the item itself becomes the second parameter.
    */
-  private static TargetChangeRequest change(
-      TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)
+  private static TargetChangeRequest toRequest(
+      TargetCommand.Change command, String parameterKey, String iqn, ConfigValue value, String key)
       throws CommandException {
-    List<String> words = new ArrayList<>();
-    words.add(iqn);
-    if (value instanceof ConfigValue.Scalar word) {
-      words.add(word.text());
-    } else if (value instanceof ConfigValue.Table table
-        && table.values().get(what) instanceof ConfigValue.Scalar named) {
-      words.add(named.text());
+    List<String> arguments = new ArrayList<>();
+    arguments.add(iqn);
+    if (value instanceof ConfigValue.Scalar scalar) {
+      arguments.add(scalar.text());
+    } else if (value instanceof ConfigValue.Mapping table
+        && table.values().get(parameterKey) instanceof ConfigValue.Scalar named) {
+      arguments.add(named.text());
       for (Map.Entry<String, ConfigValue> entry : table.values().entrySet()) {
-        if (!entry.getKey().equals(what)) {
-          words.addAll(option(command, TARGETS + "." + key, entry.getKey(), entry.getValue()));
+        if (!entry.getKey().equals(parameterKey)) {
+          arguments.addAll(option(command, TARGETS + "." + key, entry.getKey(), entry.getValue()));
         }
       }
     } else {
-      throw value.error(TARGETS + "." + key, "an item lacks the key %s".formatted(what));
+      throw value.error(TARGETS + "." + key, "an item lacks the key %s".formatted(parameterKey));
     }
-    return change(command, words, value, key);
+    return toRequest(command, arguments, value, key);
   }
 
   private static List<String> option(
-      TargetCommand.Change command, String above, String key, ConfigValue value)
+      TargetCommand.Change command, String parentKey, String key, ConfigValue value)
       throws CommandException {
     OptionSpec option = new CommandLine(command).getCommandSpec().findOption("--" + key);
-    String place = above + "." + key;
+    String keyPath = parentKey + "." + key;
     if (option == null || COMMAND_LINE_ONLY.contains(key)) {
       throw value.error(
-          place, "is not known here; the valid keys are the options of mirrorctl target");
+          keyPath, "is not known here; the valid keys are the options of mirrorctl target");
     }
-    return NodeConfigFile.arguments(option, key, place, value);
+    return NodeConfigFile.arguments(option, key, keyPath, value);
   }
 
-  private static TargetChangeRequest change(
-      TargetCommand.Change command, List<String> words, ConfigValue value, String key)
+  private static TargetChangeRequest toRequest(
+      TargetCommand.Change command, List<String> arguments, ConfigValue value, String key)
       throws CommandException {
     try {
-      var _ = new CommandLine(command).parseArgs(words.toArray(String[]::new));
-      return command.change(words.getFirst());
+      var _ = new CommandLine(command).parseArgs(arguments.toArray(String[]::new));
+      return command.toRequest(arguments.getFirst());
     } catch (ParameterException | IllegalArgumentException e) {
       throw value.error(TARGETS + "." + key, e.getMessage());
     }

@@ -125,7 +125,7 @@ public final class CompareCommand extends DiskSubcommand {
         new DiskComparison(members.stream().map(ComparedMember::data).toList(), bytes, env.io());
     DiskComparison.Result result;
     try (ByteProgressDisplay progress = console.progress("compare", bytes, env)) {
-      result = comparison.run(progress::at);
+      result = comparison.run(progress::update);
     }
     console.print(new ComparisonReport(members, bytes, result, dirty).build());
     return result.identical() ? ExitCode.DONE : ExitCode.FAILED;

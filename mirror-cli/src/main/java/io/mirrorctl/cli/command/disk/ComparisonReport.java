@@ -21,7 +21,7 @@ record ComparisonReport(
 
   CommandOutputReport build() {
     long differing = result.differingSectors() * SectorRange.SECTOR_BYTES;
-    long unread = result.unreadSectors() * SectorRange.SECTOR_BYTES;
+    long unreadable = result.unreadableSectors() * SectorRange.SECTOR_BYTES;
     long unlisted = result.rangeCount() - result.ranges().size();
     var report =
         CommandOutputReport.builder()
@@ -29,30 +29,30 @@ record ComparisonReport(
             .data("sizeBytes", bytes)
             .data("skippedBytes", result.skippedBytes())
             .data("differingBytes", differing)
-            .data("notReadableBytes", unread)
+            .data("notReadableBytes", unreadable)
             .data("rangeCount", result.rangeCount())
             .items("ranges", result.ranges().stream().map(this::range).toList())
             .items("members", memberRows());
     if (result.identical()) {
-      report.line("identical: %s on %d members".formatted(ByteSize.text(bytes), members.size()));
+      report.line("identical: %s on %d members".formatted(ByteSize.format(bytes), members.size()));
     } else {
       if (unlisted > 0) {
         report.line("and %d more ranges".formatted(unlisted));
       }
-      if (unread > 0) {
+      if (unreadable > 0) {
         report.line(
             "not readable on every member: %s of %s; the assembled array reads these ranges from the members that have them"
-                .formatted(ByteSize.text(unread), ByteSize.text(bytes)));
+                .formatted(ByteSize.format(unreadable), ByteSize.format(bytes)));
       }
       report.line(
           differing == 0
               ? "no differences in the readable data"
               : "different: %s of %s, in %d ranges%s"
                   .formatted(
-                      ByteSize.text(differing),
-                      ByteSize.text(bytes),
+                      ByteSize.format(differing),
+                      ByteSize.format(bytes),
                       result.differingRanges(),
-                      verdict()));
+                      explanation()));
     }
     return report.build();
   }
@@ -61,7 +61,7 @@ record ComparisonReport(
    * Returns the end of the summary line, which states whether the bitmap or an unclean shutdown
    * explains the differences.
    */
-  private String verdict() {
+  private String explanation() {
     boolean noBitmap = members.stream().allMatch(m -> m.metadata().bitmapKind() == BitmapKind.NONE);
     if (noBitmap) {
       return members.stream().allMatch(m -> m.superblock().isClean())
@@ -80,30 +80,30 @@ record ComparisonReport(
   private CommandOutputReport range(DifferingRange difference) {
     SectorRange sectors = difference.sectors();
     String coverage = coverage(difference);
-    List<List<String>> groups = difference.agreeing().stream().map(this::names).toList();
-    List<String> failed = names(difference.with(DifferingRange.NOT_READABLE));
-    List<String> bad = names(difference.with(DifferingRange.BAD_BLOCK));
-    List<String> says = new ArrayList<>();
+    List<List<String>> groups = difference.identicalGroups().stream().map(this::names).toList();
+    List<String> failed = names(difference.membersOf(DifferingRange.NOT_READABLE));
+    List<String> bad = names(difference.membersOf(DifferingRange.BAD_BLOCK));
+    List<String> details = new ArrayList<>();
     if (groups.size() > 1) {
-      says.add(
+      details.add(
           groups.stream()
               .map(group -> String.join(" = ", group))
               .collect(Collectors.joining(" / ")));
     }
     if (!failed.isEmpty()) {
-      says.add("not readable on " + String.join(", ", failed));
+      details.add("not readable on " + String.join(", ", failed));
     }
     if (!bad.isEmpty()) {
-      says.add("not readable on %s (bad-block log)".formatted(String.join(", ", bad)));
+      details.add("not readable on %s (bad-block log)".formatted(String.join(", ", bad)));
     }
     return CommandOutputReport.builder()
         .line(
             "sectors %s (%s at byte %d): %s%s"
                 .formatted(
                     sectors,
-                    ByteSize.text(sectors.lengthBytes()),
+                    ByteSize.format(sectors.lengthBytes()),
                     sectors.startBytes(),
-                    String.join("; ", says),
+                    String.join("; ", details),
                     switch (coverage) {
                       case "all" -> "; bitmap bits are set";
                       case "some" -> "; bitmap bits are set for a part of it";

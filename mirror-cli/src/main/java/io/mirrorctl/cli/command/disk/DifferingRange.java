@@ -26,10 +26,10 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
    * Returns the member indexes, grouped by identical content. Members whose content is unknown are
    * omitted.
    */
-  List<List<Integer>> agreeing() {
+  List<List<Integer>> identicalGroups() {
     List<List<Integer>> lists = new ArrayList<>();
     for (int first = 0; first < groups.length(); first++) {
-      List<Integer> same = with(first);
+      List<Integer> same = membersOf(first);
       if (!same.isEmpty()) {
         lists.add(same);
       }
@@ -38,7 +38,7 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
   }
 
   /** Returns the indexes of the members in the given group. */
-  List<Integer> with(int group) {
+  List<Integer> membersOf(int group) {
     return IntStream.range(0, groups.length())
         .filter(member -> groups.get(member) == group)
         .boxed()
@@ -47,7 +47,7 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
 
   /** Returns whether two members are known to hold different data. */
   boolean isDifferent() {
-    return agreeing().size() > 1;
+    return identicalGroups().size() > 1;
   }
 
   /** Returns whether the data of any member is unknown. */
@@ -64,7 +64,7 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
   }
 
   /** Returns this range merged with the next one. */
-  DifferingRange joined(DifferingRange next) {
+  DifferingRange mergedWith(DifferingRange next) {
     return new DifferingRange(new SectorRange(sectors.start(), next.sectors.end()), groups);
   }
 }

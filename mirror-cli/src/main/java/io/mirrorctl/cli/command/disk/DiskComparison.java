@@ -20,12 +20,13 @@ import java.util.function.LongConsumer;
 
 /**
  * A byte-by-byte comparison of the members' data areas. All members are read concurrently, and the
- * reads run several pieces ahead of the comparison. A range is skipped if all members report it as zeroes. An unreadable sector is reported, and the comparison continues.
+ * reads run several pieces ahead of the comparison. A range is skipped if all members report it as
+ * zeroes. An unreadable sector is reported, and the comparison continues.
  */
 final class DiskComparison {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;
   private static final int PIECE_BYTES = 4 << 20;
-  private static final int PIECES_AHEAD = 3;
+  private static final int READ_AHEAD_PIECES = 3;
 
   /** The maximum number of ranges that are retained. Further ranges are only counted. */
   static final int MAX_RANGES = 10_000;
@@ -39,7 +40,7 @@ final class DiskComparison {
   private long ranges;
   private long differingRanges;
   private long differingSectors;
-  private long unreadSectors;
+  private long unreadableSectors;
   private long skippedBytes;
 
   /**
@@ -54,8 +55,9 @@ final class DiskComparison {
     this.members = ImmutableList.copyOf(members);
     this.sizeBytes = sizeBytes;
     this.io = io;
-    int longest = members.stream().mapToInt(MemberDataReader::longestRead).min().orElseThrow();
-    this.pieceBytes = Math.max(SECTOR, Math.min(PIECE_BYTES, longest) / SECTOR * SECTOR);
+    int maxReadBytes =
+        members.stream().mapToInt(MemberDataReader::maxReadBytes).min().orElseThrow();
+    this.pieceBytes = Math.max(SECTOR, Math.min(PIECE_BYTES, maxReadBytes) / SECTOR * SECTOR);
   }
 
   /**
@@ -65,7 +67,7 @@ final class DiskComparison {
    * @param rangeCount the total number of such ranges
    * @param differingRanges the number of ranges in which the members' data differs
    * @param differingSectors the number of sectors in the differing ranges
-   * @param unreadSectors the number of sectors whose data is unavailable on at least one member
+   * @param unreadableSectors the number of sectors whose data is unavailable on at least one member
    * @param skippedBytes the number of bytes that were known to be equal without being read
    */
   record Result(
@@ -73,7 +75,7 @@ final class DiskComparison {
       long rangeCount,
       long differingRanges,
       long differingSectors,
-      long unreadSectors,
+      long unreadableSectors,
       long skippedBytes) {
     boolean identical() {
       return rangeCount == 0;
@@ -81,7 +83,7 @@ final class DiskComparison {
   }
 
   /** The reads that are in flight for one range of the array, with one read per member. */
-  private record Reading(
+  private record PendingRead(
       long offset, int length, List<CompletableFuture<MemberDataReader.Piece>> pieces) {}
 
   /**
@@ -91,31 +93,31 @@ final class DiskComparison {
    * @throws IOException if a member becomes completely unreadable
    */
   Result run(LongConsumer progress) throws IOException {
-    Deque<Reading> ahead = new ArrayDeque<>();
+    Deque<PendingRead> readAhead = new ArrayDeque<>();
     try {
       long next = 0;
-      while (next < sizeBytes || !ahead.isEmpty()) {
-        while (next < sizeBytes && ahead.size() < PIECES_AHEAD) {
+      while (next < sizeBytes || !readAhead.isEmpty()) {
+        while (next < sizeBytes && readAhead.size() < READ_AHEAD_PIECES) {
           long zeroes = zeroesFrom(next);
           if (zeroes > 0) {
             skippedBytes += zeroes;
             next += zeroes;
           } else {
             int length = (int) Math.min(pieceBytes, sizeBytes - next);
-            ahead.add(start(next, length));
+            readAhead.add(startRead(next, length));
             next += length;
           }
         }
-        if (ahead.isEmpty()) {
+        if (readAhead.isEmpty()) {
           break;
         }
-        Reading reading = ahead.remove();
-        compare(reading);
-        progress.accept(reading.offset() + reading.length());
+        PendingRead pending = readAhead.remove();
+        compare(pending);
+        progress.accept(pending.offset() + pending.length());
       }
       progress.accept(sizeBytes);
     } finally {
-      ahead.forEach(DiskComparison::discard);
+      readAhead.forEach(DiskComparison::discard);
     }
     flushLast();
     return new Result(
@@ -123,7 +125,7 @@ final class DiskComparison {
         ranges,
         differingRanges,
         differingSectors,
-        unreadSectors,
+        unreadableSectors,
         skippedBytes);
   }
 
@@ -142,33 +144,33 @@ final class DiskComparison {
     return zeroes / SECTOR * SECTOR;
   }
 
-  private Reading start(long offset, int length) {
+  private PendingRead startRead(long offset, int length) {
     List<CompletableFuture<MemberDataReader.Piece>> pieces = new ArrayList<>();
     for (MemberDataReader member : members) {
       pieces.add(Await.start(io, () -> member.read(offset, length)));
     }
-    return new Reading(offset, length, pieces);
+    return new PendingRead(offset, length, pieces);
   }
 
-  private void compare(Reading reading) throws IOException {
+  private void compare(PendingRead pending) throws IOException {
     if (Thread.currentThread().isInterrupted()) {
-      discard(reading);
+      discard(pending);
       throw new InterruptedIOException("the comparison was interrupted");
     }
     try {
       List<MemberDataReader.Piece> pieces = new ArrayList<>();
-      for (CompletableFuture<MemberDataReader.Piece> piece : reading.pieces()) {
-        pieces.add(Await.joined(piece));
+      for (CompletableFuture<MemberDataReader.Piece> piece : pending.pieces()) {
+        pieces.add(Await.join(piece));
       }
-      compare(reading.offset() / SECTOR, pieces);
+      compare(pending.offset() / SECTOR, pieces);
     } finally {
-      discard(reading);
+      discard(pending);
     }
   }
 
   /** Waits for the reads and releases their buffers. */
-  private static void discard(Reading reading) {
-    for (CompletableFuture<MemberDataReader.Piece> piece : reading.pieces()) {
+  private static void discard(PendingRead pending) {
+    for (CompletableFuture<MemberDataReader.Piece> piece : pending.pieces()) {
       piece
           .handle((read, _) -> {
             if (read != null) {
@@ -182,17 +184,17 @@ final class DiskComparison {
 
   private void compare(long firstSector, List<MemberDataReader.Piece> pieces) {
     int sectors = pieces.getFirst().data().remaining() / SECTOR;
-    BitSet unread = new BitSet();
+    BitSet unreadable = new BitSet();
     pieces.forEach(piece -> {
-      unread.or(piece.failed());
-      unread.or(piece.bad());
+      unreadable.or(piece.failed());
+      unreadable.or(piece.bad());
     });
     for (int from = 0; from < sectors; ) {
-      int known = Math.min(unread.nextClearBit(from), sectors);
+      int known = Math.min(unreadable.nextClearBit(from), sectors);
       for (int sector = from; sector < known; sector++) {
         add(differenceAt(firstSector, sector, pieces));
       }
-      int end = unread.nextSetBit(known);
+      int end = unreadable.nextSetBit(known);
       from = end < 0 ? sectors : end;
       compare(firstSector, pieces, known, from);
     }
@@ -257,9 +259,9 @@ final class DiskComparison {
 
   private void add(DifferingRange difference) {
     differingSectors += difference.isDifferent() ? 1 : 0;
-    unreadSectors += difference.isIncomplete() ? 1 : 0;
+    unreadableSectors += difference.isIncomplete() ? 1 : 0;
     if (last != null && last.isContinuedBy(difference)) {
-      last = last.joined(difference);
+      last = last.mergedWith(difference);
     } else {
       flushLast();
       last = difference;

@@ -68,12 +68,13 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
       if (slot == 0) {
         SuperblockReport.header(read).ifPresent(header -> addArray(header, report));
       }
-      var one = CommandOutputReport.builder().field("slot", clustered ? "Node Slot" : "", slot);
-      Optional<String> wrong = addSlot(device, metadata, slot, read, one);
-      one.data("problem", wrong);
-      slots.add(one.build());
-      if (problem.isEmpty() && wrong.isPresent()) {
-        problem = Optional.of("slot %d: %s".formatted(slot, wrong.get()));
+      var slotReport =
+          CommandOutputReport.builder().field("slot", clustered ? "Node Slot" : "", slot);
+      Optional<String> slotProblem = addSlot(device, metadata, slot, read, slotReport);
+      slotReport.data("problem", slotProblem);
+      slots.add(slotReport.build());
+      if (problem.isEmpty() && slotProblem.isPresent()) {
+        problem = Optional.of("slot %d: %s".formatted(slot, slotProblem.get()));
       }
     }
     report.items("slots", slots);
@@ -87,7 +88,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
         .field("magic", "Magic", "6d746962")
         .field("version", "Version", header.version())
         .field("uuid", "UUID", MdUuid.format(header.uuid()))
-        .field("chunkBytes", "Chunksize", header.chunksize(), ByteSize.text(header.chunksize()))
+        .field("chunkBytes", "Chunksize", header.chunksize(), ByteSize.format(header.chunksize()))
         .field(
             "daemonSleepSeconds",
             "Daemon",
@@ -106,7 +107,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
             syncBytes,
             "%s KiB (%s)"
                 .formatted(
-                    Long.toUnsignedString(header.syncSize() >>> 1), ByteSize.text(syncBytes)));
+                    Long.toUnsignedString(header.syncSize() >>> 1), ByteSize.format(syncBytes)));
     if (header.version() == BitmapHeader.VERSION_CLUSTERED) {
       report
           .field("nodes", "Cluster nodes", header.nodes())

@@ -53,7 +53,7 @@ public final class ExamineCommand extends ExamineSubcommand {
       }
       case SuperblockReadResult.Corrupt corrupt -> {
         var raw = RawSuperblock.read(device, Superblock.SUPER_OFFSET);
-        raw.flatMap(RawSuperblock::salvaged)
+        raw.flatMap(RawSuperblock::decodeIgnoringChecksum)
             .ifPresent(s -> SuperblockReport.add(metadata, s, raw.get(), report));
         yield Optional.of(corrupt + "; the values shown are unreliable");
       }
@@ -100,13 +100,13 @@ public final class ExamineCommand extends ExamineSubcommand {
       Superblock superblock,
       CommandOutputReport.Builder report) {
     Optional<ChecksumCodec.Label> label = label(device, metadata, superblock);
-    boolean kept = superblock.keepsChecksums();
-    if (!kept && label.isEmpty()) {
+    boolean enabled = superblock.keepsChecksums();
+    if (!enabled && label.isEmpty()) {
       report.data("checksums", null);
       return;
     }
     String text =
-        !kept
+        !enabled
             ? "invalid: another program, or an earlier release, has used the array"
             : label.isPresent() ? "kept" : "kept, but this disk has no readable checksum label";
     report
@@ -114,7 +114,7 @@ public final class ExamineCommand extends ExamineSubcommand {
         .group(
             "checksums",
             CommandOutputReport.builder()
-                .data("kept", kept)
+                .data("kept", enabled)
                 .data("label", label.isPresent())
                 .data("verify_all", label.map(ChecksumCodec.Label::verifiesAll))
                 .build());
@@ -134,7 +134,7 @@ public final class ExamineCommand extends ExamineSubcommand {
       return Optional.empty();
     }
     long bytes = superblock.size() * SectorRange.SECTOR_BYTES;
-    long at = superblock.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelAt(bytes);
+    long at = superblock.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelOffset(bytes);
     if (at + ChecksumArea.BLOCK_BYTES > device.sizeBytes()
         || at % device.blockSizes().minimum() != 0) {
       return Optional.empty();
@@ -142,7 +142,7 @@ public final class ExamineCommand extends ExamineSubcommand {
     ByteBuffer block = AlignedBuffers.shared().acquire(ChecksumArea.BLOCK_BYTES);
     try {
       device.read(at, block.duplicate());
-      return ChecksumCodec.label(block, superblock.setUuid(), bytes, bitmap.header().slots());
+      return ChecksumCodec.decodeLabel(block, superblock.setUuid(), bytes, bitmap.header().slots());
     } catch (IOException e) {
       return Optional.empty();
     } finally {

@@ -58,7 +58,7 @@ abstract class ExamineSubcommand extends DiskSubcommand {
       }
     }
     console.print(reports);
-    failures.forEach(console::fail);
+    failures.forEach(console::printFailure);
     return failures.isEmpty() ? ExitCode.DONE : ExitCode.FAILED;
   }
 }

@@ -22,7 +22,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 final class MemberDataReader {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;
-  private static final long LOOK_AHEAD = 1L << 40;
+  private static final long MAX_EXTENT_QUERY_BYTES = 1L << 40;
 
   /**
    * The number of unreadable blocks after which the disk is considered to be failing. Further read
@@ -41,8 +41,8 @@ final class MemberDataReader {
   private final RangeSet<Long> bad = TreeRangeSet.create();
 
   private final AtomicInteger failures = new AtomicInteger();
-  private long knownEnd;
-  private boolean knownZero;
+  private long extentEnd;
+  private boolean extentIsZero;
 
   /**
    * Creates a reader.
@@ -59,10 +59,14 @@ final class MemberDataReader {
             sectors -> bad.add(Range.closedOpen(sectors.startBytes(), sectors.end() * SECTOR)));
   }
 
-  /** Returns the maximum length of one read in bytes, leaving room to align both ends to device blocks. */
-  int longestRead() {
+  /**
+   * Returns the maximum length of one read in bytes, leaving room to align both ends to device
+   * blocks.
+   */
+  int maxReadBytes() {
     BlockSpan span = span(0, SECTOR);
-    return Math.min(AlignedBuffers.LARGEST, device.blockSizes().maximum()) - 2 * span.block();
+    return Math.min(AlignedBuffers.MAX_BUFFER_BYTES, device.blockSizes().maximum())
+        - 2 * span.block();
   }
 
   /**
@@ -72,33 +76,33 @@ final class MemberDataReader {
    * @param from the array offset in bytes; must not be less than in the previous call
    */
   long zeroesFrom(long from, long end) throws IOException {
-    while (from + dataOffset >= knownEnd) {
+    while (from + dataOffset >= extentEnd) {
       queryExtents(from, end);
     }
-    if (!knownZero) {
+    if (!extentIsZero) {
       return 0;
     }
-    long zeroes = Math.min(end, knownEnd - dataOffset) - from;
+    long zeroes = Math.min(end, extentEnd - dataOffset) - from;
     RangeSet<Long> within =
         bad.subRangeSet(Range.closedOpen(from + dataOffset, from + dataOffset + zeroes));
     return within.isEmpty() ? zeroes : within.span().lowerEndpoint() - dataOffset - from;
   }
 
   private void queryExtents(long from, long end) throws IOException {
-    BlockSpan span = span(from, Math.min(end - from, LOOK_AHEAD));
-    knownEnd = span.start();
-    knownZero = true;
+    BlockSpan span = span(from, Math.min(end - from, MAX_EXTENT_QUERY_BYTES));
+    extentEnd = span.start();
+    extentIsZero = true;
     for (Extent extent : device.extents(span.start(), span.length())) {
-      if (knownEnd > span.start() && extent.zero() != knownZero) {
+      if (extentEnd > span.start() && extent.zero() != extentIsZero) {
         break;
       }
-      knownZero = extent.zero();
-      knownEnd += extent.length();
+      extentIsZero = extent.zero();
+      extentEnd += extent.length();
     }
     // The extent ends within one device block, so the block must be read.
-    if (knownEnd <= from + dataOffset) {
-      knownZero = false;
-      knownEnd = from + dataOffset + 1;
+    if (extentEnd <= from + dataOffset) {
+      extentIsZero = false;
+      extentEnd = from + dataOffset + 1;
     }
   }
 
@@ -122,7 +126,7 @@ final class MemberDataReader {
                 (int) ((range.lowerEndpoint() - first) / SECTOR),
                 (int) ((range.upperEndpoint() - first) / SECTOR));
       }
-      read(new Part(piece, skipped, span), 0, Math.toIntExact(span.length()));
+      read(new AlignedRead(piece, skipped, span), 0, Math.toIntExact(span.length()));
       return piece;
     } catch (IOException | RuntimeException e) {
       AlignedBuffers.shared().release(buffer);
@@ -134,24 +138,24 @@ final class MemberDataReader {
    * A read of whole device blocks that supplies the data for one {@code Piece}. The component
    * {@code skipped} is the offset of the requested data within the first block, in bytes.
    */
-  private record Part(Piece piece, int skipped, BlockSpan span) {}
+  private record AlignedRead(Piece piece, int skipped, BlockSpan span) {}
 
   /**
    * Reads a range of whole blocks. If the read fails, this method bisects the range to find the
    * unreadable blocks.
    */
-  private void read(Part part, int at, int length) throws IOException {
+  private void read(AlignedRead part, int at, int length) throws IOException {
     BlockSpan span = part.span();
-    long place = span.start() + at;
-    Range<Long> bytes = Range.closedOpen(place, place + length);
+    long deviceOffset = span.start() + at;
+    Range<Long> bytes = Range.closedOpen(deviceOffset, deviceOffset + length);
     if (bad.encloses(bytes)) {
       return;
     }
     int smallest = failures.get() < MAX_SINGLE_BLOCK_FAILURES ? span.block() : COARSE_BYTES;
-    boolean splits = length > smallest;
-    if (!splits || !bad.intersects(bytes)) {
+    boolean canSplit = length > smallest;
+    if (!canSplit || !bad.intersects(bytes)) {
       try {
-        device.read(place, part.piece().buffer().slice(at, length));
+        device.read(deviceOffset, part.piece().buffer().slice(at, length));
         return;
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.MEDIUM) {
@@ -159,7 +163,7 @@ final class MemberDataReader {
         }
       }
     }
-    if (splits) {
+    if (canSplit) {
       int half = Math.ceilDiv(length / span.block(), 2) * span.block();
       read(part, at, half);
       read(part, at + half, length - half);

@@ -25,17 +25,17 @@ record RawSuperblock(ByteBuffer block, long deviceSectors) {
   static Optional<RawSuperblock> read(BlockDevice device, long sector) throws IOException {
     int bytes = SuperblockCodec.BLOCK_BYTES;
     int block = device.blockSizes().minimum();
-    long place = sector * SectorRange.SECTOR_BYTES;
-    if (place < 0 || place > device.sizeBytes() - bytes) {
+    long offset = sector * SectorRange.SECTOR_BYTES;
+    if (offset < 0 || offset > device.sizeBytes() - bytes) {
       return Optional.empty();
     }
-    long from = place / block * block;
-    long to = Math.ceilDiv(place + bytes, (long) block) * block;
+    long from = offset / block * block;
+    long to = Math.ceilDiv(offset + bytes, (long) block) * block;
     byte[] copy = new byte[bytes];
     ByteBuffer read = AlignedBuffers.shared().acquire(Math.toIntExact(to - from));
     try {
       device.read(from, read);
-      read.get((int) (place - from), copy);
+      read.get((int) (offset - from), copy);
     } finally {
       AlignedBuffers.shared().release(read);
     }
@@ -63,7 +63,7 @@ record RawSuperblock(ByteBuffer block, long deviceSectors) {
   /**
    * Decodes a version 1 superblock despite a bad checksum. None of the returned fields is reliable.
    */
-  Optional<Superblock> salvaged() {
+  Optional<Superblock> decodeIgnoringChecksum() {
     ByteBuffer copy =
         ByteBuffer.allocate(block.capacity())
             .order(ByteOrder.LITTLE_ENDIAN)

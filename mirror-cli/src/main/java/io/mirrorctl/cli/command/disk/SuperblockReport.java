@@ -185,7 +185,7 @@ final class SuperblockReport {
         .data("new_layout", s.newLayout())
         .data("new_chunk", s.newChunk())
         .data("new_offset", s.newOffset())
-        .data("recovery_offset", maxOr(s.recoveryOffset()))
+        .data("recovery_offset", sectorsOrMax(s.recoveryOffset()))
         .data("dev_number", s.devNumber())
         .data("cnt_corrected_read", s.cntCorrectedRead())
         .data("devflags", s.devflags())
@@ -193,7 +193,7 @@ final class SuperblockReport {
         .data("bblog_size", s.bblogSize())
         .data("bblog_offset", s.bblogOffset())
         .data("utime", s.utime())
-        .data("resync_offset", maxOr(s.resyncOffset()))
+        .data("resync_offset", sectorsOrMax(s.resyncOffset()))
         .data("logical_block_size", s.logicalBlockSize())
         .data("max_dev", s.devRoles().length())
         .data("dev_roles", roles)
@@ -201,7 +201,7 @@ final class SuperblockReport {
         .data("updated", s.utimeInstant().toString());
   }
 
-  private static Object maxOr(long sectors) {
+  private static Object sectorsOrMax(long sectors) {
     return sectors == Superblock.MAX_SECTOR ? MAX : (Object) sectors;
   }
 
@@ -303,6 +303,6 @@ final class SuperblockReport {
   private static String size(long sectors) {
     return sectors < 0 || sectors > Long.MAX_VALUE / SectorRange.SECTOR_BYTES
         ? "out of range"
-        : ByteSize.text(sectors * SectorRange.SECTOR_BYTES);
+        : ByteSize.format(sectors * SectorRange.SECTOR_BYTES);
   }
 }

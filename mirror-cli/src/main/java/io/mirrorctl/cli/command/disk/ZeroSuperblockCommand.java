@@ -43,53 +43,54 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException {
-    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks(), distinctDisks(disks))) {
-      List<List<SectorRange>> places = new ArrayList<>();
+    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks(), distinctDisks(disks))) {
+      List<List<SectorRange>> locations = new ArrayList<>();
       for (BlockDevice device : open.devices()) {
-        places.add(places(device));
+        locations.add(findSuperblocks(device));
         InUseDiskGuard.check(device, Env.system());
       }
       List<CommandOutputReport> reports = new ArrayList<>();
-      for (int i = 0; i < places.size(); i++) {
-        reports.add(erase(open.devices().get(i), places.get(i), !dryRun.isGiven()));
+      for (int i = 0; i < locations.size(); i++) {
+        reports.add(erase(open.devices().get(i), locations.get(i), !dryRun.isGiven()));
       }
       console.print(reports);
       return ExitCode.DONE;
     }
   }
 
-  private List<SectorRange> places(BlockDevice device) throws IOException {
-    List<SectorRange> places = new ArrayList<>(SuperblockErasure.find(device));
-    SectorRange usual = SuperblockErasure.defaultLocation();
-    boolean roomForUsual = device.sizeBytes() >= usual.startBytes() + usual.lengthBytes();
-    if (force && roomForUsual && !places.contains(usual)) {
-      places.add(usual);
+  private List<SectorRange> findSuperblocks(BlockDevice device) throws IOException {
+    List<SectorRange> locations = new ArrayList<>(SuperblockErasure.find(device));
+    SectorRange defaultLocation = SuperblockErasure.defaultLocation();
+    boolean defaultFits =
+        device.sizeBytes() >= defaultLocation.startBytes() + defaultLocation.lengthBytes();
+    if (force && defaultFits && !locations.contains(defaultLocation)) {
+      locations.add(defaultLocation);
     }
-    if (places.isEmpty()) {
+    if (locations.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED, device.name() + ": no md superblock; nothing was changed on any disk");
     }
-    return places;
+    return locations;
   }
 
   private static CommandOutputReport erase(
-      BlockDevice device, List<SectorRange> places, boolean really) throws IOException {
-    if (really) {
-      for (SectorRange place : places) {
-        SuperblockErasure.erase(device, place);
+      BlockDevice device, List<SectorRange> locations, boolean apply) throws IOException {
+    if (apply) {
+      for (SectorRange location : locations) {
+        SuperblockErasure.erase(device, location);
       }
     }
-    List<Long> sectors = places.stream().map(SectorRange::start).toList();
+    List<Long> sectors = locations.stream().map(SectorRange::start).toList();
     return CommandOutputReport.builder()
         .data("path", device.name())
         .data("erasedSectors", sectors)
-        .data("dryRun", !really)
+        .data("dryRun", !apply)
         .line(
             "%s%s: superblock %s (sector %s)"
                 .formatted(
-                    really ? "" : "dry run: ",
+                    apply ? "" : "dry run: ",
                     device.name(),
-                    really ? "overwritten" : "would be overwritten",
+                    apply ? "overwritten" : "would be overwritten",
                     join(sectors)))
         .build();
   }

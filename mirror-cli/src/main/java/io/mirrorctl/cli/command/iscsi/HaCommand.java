@@ -24,7 +24,7 @@ import picocli.CommandLine.Parameters;
     },
     synopsisSubcommandLabel = "COMMAND",
     subcommands = {
-      HaCommand.StatusOfHeads.class,
+      HaCommand.HeadStatus.class,
       HaCommand.Failover.class,
       HaCommand.Failback.class,
       HaCommand.Prefer.class,
@@ -40,10 +40,10 @@ public final class HaCommand extends NodeRequestCommandGroup {
   @Command(
       name = "status",
       description = "Show the nodes, and which of them is the master of each LUN.")
-  static final class StatusOfHeads extends NodeSubcommand {
+  static final class HeadStatus extends NodeSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      console.print(report(ask(console, new NodeRequest.Heads())));
+      console.print(report(send(console, new NodeRequest.Heads())));
       return ExitCode.DONE;
     }
   }
@@ -126,7 +126,7 @@ public final class HaCommand extends NodeRequestCommandGroup {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .field("mode", "Mode", status.mode())
-            .field("state", "State", status.state(), because(status.state(), status.reason()))
+            .field("state", "State", status.state(), withReason(status.state(), status.reason()))
             .data("reason", status.reason())
             .field("self", "This node", status.self())
             .field("link", "Interlink", status.link().map(HaCommand::link))
@@ -136,26 +136,26 @@ public final class HaCommand extends NodeRequestCommandGroup {
             .table("heads", status.heads().stream().map(HaCommand::head).toList());
     for (IscsiHeadsStatus.Head head : status.heads()) {
       head.waiting()
-          .ifPresent(why ->
+          .ifPresent(reason ->
               report.line(
-                  "no node can take over from %s yet: %s".formatted(head.node(), why),
+                  "no node can take over from %s yet: %s".formatted(head.node(), reason),
                   OutputSeverity.WARNING));
     }
     report.line("").table("luns", status.luns().stream().map(HaCommand::lun).toList());
     for (IscsiHeadsStatus.Lun lun : status.luns()) {
       lun.trouble()
-          .ifPresent(why ->
+          .ifPresent(reason ->
               report.line(
-                  "%s is not served: %s".formatted(lun.array(), why), OutputSeverity.WARNING));
+                  "%s is not served: %s".formatted(lun.array(), reason), OutputSeverity.WARNING));
     }
     return report.build();
   }
 
   private static String link(IscsiHeadsStatus.Link link) {
-    return because(link.state(), link.reason());
+    return withReason(link.state(), link.reason());
   }
 
-  private static String because(String state, Optional<String> reason) {
+  private static String withReason(String state, Optional<String> reason) {
     return state + reason.map(": "::concat).orElse("");
   }
 

@@ -54,11 +54,12 @@ public final class TargetCommand extends NodeRequestCommandGroup {
      *
      * @throws IllegalArgumentException if the options are invalid
      */
-    public abstract TargetChangeRequest change(String iqn);
+    public abstract TargetChangeRequest toRequest(String iqn);
 
     @Override
     protected final ExitCode run(Console console) throws IOException, InterruptedException {
-      return sendAndPrint(console, new NodeRequest.ChangeTarget(parsed(() -> change(target))));
+      return sendAndPrint(
+          console, new NodeRequest.ChangeTarget(parseArgument(() -> toRequest(target))));
     }
   }
 
@@ -84,7 +85,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
     private boolean balanced;
 
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       if (balanced && !mode.equals(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE.word()))) {
         throw new IllegalArgumentException("--balanced needs --mode active-active");
       }
@@ -171,13 +172,13 @@ public final class TargetCommand extends NodeRequestCommandGroup {
                 + " reservations that may be outdated.")
     private boolean force;
 
-    @ArgGroup private Past past;
+    @ArgGroup private DiskOrigin origin;
 
     /**
      * The mutually exclusive options that state whether a LUN's disks were moved from another node
      * or copied from another LUN.
      */
-    static final class Past {
+    static final class DiskOrigin {
       @Option(
           names = "--moved",
           description =
@@ -195,7 +196,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
     }
 
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       return new TargetChangeRequest.Map(
           iqn,
           array(array),
@@ -207,8 +208,8 @@ public final class TargetCommand extends NodeRequestCommandGroup {
           sharedWithNbd,
           atomic,
           force,
-          past != null && past.moved,
-          past != null && past.copy);
+          origin != null && origin.moved,
+          origin != null && origin.copy);
     }
 
     private static OptionalInt optional(Optional<Integer> number) {
@@ -227,7 +228,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
     private int lun;
 
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       return new TargetChangeRequest.Unmap(iqn, lun);
     }
   }
@@ -273,22 +274,23 @@ public final class TargetCommand extends NodeRequestCommandGroup {
     private Optional<Path> mutualSecret;
 
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       return new TargetChangeRequest.Allow(
           iqn,
           initiator,
-          proof("--chap-user", user, "--chap-secret-file", secret),
-          proof("--mutual-user", mutualUser, "--mutual-secret-file", mutualSecret));
+          chapCredential("--chap-user", user, "--chap-secret-file", secret),
+          chapCredential("--mutual-user", mutualUser, "--mutual-secret-file", mutualSecret));
     }
 
-    private static Optional<TargetRecord.Proof> proof(
+    private static Optional<TargetRecord.ChapCredential> chapCredential(
         String userOption, Optional<String> user, String fileOption, Optional<Path> file) {
       if (user.isPresent() != file.isPresent()) {
         throw new IllegalArgumentException(
             "%s and %s must be used together".formatted(userOption, fileOption));
       }
       return user.map(name ->
-          new TargetRecord.Proof(name, file.orElseThrow().toAbsolutePath().normalize().toString()));
+          new TargetRecord.ChapCredential(
+              name, file.orElseThrow().toAbsolutePath().normalize().toString()));
     }
   }
 
@@ -307,7 +309,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
     private String initiator;
 
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       return new TargetChangeRequest.Deny(iqn, initiator);
     }
   }
@@ -317,7 +319,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
       description = "Delete a target that no initiator uses. Its arrays keep their data.")
   static final class Delete extends Change {
     @Override
-    public TargetChangeRequest change(String iqn) {
+    public TargetChangeRequest toRequest(String iqn) {
       return new TargetChangeRequest.Delete(iqn);
     }
   }
@@ -328,7 +330,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
   static final class ListAll extends NodeSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      console.print(TargetStatusFormatter.list(console, ask(console, new NodeRequest.Targets())));
+      console.print(TargetStatusFormatter.list(console, send(console, new NodeRequest.Targets())));
       return ExitCode.DONE;
     }
   }

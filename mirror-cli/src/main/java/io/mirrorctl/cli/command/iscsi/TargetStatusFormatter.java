@@ -40,7 +40,7 @@ public final class TargetStatusFormatter {
     @Override
     public String toString() {
       int count = target.sessions().size();
-      Optional<String> head = head(target);
+      Optional<String> head = servedByText(target);
       String sessions =
           switch (count) {
             // Other nodes may have sessions.
@@ -54,7 +54,7 @@ public final class TargetStatusFormatter {
   }
 
   /** Returns a description of the cluster nodes that serve a target. */
-  private static Optional<String> head(TargetStatus target) {
+  private static Optional<String> servedByText(TargetStatus target) {
     return target.mode().equals("single")
         ? Optional.empty()
         : Optional.of(
@@ -63,7 +63,7 @@ public final class TargetStatusFormatter {
                 : "served by " + String.join(", ", target.heads()));
   }
 
-  private static Optional<LunLocation> place(String array, List<TargetStatus> targets) {
+  private static Optional<LunLocation> findLun(String array, List<TargetStatus> targets) {
     return targets.stream()
         .flatMap(target ->
             target.luns().stream()
@@ -77,15 +77,15 @@ public final class TargetStatusFormatter {
    * a LUN.
    */
   public static String text(String array, List<TargetStatus> targets) {
-    return place(array, targets).map(LunLocation::toString).orElse("");
+    return findLun(array, targets).map(LunLocation::toString).orElse("");
   }
 
   /** Returns the section of an array's report that describes the array's LUN. */
   public static CommandOutputReport lun(String array, List<TargetStatus> targets) {
-    Optional<LunLocation> place = place(array, targets);
+    Optional<LunLocation> location = findLun(array, targets);
     CommandOutputReport.Builder report = CommandOutputReport.builder();
-    place.ifPresent(found -> report.text("iSCSI", found.toString()));
-    return report.group("lun", place.map(LunLocation::data)).build();
+    location.ifPresent(found -> report.text("iSCSI", found.toString()));
+    return report.group("lun", location.map(LunLocation::data)).build();
   }
 
   private static CommandOutputReport data(TargetStatus target) {
@@ -136,7 +136,7 @@ public final class TargetStatusFormatter {
   private static Stream<String> lines(TargetStatus target) {
     return Stream.of(
             Stream.of(target.iqn()),
-            head(target).map("  "::concat).stream(),
+            servedByText(target).map("  "::concat).stream(),
             target.luns().stream().map(lun -> text(target.iqn(), lun)),
             target.luns().isEmpty() ? Stream.of("  no LUNs") : Stream.<String>of(),
             target.initiators().stream().map(TargetStatusFormatter::text),

@@ -20,7 +20,7 @@ record AssembleOption(String name, ImmutableList<String> disks) {
   static AssembleOption parse(String text) {
     int equals = text.indexOf('=');
     if (equals < 1 || equals == text.length() - 1) {
-      throw refused(text, "takes NAME=DISK,DISK");
+      throw invalid(text, "takes NAME=DISK,DISK");
     }
     var disks = ImmutableList.<String>builder();
     var disk = new StringBuilder();
@@ -31,22 +31,22 @@ record AssembleOption(String name, ImmutableList<String> disks) {
         disk.setLength(0);
       } else if (c != ESCAPE) {
         disk.append(c);
-      } else if (at + 1 < text.length() && isEscaped(text.charAt(at + 1))) {
+      } else if (at + 1 < text.length() && isEscapable(text.charAt(at + 1))) {
         at++;
         disk.append(text.charAt(at));
       } else {
-        throw refused(
+        throw invalid(
             text, "takes a backslash only before a comma or backslash that is part of a disk name");
       }
     }
     return new AssembleOption(text.substring(0, equals), disks.add(disk.toString()).build());
   }
 
-  private static boolean isEscaped(char c) {
+  private static boolean isEscapable(char c) {
     return c == SEPARATOR || c == ESCAPE;
   }
 
-  private static IllegalArgumentException refused(String text, String why) {
+  private static IllegalArgumentException invalid(String text, String why) {
     return new IllegalArgumentException("--assemble %s, not %s".formatted(why, text));
   }
 }

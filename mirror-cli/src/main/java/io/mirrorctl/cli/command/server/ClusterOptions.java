@@ -19,8 +19,8 @@ import picocli.CommandLine.Option;
 /** The command-line options of a node that belongs to a cluster. */
 final class ClusterOptions {
   private static final String LEAVE = "leave";
-  private static final String BY_COMMAND = "exec:";
-  private static final String BY_RESERVATIONS = "reservations";
+  private static final String EXEC_PREFIX = "exec:";
+  private static final String RESERVATIONS = "reservations";
 
   /** The number of ticks per session timeout. ZooKeeper allows 2 to 20. */
   private static final int TICKS_PER_SESSION = 5;
@@ -211,23 +211,23 @@ final class ClusterOptions {
             cluster.get(),
             node,
             number.map(OptionalInt::of).orElseGet(OptionalInt::empty),
-            zookeeper.map(this::servers),
-            embedded.isPresent() ? Optional.of(own(embedded.get())) : Optional.empty(),
-            session(),
-            fence.filter(text -> !text.equals(BY_RESERVATIONS)).map(ClusterOptions::fenceCommand),
-            fence.filter(BY_RESERVATIONS::equals).isPresent(),
+            zookeeper.map(this::zooKeeperOptions),
+            embedded.isPresent() ? Optional.of(embeddedOptions(embedded.get())) : Optional.empty(),
+            parseSessionTimeout(),
+            fence.filter(text -> !text.equals(RESERVATIONS)).map(ClusterOptions::fenceCommand),
+            fence.filter(RESERVATIONS::equals).isPresent(),
             arbiter.map(text -> command("--arbiter", "exec:CMD", text)),
-            paths()));
+            pathPolicy()));
   }
 
   /**
    * Warns if other hosts can reach the embedded ZooKeeper and could therefore modify the cluster's
    * state.
    */
-  void warn(Console console) {
+  void warnIfExposed(Console console) {
     listen
         .map(HostAndPort::fromString)
-        .filter(address -> NbdListenOptions.isOpenToOthers(address.getHost()))
+        .filter(address -> NbdListenOptions.isRemotelyReachable(address.getHost()))
         .ifPresent(address ->
             console.note(
                 "the embedded ZooKeeper at %s can be reached from other hosts, and"
@@ -236,11 +236,11 @@ final class ClusterOptions {
                 address));
   }
 
-  private Optional<Duration> session() {
+  private Optional<Duration> parseSessionTimeout() {
     return sessionTimeout.map(text -> DurationOptionParser.parse("--session-timeout", text));
   }
 
-  private PathPolicy paths() {
+  private PathPolicy pathPolicy() {
     return switch (onPathLoss.orElse(LEAVE)) {
       case LEAVE -> PathPolicy.LEAVE;
       case "fail" -> PathPolicy.FAIL;
@@ -254,19 +254,21 @@ final class ClusterOptions {
     return command("--fence", "exec:CMD or reservations", text);
   }
 
-  private static String command(String option, String takes, String text) {
-    String command = text.startsWith(BY_COMMAND) ? text.substring(BY_COMMAND.length()) : "";
+  private static String command(String option, String expectedFormat, String text) {
+    String command = text.startsWith(EXEC_PREFIX) ? text.substring(EXEC_PREFIX.length()) : "";
     if (command.isBlank()) {
-      throw new IllegalArgumentException("%s takes %s, not %s".formatted(option, takes, text));
+      throw new IllegalArgumentException(
+          "%s takes %s, not %s".formatted(option, expectedFormat, text));
     }
     return command;
   }
 
-  private ZooKeeperOptions servers(String connect) {
+  private ZooKeeperOptions zooKeeperOptions(String connect) {
     if (listen.isPresent()) {
       throw new IllegalArgumentException("--zookeeper-listen requires --embedded-zookeeper");
     }
-    ZooKeeperOptions options = ZooKeeperLocation.of(connect, root).cluster(cluster.orElseThrow());
+    ZooKeeperOptions options =
+        ZooKeeperLocation.of(connect, root).optionsFor(cluster.orElseThrow());
     if (user.isPresent()) {
       options = options.withUser(user.get());
     }
@@ -292,7 +294,7 @@ final class ClusterOptions {
         new ZooKeeperOptions.Tls(trustStore.get(), trustStorePassword, keyStore, keyStorePassword));
   }
 
-  private EmbeddedZooKeeper.Options own(String directory) throws CommandException {
+  private EmbeddedZooKeeper.Options embeddedOptions(String directory) throws CommandException {
     if (user.isPresent() || jaas.isPresent() || trustStore.isPresent() || keyStore.isPresent()) {
       throw new IllegalArgumentException(
           "the embedded ZooKeeper supports neither users nor TLS; run a separate"
@@ -302,7 +304,8 @@ final class ClusterOptions {
       throw new IllegalArgumentException(
           "the embedded ZooKeeper serves only this cluster; omit --zookeeper-root");
     }
-    Duration tick = session().orElse(ClusterConfig.DEFAULT_SESSION).dividedBy(TICKS_PER_SESSION);
+    Duration tick =
+        parseSessionTimeout().orElse(ClusterConfig.DEFAULT_SESSION).dividedBy(TICKS_PER_SESSION);
     Path data = directory.isEmpty() ? defaultDirectory() : Path.of(directory).toAbsolutePath();
     EmbeddedZooKeeper.Options options =
         EmbeddedZooKeeper.Options.in(data).withTick(tick.compareTo(MAX_TICK) < 0 ? tick : MAX_TICK);
@@ -320,6 +323,6 @@ final class ClusterOptions {
   private Path defaultDirectory() throws CommandException {
     // This call rejects a cluster name that is not a valid directory name.
     ClusterConfig.root(cluster.orElseThrow());
-    return StateDirectory.ours().resolve(cluster.get());
+    return StateDirectory.forCurrentUser().resolve(cluster.get());
   }
 }

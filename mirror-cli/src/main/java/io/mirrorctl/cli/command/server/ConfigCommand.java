@@ -46,11 +46,11 @@ public final class ConfigCommand extends NodeSubcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (check.isPresent()) {
       String[] arguments = {"node", "--config=" + check.get(), "--check"};
-      CommandLine all = root().parserOf(arguments).setErr(console.err());
+      CommandLine all = root().newParser(arguments).setErr(console.err());
       NodeCommand node = all.parseArgs(arguments).asCommandLineList().getLast().getCommand();
       return node.run(console);
     }
-    Map<String, Object> keys = ask(console, new NodeRequest.Config());
+    Map<String, Object> keys = send(console, new NodeRequest.Config());
     console
         .out()
         .print(

@@ -31,7 +31,7 @@ final class GracefulServerShutdown {
    */
   static void stop(Closeable server, Runnable handover, Console console) {
     Env env = Env.system();
-    ServerLifecycle.end(
+    ServerLifecycle.closeAndExit(
         () -> {
           try (server) {
             var extension = ServerLifecycle.extendStopTimeout(() -> true);

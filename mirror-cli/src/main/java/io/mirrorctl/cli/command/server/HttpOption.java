@@ -27,7 +27,7 @@ final class HttpOption {
   }
 
   /** Warns if other hosts can reach the address. */
-  static void warn(Optional<HttpAddress> address, Console console) {
+  static void warnIfExposed(Optional<HttpAddress> address, Console console) {
     address
         .filter(HttpAddress::isOpenToOthers)
         .ifPresent(open ->

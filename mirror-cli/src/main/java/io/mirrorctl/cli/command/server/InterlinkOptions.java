@@ -59,10 +59,11 @@ final class InterlinkOptions {
               + " used together");
     }
     return Optional.of(
-        new LinkConfig(at(address.get()), certificate.get(), key.get(), authorities.get()));
+        new LinkConfig(
+            parseAddress(address.get()), certificate.get(), key.get(), authorities.get()));
   }
 
-  private static Endpoint.Tcp at(String text) {
+  private static Endpoint.Tcp parseAddress(String text) {
     if (Endpoint.parse(text) instanceof Endpoint.Tcp tcp && !tcp.host().isEmpty()) {
       return tcp;
     }

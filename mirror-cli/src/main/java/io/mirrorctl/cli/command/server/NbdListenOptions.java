@@ -115,19 +115,19 @@ final class NbdListenOptions {
   }
 
   /** Prints a warning for each listen address that lets other hosts read and write without TLS. */
-  static void warn(
+  static void warnIfExposed(
       List<Endpoint> addresses, NbdTls tls, List<AddressRange> allowed, Console console) {
     boolean onlyThisHost =
         !allowed.isEmpty() && allowed.stream().allMatch(r -> r.first().isLoopbackAddress());
     if (tls.mode() == NbdTls.Mode.REQUIRE || onlyThisHost) {
       return;
     }
-    String who =
+    String clients =
         allowed.isEmpty()
             ? "anyone on those hosts"
             : "anyone at " + allowed.stream().map(AddressRange::toString).collect(joining(", "));
     addresses.stream()
-        .filter(NbdListenOptions::isOpenToOthers)
+        .filter(NbdListenOptions::isRemotelyReachable)
         .forEach(address ->
             console.note(
                 "NBD at %s can be reached from other hosts%s, and %s can read and write without TLS; limit that with --allow, --tls-cert or another address",
@@ -135,17 +135,17 @@ final class NbdListenOptions {
                 address instanceof Endpoint.Tcp tcp && tcp.host().isEmpty()
                     ? " through every interface of this host"
                     : "",
-                who));
+                clients));
   }
 
   /** Prints a warning for each iSCSI portal that accepts login attempts from any other host. */
-  static void warnOfPortals(
+  static void warnIfPortalsExposed(
       List<Endpoint.Tcp> portals, List<AddressRange> allowed, Console console) {
     if (!allowed.isEmpty()) {
       return;
     }
     portals.stream()
-        .filter(NbdListenOptions::isOpenToOthers)
+        .filter(NbdListenOptions::isRemotelyReachable)
         .forEach(portal ->
             console.note(
                 "iSCSI at %s can be reached from other hosts%s, and any of them can"
@@ -156,15 +156,15 @@ final class NbdListenOptions {
   }
 
   /** Returns whether another host can connect to the address. */
-  private static boolean isOpenToOthers(Endpoint address) {
+  private static boolean isRemotelyReachable(Endpoint address) {
     return switch (address) {
       case Endpoint.Unix _ -> false;
-      case Endpoint.Tcp tcp -> tcp.host().isEmpty() || isOpenToOthers(tcp.host());
+      case Endpoint.Tcp tcp -> tcp.host().isEmpty() || isRemotelyReachable(tcp.host());
     };
   }
 
   /** Returns whether another host can connect to the given host name or address. */
-  static boolean isOpenToOthers(String host) {
+  static boolean isRemotelyReachable(String host) {
     try {
       return !InetAddress.getByName(host).isLoopbackAddress();
     } catch (UnknownHostException e) {

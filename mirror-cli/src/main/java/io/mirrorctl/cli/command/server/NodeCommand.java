@@ -108,7 +108,7 @@ public final class NodeCommand extends DiskSubcommand {
 
   @Mixin private HttpOption http;
 
-  @Mixin private NbdListenOptions tls;
+  @Mixin private NbdListenOptions listenOptions;
 
   @Option(
       names = "--assemble",
@@ -188,13 +188,13 @@ public final class NodeCommand extends DiskSubcommand {
               .build());
       return ExitCode.DONE;
     }
-    NbdListenOptions.warn(config.nbd(), config.tls(), config.allowed(), console);
-    NbdListenOptions.warnOfPortals(config.targets().portals(), config.allowed(), console);
-    HttpOption.warn(config.http(), console);
-    cluster.warn(console);
-    var life = new NodeLifecycle(console);
-    ServerLifecycle.onEnd(life::end);
-    NodeDaemon node = life.start(config);
+    NbdListenOptions.warnIfExposed(config.nbd(), config.tls(), config.allowed(), console);
+    NbdListenOptions.warnIfPortalsExposed(config.targets().portals(), config.allowed(), console);
+    HttpOption.warnIfExposed(config.http(), console);
+    cluster.warnIfExposed(console);
+    var lifecycle = new NodeLifecycle(console);
+    ServerLifecycle.onShutdown(lifecycle::onShutdown);
+    NodeDaemon node = lifecycle.start(config);
     AttachmentProblemFinder.reportThrough(node);
     ServerLifecycle.serve(node.readyLine(), console);
     return ExitCode.DONE;
@@ -214,7 +214,7 @@ public final class NodeCommand extends DiskSubcommand {
       NodeConfig config = config(file.scan(), file.targets());
       // If --assemble is given, --coherent applies to those arrays, and no note is needed.
       if (coherent && assemble.isEmpty()) {
-        file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
+        file.coherentKeyWarnings(config.scan().arrays()).forEach(text -> console.note("%s", text));
       }
       return config;
     } catch (ParameterException e) {
@@ -223,42 +223,42 @@ public final class NodeCommand extends DiskSubcommand {
   }
 
   private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
-    String called =
+    String nodeName =
         name.orElseThrow(() ->
             usage("Missing required option: '--name=NAME', or the key name in the --config file"));
-    if (called.isEmpty() || called.chars().anyMatch(c -> c <= ' ' || c == 127)) {
-      throw usage("the node's --name \"%s\" is empty or contains whitespace", called);
+    if (nodeName.isEmpty() || nodeName.chars().anyMatch(c -> c <= ' ' || c == 127)) {
+      throw usage("the node's --name \"%s\" is empty or contains whitespace", nodeName);
     }
     try {
       List<NodeRequest.Assemble> arrays = assemble.stream().map(this::toAssemble).toList();
       return new NodeConfig(
-          called,
+          nodeName,
           socket
               .map(path -> path.toAbsolutePath().normalize())
               .or(() -> Optional.of(ControlSocket.defaultPath())),
           NbdListenOptions.addresses(nbd),
-          tls.tls(),
+          listenOptions.tls(),
           diskTls(),
-          cluster.config(called),
+          cluster.config(nodeName),
           arrays,
-          scan.without(arrays).withLast(lastDisks(called)),
+          scan.without(arrays).withLast(lastDisksFile(nodeName)),
           http.address(),
-          tls.allowed(),
+          listenOptions.allowed(),
           new TargetConfig(
               iscsi.stream().map(NodeCommand::portal).toList(),
-              Optional.of(ofNode("targets", called)),
+              Optional.of(nodeStatePath("targets", nodeName)),
               interlink.config(),
-              sessions(),
+              maxSessions(),
               targets),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
-          NodeConfigFile.keysOf(spec().commandLine().getParseResult()),
+          NodeConfigFile.toSettings(spec().commandLine().getParseResult()),
           autoReAdd.map(NodeCommand::autoReAdd).orElse(true));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
   }
 
-  private OptionalInt sessions() {
+  private OptionalInt maxSessions() {
     checkArgument(iscsiSessions.orElse(1) > 0, "--iscsi-sessions takes a number above 0");
     return iscsiSessions.map(OptionalInt::of).orElse(OptionalInt.empty());
   }
@@ -267,13 +267,13 @@ public final class NodeCommand extends DiskSubcommand {
    * Returns the file that records the node's disks. Nodes with the same name share the file, and
    * the last writer wins. The file's contents are verified before use.
    */
-  private static Path lastDisks(String node) throws CommandException {
-    Path file = ofNode("nodes", node);
+  private static Path lastDisksFile(String node) throws CommandException {
+    Path file = nodeStatePath("nodes", node);
     return file.resolveSibling(file.getFileName() + ".json");
   }
 
-  private static Path ofNode(String kind, String node) throws CommandException {
-    return StateDirectory.ours()
+  private static Path nodeStatePath(String kind, String node) throws CommandException {
+    return StateDirectory.forCurrentUser()
         .resolve(kind)
         .resolve(URLEncoder.encode(node, StandardCharsets.UTF_8));
   }

@@ -20,18 +20,19 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Starts the node in this process, and stops it when a signal terminates the process. If a signal arrives during startup, the node finishes assembling the current array and
- * then stops. The wait for that array has a time limit, because assembling it may depend on other
- * nodes and may never finish.
+ * Starts the node in this process, and stops it when a signal terminates the process. If a signal
+ * arrives during startup, the node finishes assembling the current array and then stops. The wait
+ * for that array has a time limit, because assembling it may depend on other nodes and may never
+ * finish.
  */
 final class NodeLifecycle {
   private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());
-  private static final Duration RETRY_PAUSE = Duration.ofMillis(500);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(500);
   private static final long START_TIMEOUT_SECONDS = 30;
 
   private final Console console;
   private final CompletableFuture<NodeDaemon> node = new CompletableFuture<>();
-  private volatile boolean ending;
+  private volatile boolean shuttingDown;
 
   NodeLifecycle(Console console) {
     this.console = console;
@@ -43,7 +44,7 @@ final class NodeLifecycle {
       node.complete(started);
       return started;
     } catch (IOException | RuntimeException | Error e) {
-      if (ending) {
+      if (shuttingDown) {
         node.cancel(false);
         // The node was asked to stop, so the failed start need not be reported.
         new CountDownLatch(1).await();
@@ -63,13 +64,14 @@ final class NodeLifecycle {
     Env env = Env.system();
     while (true) {
       try {
-        return NodeDaemon.start(config, env, () -> ending);
+        return NodeDaemon.start(config, env, () -> shuttingDown);
       } catch (IOException e) {
-        if (ending || Throwables.getCausalChain(e).stream().noneMatch(NodeLifecycle::isOutage)) {
+        if (shuttingDown
+            || Throwables.getCausalChain(e).stream().noneMatch(NodeLifecycle::isOutage)) {
           throw e;
         }
         LOG.log(Level.WARNING, "{0}. The node keeps trying", e.getMessage());
-        env.sleep(RETRY_PAUSE);
+        env.sleep(RETRY_DELAY);
       }
     }
   }
@@ -84,15 +86,15 @@ final class NodeLifecycle {
    * Called when the process is about to exit, either because of a signal or because the node did
    * not start.
    */
-  void end() {
+  void onShutdown() {
     boolean failed = node.isCancelled();
-    ending = true;
+    shuttingDown = true;
     NodeDaemon started;
     try {
       started = node.copy().orTimeout(START_TIMEOUT_SECONDS, TimeUnit.SECONDS).join();
     } catch (CancellationException | CompletionException e) {
       if (e.getCause() instanceof TimeoutException) {
-        console.fail(
+        console.printFailure(
             new CommandFailure(
                 ExitCode.FAILED,
                 "the node was told to stop during startup and did not stop within %d s; it exits as if it had been killed"

@@ -92,17 +92,17 @@ public final class ServeDiskCommand extends Subcommand {
 
   @Mixin private HttpOption http;
 
-  @Mixin private NbdListenOptions tls;
+  @Mixin private NbdListenOptions listenOptions;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     DiskServer.Config config = config();
     Duration rebuildTimeout = rebuildTimeout();
-    NbdListenOptions.warn(
+    NbdListenOptions.warnIfExposed(
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
-    HttpOption.warn(config.http(), console);
+    HttpOption.warnIfExposed(config.http(), console);
     DiskServer server = DiskServer.start(config, Env.system());
-    ServerLifecycle.onEnd(() ->
+    ServerLifecycle.onShutdown(() ->
         GracefulServerShutdown.stop(
             server, () -> server.announceShutdown(rebuildTimeout), console));
     if (!server.isDirect()) {
@@ -129,20 +129,20 @@ public final class ServeDiskCommand extends Subcommand {
     }
     try {
       Path path = Path.of(disk(disk));
-      String called = name.orElseGet(() -> String.valueOf(path.getFileName()));
+      String exportName = name.orElseGet(() -> String.valueOf(path.getFileName()));
       List<Endpoint> addresses = NbdListenOptions.addresses(nbd);
       if (addresses.isEmpty()) {
         throw usage("Missing required option: '--nbd=ADDR'");
       }
       return new DiskServer.Config(
           path,
-          called,
-          state.isPresent() ? state.get().toAbsolutePath().normalize() : stateOf(path),
+          exportName,
+          state.isPresent() ? state.get().toAbsolutePath().normalize() : stateFile(path),
           anonymousWriters,
           force,
           NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
-              .withTls(tls.tls())
-              .withAllowed(tls.allowed()),
+              .withTls(listenOptions.tls())
+              .withAllowed(listenOptions.allowed()),
           http.address());
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
@@ -153,10 +153,10 @@ public final class ServeDiskCommand extends Subcommand {
    * Returns the default state file of a disk. If the disk is a regular file, the state file is
    * stored next to the disk, and no state directory is needed.
    */
-  static Path stateOf(Path typed) throws CommandException {
-    Path path = real(typed);
+  static Path stateFile(Path diskPath) throws CommandException {
+    Path path = realPath(diskPath);
     return path.startsWith("/dev")
-        ? stateOf(typed, StateDirectory.ours().resolve("fences"))
+        ? stateFile(diskPath, StateDirectory.forCurrentUser().resolve("fences"))
         : path.resolveSibling(path.getFileName() + ".fences");
   }
 
@@ -164,9 +164,9 @@ public final class ServeDiskCommand extends Subcommand {
    * Returns the state file of a block device. The file is named after the path that the operator
    * typed, which may stay valid across a reboot even if the kernel's device name changes.
    */
-  static Path stateOf(Path typed, Path fences) throws CommandException {
-    Path path = real(typed);
-    Path state = fences.resolve(flattenPath(typed.toAbsolutePath().normalize()));
+  static Path stateFile(Path diskPath, Path fences) throws CommandException {
+    Path path = realPath(diskPath);
+    Path state = fences.resolve(flattenPath(diskPath.toAbsolutePath().normalize()));
     migrateLegacyState(fences.resolve(flattenPath(path)), state);
     return state;
   }
@@ -179,25 +179,25 @@ public final class ServeDiskCommand extends Subcommand {
    * Copies a state file from the location that the first releases used. The first releases derived
    * the file name from the kernel's device name.
    */
-  private static void migrateLegacyState(Path former, Path state) throws CommandException {
-    if (Files.notExists(state) && Files.exists(former)) {
+  private static void migrateLegacyState(Path legacyFile, Path state) throws CommandException {
+    if (Files.notExists(state) && Files.exists(legacyFile)) {
       try {
-        SizeLimitedFileIo.replace(state, SizeLimitedFileIo.read(former));
+        SizeLimitedFileIo.replace(state, SizeLimitedFileIo.read(legacyFile));
       } catch (IOException e) {
         throw new CommandException(
             ExitCode.FAILED,
             "the state file %s cannot be copied to %s: %s; copy it manually, or specify its location with --state"
-                .formatted(former, state, CommandFailure.of(e).text()),
+                .formatted(legacyFile, state, CommandFailure.of(e).text()),
             e);
       }
     }
   }
 
-  private static Path real(Path typed) {
+  private static Path realPath(Path diskPath) {
     try {
-      return typed.toRealPath();
+      return diskPath.toRealPath();
     } catch (IOException e) {
-      return typed; // Opening the disk will fail with a better message.
+      return diskPath; // Opening the disk will fail with a better message.
     }
   }
 }

@@ -11,7 +11,7 @@ import java.util.stream.Stream;
 
 /** Locates the directory in which a process stores its persistent state. */
 final class StateDirectory {
-  private static final Path IN_HOME = Path.of(".local", "state");
+  private static final Path HOME_SUBDIRECTORY = Path.of(".local", "state");
 
   private StateDirectory() {}
 
@@ -21,23 +21,25 @@ final class StateDirectory {
    * @throws CommandException if the user has no home directory and has not specified another
    *     location
    */
-  static Path ours() throws CommandException {
+  static Path forCurrentUser() throws CommandException {
     return inUse(
-        state(System.getenv(), System.getProperty("user.name"), System.getProperty("user.home"))
+        stateHome(System.getenv(), System.getProperty("user.name"), System.getProperty("user.home"))
             .resolve("mirrorctl"));
   }
 
   /**
-   * Returns the state directory that is actually in use. Container images of earlier releases used the given directory as their home directory, so their state is in its subdirectory {@code .local/state/mirrorctl}.
+   * Returns the state directory that is actually in use. Container images of earlier releases used
+   * the given directory as their home directory, so their state is in its subdirectory {@code
+   * .local/state/mirrorctl}.
    */
-  static Path inUse(Path ours) {
-    Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");
+  static Path inUse(Path standard) {
+    Path legacy = standard.resolve(HOME_SUBDIRECTORY).resolve("mirrorctl");
     boolean isUsed =
-        Stream.of("nodes", "targets", "fences").map(ours::resolve).anyMatch(Files::exists);
-    return Files.isDirectory(earlier) && !isUsed ? earlier : ours;
+        Stream.of("nodes", "targets", "fences").map(standard::resolve).anyMatch(Files::exists);
+    return Files.isDirectory(legacy) && !isUsed ? legacy : standard;
   }
 
-  static Path state(Map<String, String> environment, String user, String home)
+  static Path stateHome(Map<String, String> environment, String user, String home)
       throws CommandException {
     String named = environment.get("XDG_STATE_HOME");
     if (!isNullOrEmpty(named)) {
@@ -46,7 +48,7 @@ final class StateDirectory {
     if ("root".equals(user)) {
       return Path.of("/var/lib");
     }
-    Path state = Path.of(home).resolve(IN_HOME);
+    Path state = Path.of(home).resolve(HOME_SUBDIRECTORY);
     // Java reports "?" if the home directory is unknown, and earlier releases created a directory
     // of that name.
     if (!state.isAbsolute() && !Files.isDirectory(state.resolve("mirrorctl"))) {

@@ -55,7 +55,7 @@ public final class ZooKeeperCommand extends Subcommand {
     BackgroundTasks.onCompletion(
         member.stopped(),
         (_, failure) -> {
-          console.fail(
+          console.printFailure(
               new CommandFailure(
                   ExitCode.FAILED,
                   (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())

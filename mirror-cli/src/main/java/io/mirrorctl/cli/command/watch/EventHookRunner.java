@@ -24,7 +24,8 @@ import org.jspecify.annotations.Nullable;
  * A runner that executes a shell command for each event. The commands run one at a time and in
  * order, and each command receives its event on standard input. Commands run asynchronously,
  * because a node disconnects a listener that blocks the event stream. When the queue is full, the
- * runner drops and counts further events. Once the queue is empty, the command receives one event that says how many were dropped. A command's failure is reported and has no other effect.
+ * runner drops and counts further events. Once the queue is empty, the command receives one event
+ * that says how many were dropped. A command's failure is reported and has no other effect.
  *
  * <p>Threading: thread-safe.
  */
@@ -33,8 +34,8 @@ final class EventHookRunner implements AutoCloseable {
   record Settings(String command, Duration limit, int mostWaiting) {
     private static final int MAX_QUEUED = 1000;
 
-    Settings(String command, Duration limit) {
-      this(command, limit, MAX_QUEUED);
+    Settings(String command, Duration timeout) {
+      this(command, timeout, MAX_QUEUED);
     }
   }
 
@@ -46,9 +47,9 @@ final class EventHookRunner implements AutoCloseable {
   private final Condition idle = lock.newCondition();
 
   /** The queued events. The runner's lock guards this field and the fields below it. */
-  private final Queue<NodeEvent> waiting = new ArrayDeque<>();
+  private final Queue<NodeEvent> queue = new ArrayDeque<>();
 
-  private long lost;
+  private long droppedEvents;
   private boolean running;
 
   /**
@@ -64,14 +65,14 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /** Queues the command for an event and returns immediately. */
-  void run(NodeEvent event) {
+  void submit(NodeEvent event) {
     lock.lock();
     try {
-      if (waiting.size() >= settings.mostWaiting()) {
-        lost++;
+      if (queue.size() >= settings.mostWaiting()) {
+        droppedEvents++;
         return;
       }
-      waiting.add(event);
+      queue.add(event);
       if (running) {
         return;
       }
@@ -103,10 +104,10 @@ final class EventHookRunner implements AutoCloseable {
   private @Nullable NodeEvent next() {
     lock.lock();
     try {
-      NodeEvent event = waiting.poll();
-      if (event == null && lost > 0) {
-        event = NodeEvent.lost(env.wallClock().instant(), lost);
-        lost = 0;
+      NodeEvent event = queue.poll();
+      if (event == null && droppedEvents > 0) {
+        event = NodeEvent.lost(env.wallClock().instant(), droppedEvents);
+        droppedEvents = 0;
       }
       running = event != null;
       return event;
@@ -120,10 +121,10 @@ final class EventHookRunner implements AutoCloseable {
    * runner is marked as idle. If the thread stopped normally, another thread may already be running
    * commands in its place.
    */
-  private void signalIdle(boolean brokenOff) {
+  private void signalIdle(boolean aborted) {
     lock.lock();
     try {
-      running &= !brokenOff;
+      running &= !aborted;
       idle.signalAll();
     } finally {
       lock.unlock();
@@ -139,7 +140,7 @@ final class EventHookRunner implements AutoCloseable {
       return;
     }
     try {
-      env.io().execute(() -> feed(process, event));
+      env.io().execute(() -> writeInput(process, event));
       if (!process.waitFor(settings.limit().toMillis(), TimeUnit.MILLISECONDS)) {
         console.note(
             "%s was killed for %s of %s: it was still running after %d ms; raise"
@@ -158,7 +159,7 @@ final class EventHookRunner implements AutoCloseable {
   /**
    * Writes the event to the command's standard input, which may block until the command reads it.
    */
-  private static void feed(Process process, NodeEvent event) {
+  private static void writeInput(Process process, NodeEvent event) {
     try (OutputStream input = process.getOutputStream()) {
       input.write((event.toJson() + "\n").getBytes(UTF_8));
     } catch (IOException e) {
@@ -180,7 +181,7 @@ final class EventHookRunner implements AutoCloseable {
 
   private Process start(NodeEvent event) throws IOException {
     // Standard output is reserved for the events.
-    List<String> words =
+    List<String> commandLine =
         List.of(
             "/bin/sh",
             "-c",
@@ -189,7 +190,7 @@ final class EventHookRunner implements AutoCloseable {
             event.event(),
             event.array(),
             event.disk().orElse(""));
-    var builder = new ProcessBuilder(words).redirectError(Redirect.INHERIT);
+    var builder = new ProcessBuilder(commandLine).redirectError(Redirect.INHERIT);
     builder
         .environment()
         .putAll(

@@ -31,7 +31,7 @@ public final class LocksCommand extends NodeSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    List<ArrayLockReport> arrays = ask(console, new NodeRequest.Locks(name.map(this::array)));
+    List<ArrayLockReport> arrays = send(console, new NodeRequest.Locks(name.map(this::array)));
     console.print(locks(arrays));
     return ExitCode.DONE;
   }

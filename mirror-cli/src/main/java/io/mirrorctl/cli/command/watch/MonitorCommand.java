@@ -35,7 +35,7 @@ import picocli.CommandLine.Option;
       "The command runs until it is interrupted or the node stops."
     })
 public final class MonitorCommand extends NodeSubcommand {
-  private static final Duration PAUSE = Duration.ofSeconds(1);
+  private static final Duration RECONNECT_DELAY = Duration.ofSeconds(1);
 
   @Option(
       names = "--event",
@@ -53,7 +53,7 @@ public final class MonitorCommand extends NodeSubcommand {
       description =
           "Show only events of this severity or higher: ${COMPLETION-CANDIDATES}. By"
               + " default, text output omits debug events.")
-  private Optional<Severity> least;
+  private Optional<Severity> minSeverity;
 
   @Option(
       names = "--exec",
@@ -77,7 +77,7 @@ public final class MonitorCommand extends NodeSubcommand {
       description =
           "Kill the --exec command after this time, such as 30s or 5m (default:"
               + " ${DEFAULT-VALUE}).")
-  private String limit;
+  private String execTimeout;
 
   @Option(
       names = "--reconnect",
@@ -98,24 +98,24 @@ public final class MonitorCommand extends NodeSubcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     checkNames();
     Optional<EventHookRunner.Settings> settings =
-        exec.map(command -> new EventHookRunner.Settings(command, limit()));
+        exec.map(command -> new EventHookRunner.Settings(command, parseExecTimeout()));
     NodeClient node = node();
     Env env = Env.system();
-    try (EventHookRunner commands =
+    try (EventHookRunner hookRunner =
             settings.isPresent()
                 ? new EventHookRunner(settings.get(), node.socket(), console, env)
                 : null;
-        var watchdog = new NodeWatchdog(node, event -> deliver(event, console, commands), env)) {
-      var told = new ReportedProblems();
+        var watchdog = new NodeWatchdog(node, event -> deliver(event, console, hookRunner), env)) {
+      var reportedProblems = new ReportedProblems();
       NodeClient.Progress<NodeEvent> listener =
           event -> {
             watchdog.onEvent(event);
-            if (told.isNew(event)) {
-              deliver(event, console, commands);
+            if (reportedProblems.isNew(event)) {
+              deliver(event, console, hookRunner);
             }
             // Check the output only if there is no hook, because a hook is useful even if no
             // process reads the output.
-            if (commands == null) {
+            if (hookRunner == null) {
               console.checkOutputWritten();
             }
           };
@@ -126,25 +126,25 @@ public final class MonitorCommand extends NodeSubcommand {
           listen(node, listener, console);
           return ExitCode.DONE;
         } catch (CommandException e) {
-          watchdog.disconnected();
+          watchdog.onDisconnected();
           if (!reconnect || e.code() != ExitCode.NO_NODE) {
             throw e;
           }
-          env.sleep(PAUSE);
+          env.sleep(RECONNECT_DELAY);
         }
       }
     }
   }
 
-  private void deliver(NodeEvent event, Console console, @Nullable EventHookRunner commands) {
-    if (!isWanted(event)) {
+  private void deliver(NodeEvent event, Console console, @Nullable EventHookRunner hookRunner) {
+    if (!matchesFilter(event)) {
       return;
     }
     if (isShown(event, console)) {
       print(console, event);
     }
-    if (commands != null) {
-      commands.run(event);
+    if (hookRunner != null) {
+      hookRunner.submit(event);
     }
   }
 
@@ -154,23 +154,23 @@ public final class MonitorCommand extends NodeSubcommand {
         throw usage(
             "unknown event %s%s",
             name,
-            SpellingSuggester.of(name, NodeEvent.names())
+            SpellingSuggester.suggest(name, NodeEvent.names())
                 .map("; did you mean %s?"::formatted)
                 .orElse(""));
       }
     }
   }
 
-  private boolean isWanted(NodeEvent event) {
+  private boolean matchesFilter(NodeEvent event) {
     return (names.isEmpty() || names.contains(event.event()))
-        && event.severity().compareTo(least.orElse(Severity.DEBUG)) >= 0;
+        && event.severity().compareTo(minSeverity.orElse(Severity.DEBUG)) >= 0;
   }
 
   /** Returns whether an event is printed. Text output includes debug events only on request. */
   private boolean isShown(NodeEvent event, Console console) {
     return !console.isHumanReadable()
         || event.severity() != Severity.DEBUG
-        || least.isPresent()
+        || minSeverity.isPresent()
         || !names.isEmpty();
   }
 
@@ -178,8 +178,8 @@ public final class MonitorCommand extends NodeSubcommand {
       NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
       throws IOException, InterruptedException {
     try {
-      ask(node, listener, console);
-    } catch (NodeClient.NodeEnded e) {
+      subscribe(node, listener, console);
+    } catch (NodeClient.NodeDisconnectedException e) {
       throw new CommandException(
           ExitCode.NO_NODE,
           "the node at %s has stopped; check its log if this was unexpected"
@@ -188,22 +188,23 @@ public final class MonitorCommand extends NodeSubcommand {
     }
   }
 
-  private static void ask(NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
+  private static void subscribe(
+      NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
       throws IOException, InterruptedException {
     try {
-      node.ask(new NodeRequest.Monitor(true), NodeEvent.class, listener);
+      node.call(new NodeRequest.Monitor(true), NodeEvent.class, listener);
     } catch (CommandException e) {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
       console.note(
           "the node runs an older release, which reports new events but not existing problems");
-      node.ask(new NodeRequest.Monitor(), NodeEvent.class, listener);
+      node.call(new NodeRequest.Monitor(), NodeEvent.class, listener);
     }
   }
 
-  private Duration limit() {
-    Duration time = time("--exec-timeout", limit);
+  private Duration parseExecTimeout() {
+    Duration time = parseDuration("--exec-timeout", execTimeout);
     if (time.isZero()) {
       throw usage("--exec-timeout must be greater than 0");
     }
@@ -217,13 +218,13 @@ public final class MonitorCommand extends NodeSubcommand {
             !console.isHumanReadable()
                 ? event.toJson()
                 : console.colours()
-                    ? HealthReportFormatter.tone(event.severity()).paint(text(event))
+                    ? HealthReportFormatter.outputSeverity(event.severity()).colorize(text(event))
                     : text(event));
     console.out().flush();
   }
 
   private static String text(NodeEvent event) {
-    return TerminalTextEscaper.of(
+    return TerminalTextEscaper.escape(
         "%s %s: %s"
             .formatted(
                 event.time().replaceFirst("\\.[0-9]+Z$", "Z"), event.event(), event.sentence()));
@@ -261,11 +262,11 @@ public final class MonitorCommand extends NodeSubcommand {
      */
     boolean isNew(NodeEvent event) {
       if (RESET_EVENTS.contains(event.event())) {
-        reported.removeIf(trouble -> trouble.array().equals(event.array()));
+        reported.removeIf(problem -> problem.array().equals(event.array()));
       }
       if (EventKind.PROBLEM_RESOLVED.matches(event)) {
         reported.removeIf(
-            trouble -> trouble.array().equals(event.array()) && trouble.code().equals(code(event)));
+            problem -> problem.array().equals(event.array()) && problem.code().equals(code(event)));
       }
       boolean first =
           reported.add(

@@ -24,7 +24,7 @@ import java.util.function.Consumer;
  */
 final class NodeWatchdog implements AutoCloseable {
   static final Duration TIMEOUT = Duration.ofSeconds(30);
-  private static final Duration INTERVAL = Duration.ofSeconds(5);
+  private static final Duration PING_INTERVAL = Duration.ofSeconds(5);
 
   private final NodeClient node;
   private final Consumer<NodeEvent> events;
@@ -45,13 +45,10 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   void start() {
-    timer = env.repeat("check that the node responds", INTERVAL, this::check);
+    timer = env.repeat("check that the node responds", PING_INTERVAL, this::check);
   }
 
-  /**
-   * Reports the node if it has been silent for too long, and then pings it. The ping can
-   * block.
-   */
+  /** Reports the node if it has been silent for too long, and then pings it. The ping can block. */
   void check() {
     checkSilence();
     if (pinging.compareAndSet(false, true)) {
@@ -65,18 +62,18 @@ final class NodeWatchdog implements AutoCloseable {
 
   private void ping() {
     try {
-      var _ = node.ask(new NodeRequest.Problems());
-      responded(true);
+      var _ = node.call(new NodeRequest.Problems());
+      onResponse(true);
     } catch (IOException e) {
       if (e instanceof CommandException refusal && refusal.code() != ExitCode.NO_NODE) {
-        responded(false); // The node is busy or runs an earlier release.
+        onResponse(false); // The node is busy or runs an earlier release.
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private synchronized void responded(boolean currentRelease) {
+  private synchronized void onResponse(boolean currentRelease) {
     lastResponseMillis = env.millis();
     if (!connected) {
       stopAnnounced = false;
@@ -97,7 +94,7 @@ final class NodeWatchdog implements AutoCloseable {
    * Handles the end of the event stream. If the node still responds, it is alive and has only
    * disconnected this client.
    */
-  void disconnected() {
+  void onDisconnected() {
     synchronized (this) {
       if (!connected) {
         return;
@@ -110,7 +107,7 @@ final class NodeWatchdog implements AutoCloseable {
     ping();
     synchronized (this) {
       if (!connected) {
-        alarm("has exited unexpectedly");
+        reportUnreachable("has exited unexpectedly");
       }
     }
   }
@@ -118,11 +115,12 @@ final class NodeWatchdog implements AutoCloseable {
   private synchronized void checkSilence() {
     Duration limit = stopAnnounced ? NodeHealthMonitor.PLANNED_WORK_LIMIT : TIMEOUT;
     if (env.millis() - lastResponseMillis >= limit.toMillis()) {
-      alarm(stopAnnounced ? "was stopped and has not been restarted" : "does not respond");
+      reportUnreachable(
+          stopAnnounced ? "was stopped and has not been restarted" : "does not respond");
     }
   }
 
-  private void alarm(String fault) {
+  private void reportUnreachable(String fault) {
     if (!reported) {
       reported = true;
       publish(
@@ -131,12 +129,12 @@ final class NodeWatchdog implements AutoCloseable {
     }
   }
 
-  private void publish(EventKind kind, String predicate) {
+  private void publish(EventKind kind, String description) {
     events.accept(
         NodeEventFactory.ofMonitor(
             env.wallClock().instant(),
             kind,
-            "The node at %s %s".formatted(node.socket(), predicate)));
+            "The node at %s %s".formatted(node.socket(), description)));
   }
 
   @Override

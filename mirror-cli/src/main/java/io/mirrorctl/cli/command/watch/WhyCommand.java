@@ -31,10 +31,10 @@ public final class WhyCommand extends NodeSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    List<BlockedOperation> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
+    List<BlockedOperation> waiters = node().call(new NodeRequest.Why(name.map(this::array)));
     CommandOutputReport.Builder report =
         CommandOutputReport.builder().addAll(report(console, waiters));
-    askIfKnown(new NodeRequest.Problems())
+    sendIfSupported(new NodeRequest.Problems())
         .map(this::relevant)
         .ifPresent(health -> report.addAll(HealthReportFormatter.of(health, console)));
     console.print(report.build());
@@ -79,9 +79,9 @@ public final class WhyCommand extends NodeSubcommand {
   }
 
   private static void addLines(
-      BlockedOperation waiter, String indent, String lead, CommandOutputReport.Builder to) {
-    to.line(indent + lead + WaitReasonPrinter.sentence(waiter));
-    waiter.advice().ifPresent(advice -> to.line("%s  (%s)".formatted(indent, advice)));
-    waiter.because().forEach(reason -> addLines(reason, indent + "  ", "as ", to));
+      BlockedOperation waiter, String indent, String prefix, CommandOutputReport.Builder report) {
+    report.line(indent + prefix + WaitReasonPrinter.describe(waiter));
+    waiter.advice().ifPresent(advice -> report.line("%s  (%s)".formatted(indent, advice)));
+    waiter.because().forEach(reason -> addLines(reason, indent + "  ", "as ", report));
   }
 }

@@ -52,21 +52,21 @@ class ChecksumCommandsTest {
     rig.close();
   }
 
-  private static Cli.Run ended(int code, Cli.Run run) {
+  private static Cli.Run assertExitCode(int code, Cli.Run run) {
     assertThat(run.code()).as(run.out() + run.err()).isEqualTo(code);
     return run;
   }
 
   private Cli.Run done(Object... arguments) {
-    return ended(0, rig.run(arguments));
+    return assertExitCode(0, rig.run(arguments));
   }
 
   private Cli.Run failed(Object... arguments) {
-    return ended(1, rig.run(arguments));
+    return assertExitCode(1, rig.run(arguments));
   }
 
-  private void covered() {
-    ended(0, Cli.run("create", "m", a, b, "--checksums"));
+  private void createWithChecksums() {
+    assertExitCode(0, Cli.run("create", "m", a, b, "--checksums"));
     done("assemble", "m", a, b);
     done("wait", "m", "--for", "checksums");
   }
@@ -79,16 +79,16 @@ class ChecksumCommandsTest {
     return Http.value(Http.get(rig.node().httpAddress().orElseThrow(), "/metrics").body(), sample);
   }
 
-  private static void spoil(Path disk, int block, String text) throws IOException {
+  private static void corrupt(Path disk, int block, String text) throws IOException {
     long data = Cli.run("examine", disk, "--json").json().get("data_offset").asLong() * 512;
     NodeRig.overwrite(disk, data + (long) block * BLOCK, text);
   }
 
   @Test
-  void aCheckNamesTheWrongDiskAndRepairsItOnlyOnRequest() throws Exception {
-    covered();
-    spoil(a, 3, "rot");
-    spoil(b, 5, "rot");
+  void aCheckNamesTheCorruptDiskAndRepairsItOnlyOnRequest() throws Exception {
+    createWithChecksums();
+    corrupt(a, 3, "rot");
+    corrupt(b, 5, "rot");
 
     assertThat(failed("check", "m").out())
         .contains(
@@ -115,12 +115,12 @@ class ChecksumCommandsTest {
 
   @Test
   void aBlockWithoutACorrectCopyFailsEachCheckUntilARepair() throws Exception {
-    covered();
-    spoil(a, 1, "same");
-    spoil(b, 1, "same");
-    spoil(a, 4, "one");
-    spoil(b, 4, "other");
-    spoil(b, 7, "rot");
+    createWithChecksums();
+    corrupt(a, 1, "same");
+    corrupt(b, 1, "same");
+    corrupt(a, 4, "one");
+    corrupt(b, 4, "other");
+    corrupt(b, 7, "rot");
 
     assertThat(failed("check", "m", "--mend").out())
         .contains(
@@ -140,13 +140,13 @@ class ChecksumCommandsTest {
 
   @Test
   void aRepairFromTheWrongDiskIsRefusedUnlessForced() throws IOException {
-    covered();
-    spoil(a, 1, "rot");
+    createWithChecksums();
+    corrupt(a, 1, "rot");
     assertThat(done("repair", "m", "--from", b).err()).doesNotContain("failed their checksums");
-    spoil(a, 1, "rot");
+    corrupt(a, 1, "rot");
 
     Path alias = Files.createSymbolicLink(directory.resolve("alias"), a);
-    String refusal = ended(4, rig.run("repair", "m", "--from", alias)).err();
+    String refusal = assertExitCode(4, rig.run("repair", "m", "--from", alias)).err();
     assertThat(refusal)
         .containsSubsequence(
             a + " has blocks that fail their checksums", "mirrorctl repair m", "--force", "lost");
@@ -154,10 +154,11 @@ class ChecksumCommandsTest {
     done(advice(refusal, "repair \\S+"));
     done("check", "m");
 
-    spoil(a, 1, "rot");
+    corrupt(a, 1, "rot");
     assertThat(done("repair", "m", "--from", a, "--force").err())
         .contains(a + " that failed their checksums");
-    assertThat(ended(2, rig.run("repair", "m", "--force")).err()).contains("requires --from");
+    assertThat(assertExitCode(2, rig.run("repair", "m", "--force")).err())
+        .contains("requires --from");
   }
 
   /** Returns the words after {@code mirrorctl} of a command that a text recommends. */
@@ -169,10 +170,10 @@ class ChecksumCommandsTest {
 
   @Test
   void theAdviceOfChecksWorksAsPrinted() throws IOException {
-    covered();
-    spoil(a, 1, "same");
-    spoil(b, 1, "same");
-    spoil(a, 3, "rot");
+    createWithChecksums();
+    corrupt(a, 1, "same");
+    corrupt(b, 1, "same");
+    corrupt(a, 3, "rot");
 
     String mended = failed(advice(failed("check", "m").out(), "check .*")).out();
     assertThat(mended).contains("512 bytes differed and were repaired");
@@ -193,7 +194,7 @@ class ChecksumCommandsTest {
   @Test
   void theAdviceForDifferencesWithoutChecksumsWorksAsPrinted() throws IOException {
     rig.mirror();
-    spoil(b, 1, "rot");
+    corrupt(b, 1, "rot");
     var plain = new ScrubResult.Range(8, 8, List.of(List.of("a"), List.of("b")), List.of());
     var found = new ScrubResult("check", true, 1 << 20, 1024, List.of(plain), 0, 512, 0);
     var console = new Console(null, null, ReportFormat.TEXT, false, false);
@@ -208,7 +209,7 @@ class ChecksumCommandsTest {
 
   @Test
   void theAdviceOnBitmapsAndWaitingWorksAsPrinted() throws IOException {
-    ended(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
+    assertExitCode(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
     done("assemble", "m", a, b);
     done(advice(failed("wait", "m", "--for", "checksums").err(), "grow .*"));
     done("wait", "m", "--for", "checksums");
@@ -223,11 +224,11 @@ class ChecksumCommandsTest {
 
   @Test
   void theAdviceForChecksumsThatWereLostWorksAsPrinted() throws IOException {
-    covered();
+    createWithChecksums();
     long size = detail().get("sizeBytes").asLong();
     done("stop", "m");
     for (Path disk : List.of(a, b)) {
-      spoil(disk, (int) (ChecksumArea.labelAt(size) / BLOCK), "no label");
+      corrupt(disk, (int) (ChecksumArea.labelOffset(size) / BLOCK), "no label");
     }
     done("assemble", "m", a, b);
 
@@ -238,9 +239,9 @@ class ChecksumCommandsTest {
 
   @Test
   void equalDisksThatMatchNoChecksumFailACheck() throws IOException {
-    covered();
-    spoil(a, 1, "same");
-    spoil(b, 1, "same");
+    createWithChecksums();
+    corrupt(a, 1, "same");
+    corrupt(b, 1, "same");
 
     assertThat(failed("check", "m", "--mend").out()).contains("no differences; 4 KiB match");
   }
@@ -248,7 +249,7 @@ class ChecksumCommandsTest {
   @Test
   void withoutChecksumsTheMendOptionRunsAPlainCheck() throws IOException {
     rig.mirror();
-    spoil(b, 1, "rot");
+    corrupt(b, 1, "rot");
 
     assertThat(failed("check", "m", "--mend").out()).isEqualTo(failed("check", "m").out());
     assertThat(detail().get("checksums").isNull()).isTrue();
@@ -302,9 +303,9 @@ class ChecksumCommandsTest {
 
   @Test
   void createPointsOutThatChecksumsNeedRoom() {
-    assertThat(ended(0, Cli.run("create", "m", a, b)).out())
+    assertThat(assertExitCode(0, Cli.run("create", "m", a, b)).out())
         .contains("off; they need room", "create --checksums");
-    assertThat(ended(0, Cli.run("create", "m", a, b, "--force", "--export")).out())
+    assertThat(assertExitCode(0, Cli.run("create", "m", a, b, "--force", "--export")).out())
         .doesNotContain("room");
   }
 
@@ -324,7 +325,8 @@ class ChecksumCommandsTest {
             reads,
             "--json");
 
-    assertThat(ended(0, run).json().at("/checksums/verifyReads").asString()).isEqualTo(reads);
+    assertThat(assertExitCode(0, run).json().at("/checksums/verifyReads").asString())
+        .isEqualTo(reads);
     assertThat(Cli.run("examine", a, "--json").json().at("/checksums/verify_all").asBoolean())
         .isEqualTo(reads.equals("all"));
   }
@@ -352,13 +354,14 @@ class ChecksumCommandsTest {
   void invalidOptionsAreRefused(String line, String why) {
     Object[] words = line.replace("A B", a + " " + b).split(" ");
 
-    assertThat(ended(2, Cli.run(words)).err()).contains(why);
+    assertThat(assertExitCode(2, Cli.run(words)).err()).contains(why);
   }
 
   @Tag("slow")
   @Test
   void checksumsAreTurnedOnMovedAndTurnedOffWhileAnotherNodeRuns() throws Exception {
-    ended(0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));
+    assertExitCode(
+        0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         var one = CommandRig.start(zookeeper, directory, "n1");
@@ -374,7 +377,7 @@ class ChecksumCommandsTest {
       assertThat(two.done("detail", "m").out()).contains("cached reads are verified");
       one.done("sync", "m", "--max", "max");
       one.done("check", "m");
-      spoil(a, 1, "rot");
+      corrupt(a, 1, "rot");
 
       two.done("grow", "m", "--verify-reads", "all");
       two.done("grow", "m", "--size", "max", "--assume-clean");

@@ -49,7 +49,7 @@ class CreateCommandTest {
     assertThat(run.out()).startsWith("created array vol0\n").contains(first.toString());
     JsonNode member = Cli.run("examine", "--json", second).json();
     assertThat(member.get("set_name").asString())
-        .isEqualTo(SuperblockArrayName.inSuperblock(HostName.local(), "vol0"));
+        .isEqualTo(SuperblockArrayName.withPrefix(HostName.local(), "vol0"));
     assertThat(member.get("feature_map").asInt()).isEqualTo(1);
     assertThat(member.get("role").asString()).isEqualTo("Active device 1");
     assertThat(member.get("state").asString()).isEqualTo("active");
@@ -122,7 +122,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void everyOptionArrivesOnDisk() throws IOException {
+  void everyOptionIsStoredOnDisk() throws IOException {
     Path spare = MemberImages.sparse(directory.resolve("c"), BYTES);
 
     var run =
@@ -268,7 +268,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void theSameDiskTwiceIsNoMirror() throws IOException {
+  void specifyingTheSameDiskTwiceIsRejected() throws IOException {
     Path link = Files.createSymbolicLink(directory.resolve("link"), first);
 
     var run = Cli.run("create", "vol0", first, link);

@@ -36,7 +36,7 @@ class DryRunTest {
   }
 
   /** Returns the node's report of the array, and the contents of all disks. */
-  private Map<String, Object> everything() throws IOException {
+  private Map<String, Object> snapshot() throws IOException {
     Map<String, Object> all =
         new TreeMap<>(Map.of("detail", rig.run("detail", "m", "--json").out()));
     try (Stream<Path> files = Files.list(directory)) {
@@ -47,16 +47,16 @@ class DryRunTest {
     return all;
   }
 
-  private Cli.Run dry(Object... arguments) throws IOException {
+  private Cli.Run dryRun(Object... arguments) throws IOException {
     Object[] all = Stream.concat(Stream.of(arguments), Stream.of("--dry-run")).toArray();
-    Map<String, Object> before = everything();
+    Map<String, Object> before = snapshot();
     Cli.Run run = rig.run(all);
-    assertThat(everything()).isEqualTo(before);
+    assertThat(snapshot()).isEqualTo(before);
     return run;
   }
 
-  private String would(Object... arguments) throws IOException {
-    Cli.Run run = dry(arguments);
+  private String dryRunOutput(Object... arguments) throws IOException {
+    Cli.Run run = dryRun(arguments);
     assertThat(run.code()).as(run.err()).isZero();
     assertThat(run.out()).startsWith("dry run: ").endsWith("; nothing was changed\n");
     return run.out();
@@ -75,18 +75,21 @@ class DryRunTest {
   }
 
   @Test
-  void aNewDiskWouldBeASpareOrFillAGap() throws IOException {
+  void aDryRunReportsWhetherANewDiskBecomesASpareOrAMember() throws IOException {
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
-    assertThat(would("add", "m", next)).contains(next + " would be overwritten and become a spare");
+    assertThat(dryRunOutput("add", "m", next))
+        .contains(next + " would be overwritten and become a spare");
     done("fail", "m", disks.get(1));
     awaitNotices(1);
-    assertThat(would("add", "m", next)).contains("become a member in place of a missing one");
-    assertThat(would("re-add", "m", disks.get(1)))
+    assertThat(dryRunOutput("add", "m", next))
+        .contains("become a member in place of a missing one");
+    assertThat(dryRunOutput("re-add", "m", disks.get(1)))
         .contains("be re-added in its former role; only what changed");
     done("remove", "m", disks.get(1));
     awaitNotices(0);
-    assertThat(would("add", "m", disks.get(1))).contains("only what changed since would be copied");
+    assertThat(dryRunOutput("add", "m", disks.get(1)))
+        .contains("only what changed since would be copied");
 
     done("add", "m", next); // The disk is still unused.
   }
@@ -97,45 +100,46 @@ class DryRunTest {
     Path used = rig.file("used", NodeRig.DISK_BYTES);
     assertThat(Cli.run("create", "other", used).code()).isZero();
 
-    Cli.Run foreign = dry("add", "m", used);
+    Cli.Run foreign = dryRun("add", "m", used);
     assertThat(foreign.code()).isEqualTo(4);
     assertThat(foreign.err()).contains(used + " holds ", "--force");
-    assertThat(dry("add", "m", used, "--force").code()).isZero();
-    assertThat(dry("add", "m", small).err()).contains("is too small");
-    assertThat(dry("add", "m", disks.get(0)).err()).contains("is in m already");
-    assertThat(dry("add", "m", directory.resolve("gone")).code()).isEqualTo(1);
-    assertThat(dry("remove", "m", disks.get(0)).err()).contains("is in use (in-sync)");
-    assertThat(dry("re-add", "m", disks.get(0)).err()).contains("not faulty");
-    assertThat(dry("re-add", "m", small).err()).contains("no usable superblock");
-    assertThat(dry("replace", "m", disks.get(0), "--with", used).code()).isEqualTo(4);
-    assertThat(dry("replace", "m", disks.get(0), "--with", disks.get(1)).err())
+    assertThat(dryRun("add", "m", used, "--force").code()).isZero();
+    assertThat(dryRun("add", "m", small).err()).contains("is too small");
+    assertThat(dryRun("add", "m", disks.get(0)).err()).contains("is in m already");
+    assertThat(dryRun("add", "m", directory.resolve("gone")).code()).isEqualTo(1);
+    assertThat(dryRun("remove", "m", disks.get(0)).err()).contains("is in use (in-sync)");
+    assertThat(dryRun("re-add", "m", disks.get(0)).err()).contains("not faulty");
+    assertThat(dryRun("re-add", "m", small).err()).contains("no usable superblock");
+    assertThat(dryRun("replace", "m", disks.get(0), "--with", used).code()).isEqualTo(4);
+    assertThat(dryRun("replace", "m", disks.get(0), "--with", disks.get(1)).err())
         .contains("is in-sync, and is not a spare; name a spare or a new disk");
-    assertThat(dry("grow", "m", "--members", "1").err()).contains("2 members are in use");
-    assertThat(dry("grow", "m", "--size", "1T").err()).contains("do not fit");
-    assertThat(dry("grow", "m", "--size", "1M").code()).isEqualTo(4);
-    assertThat(dry("eject", "n2").err()).contains("belongs to no cluster");
+    assertThat(dryRun("grow", "m", "--members", "1").err()).contains("2 members are in use");
+    assertThat(dryRun("grow", "m", "--size", "1T").err()).contains("do not fit");
+    assertThat(dryRun("grow", "m", "--size", "1M").code()).isEqualTo(4);
+    assertThat(dryRun("eject", "n2").err()).contains("belongs to no cluster");
   }
 
   @Test
   void aGrowthThatIsRefusedInPartIsRefusedAsAWhole() throws IOException {
-    Map<String, Object> before = everything();
+    Map<String, Object> before = snapshot();
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err()).contains("do not fit");
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1M").code()).isEqualTo(4);
-    assertThat(everything()).isEqualTo(before);
+    assertThat(snapshot()).isEqualTo(before);
   }
 
   @Test
   void removingReplacingAndGrowingAreDescribed() throws IOException {
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
-    assertThat(would("replace", "m", disks.get(0), "--with", next))
+    assertThat(dryRunOutput("replace", "m", disks.get(0), "--with", next))
         .contains(next + " would be overwritten and rebuilt while " + disks.get(0));
-    assertThat(would("grow", "m", "--members", "3"))
+    assertThat(dryRunOutput("grow", "m", "--members", "3"))
         .contains("m would have 3 members instead of 2");
-    assertThat(would("grow", "m", "--size", "1M", "--force"))
+    assertThat(dryRunOutput("grow", "m", "--size", "1M", "--force"))
         .contains("m would have 1 MiB instead");
     done("add", "m", next);
-    assertThat(would("remove", "m", next)).contains(next + " would be removed from the array");
+    assertThat(dryRunOutput("remove", "m", next))
+        .contains(next + " would be removed from the array");
     assertThat(rig.run("remove", "m", next, "--dry-run", "--json").json().get("would").asString())
         .startsWith(next.toString());
   }
@@ -163,13 +167,13 @@ class DryRunTest {
   void aDryRunDoesNotEraseASuperblock() throws IOException {
     Path other = rig.file("other", NodeRig.DISK_BYTES);
     assertThat(Cli.run("create", "x", other).code()).isZero();
-    Map<String, Object> before = everything();
+    Map<String, Object> before = snapshot();
 
     Cli.Run run = Cli.run("zero-superblock", other, "--dry-run");
 
     assertThat(run.out())
         .isEqualTo("dry run: " + other + ": superblock would be overwritten (sector 8)\n");
-    assertThat(everything()).isEqualTo(before);
+    assertThat(snapshot()).isEqualTo(before);
     assertThat(Cli.run("zero-superblock", disks.get(0), "--dry-run").code()).isEqualTo(4);
   }
 }

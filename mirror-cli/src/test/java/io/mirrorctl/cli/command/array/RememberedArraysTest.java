@@ -74,7 +74,7 @@ class RememberedArraysTest {
       assertThat(run(0, node, "stop", "vol", "--forget").err()).isEmpty();
     }
     try (NodeDaemon node = start(NodeConfig.of("n1"))) {
-      assertThat(node.ask(new NodeRequest.Status())).isEmpty();
+      assertThat(node.execute(new NodeRequest.Status())).isEmpty();
     }
   }
 
@@ -131,7 +131,7 @@ class RememberedArraysTest {
     Path sockets = directory.resolve("n1.sock.d");
     try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       run(0, node, "create", "vol", disk("a"), "--start");
-      assertThat(node.ask(new NodeRequest.NbdAddresses()))
+      assertThat(node.execute(new NodeRequest.NbdAddresses()))
           .containsExactly("unix:" + sockets + "/nbd");
       assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(sockets)))
           .isEqualTo("rwx------");
@@ -167,25 +167,25 @@ class RememberedArraysTest {
           .contains("which are n2:sdb");
       run(0, n1, "create", "vol", "n2:sdb", disk("b"), "--start");
       run(0, n1, "create", "own", disk("c"), "--bitmap", "internal", "--start");
-      assertThat(n1.ask(new NodeRequest.Discover()).sharedArrays()).containsExactly("vol");
+      assertThat(n1.execute(new NodeRequest.Discover()).sharedArrays()).containsExactly("vol");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));
       try (NodeDaemon n3 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n3")))) {
-        assertThat(n3.ask(new NodeRequest.Status()))
+        assertThat(n3.execute(new NodeRequest.Status()))
             .extracting(ArraySummary::name)
             .containsExactly("vol");
         run(0, n3, "stop", "vol", "--forget");
       }
       eventually(() ->
-          n2.ask(new NodeRequest.Status()).isEmpty()
-              && n1.ask(new NodeRequest.Status()).size() == 1);
+          n2.execute(new NodeRequest.Status()).isEmpty()
+              && n1.execute(new NodeRequest.Status()).size() == 1);
       run(0, n1, "assemble", "vol", "n2:sdb", directory.resolve("b"), "--remember");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));
 
       run(0, n2, "stop", "vol");
       run(0, n1, "wait", "vol");
       run(0, n1, "grow", "vol", "--bitmap", "internal");
-      eventually(() -> n2.ask(new NodeRequest.Autostart()).remembered().isEmpty());
-      assertThat(n1.ask(new NodeRequest.Autostart()).remembered()).contains("vol");
+      eventually(() -> n2.execute(new NodeRequest.Autostart()).remembered().isEmpty());
+      assertThat(n1.execute(new NodeRequest.Autostart()).remembered()).contains("vol");
     }
   }
 }

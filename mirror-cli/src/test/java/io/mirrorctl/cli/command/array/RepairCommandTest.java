@@ -21,9 +21,9 @@ class RepairCommandTest {
   void aDiskIsNotAssumedCorrectWhenTheMismatchListIsTruncated() {
     int most = ScrubReport.MOST_RANGES;
 
-    assertThatCode(() -> RepairCommand.refuseIfWrong("m", "a", wrongOnB(most - 1)))
+    assertThatCode(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(most - 1)))
         .doesNotThrowAnyException();
-    assertThatThrownBy(() -> RepairCommand.refuseIfWrong("m", "a", wrongOnB(most)))
+    assertThatThrownBy(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(most)))
         .hasMessageContaining("too many places");
   }
 }

@@ -133,11 +133,12 @@ class ClusterCommandsTest {
   }
 
   /** Returns the counts of a node's ZooKeeper requests, excluding lease renewals. */
-  private static List<Long> asked(CommandRig node) throws IOException, InterruptedException {
+  private static List<Long> requestCounts(CommandRig node)
+      throws IOException, InterruptedException {
     // The command itself would read the absent nodes from ZooKeeper.
     ClusterMembers.ZooKeeperUse use =
         new NodeClient(node.node().socket().orElseThrow())
-            .ask(new NodeRequest.Members())
+            .call(new NodeRequest.Members())
             .zookeeper();
     return List.of(use.commits() - use.renewals(), use.reads());
   }
@@ -164,16 +165,18 @@ class ClusterCommandsTest {
     // This may not hold immediately after the start, or after a busy machine has lost a connection.
     soon()
         .untilAsserted(() -> {
-          List<List<Long>> before = List.of(asked(one), asked(two));
+          List<List<Long>> before = List.of(requestCounts(one), requestCounts(two));
           writeAndReadOften(one, 0, 512);
           writeAndReadOften(two, 256, 512);
-          assertThat(List.of(asked(one), asked(two))).as("commits, reads").isEqualTo(before);
+          assertThat(List.of(requestCounts(one), requestCounts(two)))
+              .as("commits, reads")
+              .isEqualTo(before);
         });
     soon().until(() -> members(one).get("zookeeper").get("renewals").asLong() > 0);
   }
 
   @Test
-  void whatOneNodeWritesTheOtherReadsAndBothAreShown() throws IOException {
+  void aWriteIsVisibleOnTheOtherNodeAndBothNodesAreListed() throws IOException {
     assertThat(one.node().readyLine()).endsWith(" zookeeper=" + zookeeper.connectString());
     assembleOnBoth();
 
@@ -195,17 +198,17 @@ class ClusterCommandsTest {
   }
 
   /** Returns the output without the parts that change between runs. */
-  private static String shown(Cli.Run run) {
+  private static String stableOutput(Cli.Run run) {
     return run.out().replaceAll("(?m)^ZooKeeper : .*$|\"zookeeper\"\\s*:\\s*\\{[^}]*}", "");
   }
 
   @Test
-  void theNodesAreShownByTheEarlierNameOfTheCommandToo() {
-    assertThat(shown(one.done("members")))
-        .isEqualTo(shown(one.done("nodes")))
+  void theNodesCommandAlsoWorksUnderItsFormerName() {
+    assertThat(stableOutput(one.done("members")))
+        .isEqualTo(stableOutput(one.done("nodes")))
         .contains("Cluster : c", "n2");
-    assertThat(shown(one.done("members", "--json")))
-        .isEqualTo(shown(one.done("nodes", "--json")))
+    assertThat(stableOutput(one.done("members", "--json")))
+        .isEqualTo(stableOutput(one.done("nodes", "--json")))
         .contains("incarnation");
     assertThat(Cli.run("help").out()).contains("nodes  ").doesNotContain("members  ");
   }
@@ -216,8 +219,8 @@ class ClusterCommandsTest {
     assembleOnBoth();
     write(two, 3);
     long before = members(one).get("nodes").get(1).get("incarnation").asLong();
-    List<String> told = new CopyOnWriteArrayList<>();
-    CompletableFuture<Void> listening = listen(two, told);
+    List<String> reported = new CopyOnWriteArrayList<>();
+    CompletableFuture<Void> listening = listen(two, reported);
     try (NbdDevice client = connect(two)) {
       assertThat(one.done("eject", "n2", "--dry-run").out())
           .contains("n2 (number 2, incarnation ", ", up) would be ejected", "nothing was changed");
@@ -228,8 +231,8 @@ class ClusterCommandsTest {
       assertThatThrownBy(reader::get).hasCauseInstanceOf(IOException.class);
     }
     soon()
-        .untilAsserted(
-            () -> assertThat(told).containsSubsequence("halted", "rejoined", "array-assembled"));
+        .untilAsserted(() ->
+            assertThat(reported).containsSubsequence("halted", "rejoined", "array-assembled"));
     soon().until(() -> two.run("detail", "m").code() == 0);
     assertThat(read(two)).isEqualTo(random(3));
     assertThat(members(one).get("nodes").get(1).get("incarnation").asLong()).isGreaterThan(before);
@@ -253,7 +256,7 @@ class ClusterCommandsTest {
 
   @Tag("slow")
   @Test
-  void anArrayComesBackWithTheDiskThatItLostWithItsNode() throws IOException {
+  void aLostArrayRestartsWhenItsMissingDiskReturns() throws IOException {
     Path away = directory.resolve("away");
     loseArrayAndDisk(away);
     soon() // The node reports waits that last at least one second.
@@ -268,7 +271,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void anArrayIsStartedWithoutTheDiskThatItLostWithItsNode() throws IOException {
+  void aLostArrayCanBeStartedDegradedWithoutItsMissingDisk() throws IOException {
     loseArrayAndDisk(directory.resolve("away"));
 
     two.done("assemble", "m", disks.get(0), "--run");
@@ -277,7 +280,7 @@ class ClusterCommandsTest {
     assertThat(read(two)).isEqualTo(random(9));
   }
 
-  private static CompletableFuture<Void> listen(CommandRig node, List<String> told)
+  private static CompletableFuture<Void> listen(CommandRig node, List<String> reported)
       throws InterruptedException {
     var begun = new CompletableFuture<Void>();
     CompletableFuture<Void> listening =
@@ -285,11 +288,11 @@ class ClusterCommandsTest {
             () -> {
               try {
                 new NodeClient(node.node().socket().orElseThrow())
-                    .ask(
+                    .call(
                         new NodeRequest.Monitor(),
                         NodeEvent.class,
                         event -> {
-                          told.add(event.event());
+                          reported.add(event.event());
                           begun.complete(null);
                         });
               } catch (IOException | InterruptedException e) {

@@ -106,7 +106,7 @@ class NodeConfigFileTest {
   }
 
   @Test
-  void everyKeyIsTheOptionOfThatName() throws IOException {
+  void everyKeySetsTheOptionWithTheSameName() throws IOException {
     NodeConfigFile file =
         read(
             """
@@ -137,7 +137,7 @@ class NodeConfigFileTest {
   }
 
   @Test
-  void aSwitchThatIsOffAndAValueThatMayBeLeftOutAreUnderstood() throws IOException {
+  void disabledFlagsAndOptionalValuesAreParsed() throws IOException {
     assertThat(read("tls-client-certs: false").argumentsNotOverridden(_ -> false)).isEmpty();
     assertThat(read("embedded-zookeeper: true").argumentsNotOverridden(_ -> false))
         .containsExactly("--embedded-zookeeper");
@@ -260,7 +260,7 @@ class NodeConfigFileTest {
   }
 
   @Test
-  void aTimeLimitIsOffInAnySpelling() throws IOException {
+  void everySpellingOfOffDisablesATimeout() throws IOException {
     Cli.Run node = run("name: n1\ndisk-timeout: Off\n", "--socket", "/dev/null/node.sock");
 
     assertThat(node.err()).contains("/dev/null/node.sock").doesNotContain("disk-timeout");
@@ -281,7 +281,7 @@ class NodeConfigFileTest {
   }
 
   @Test
-  void aValueThatAnOptionRefusesIsBlamedOnItsLine() throws IOException {
+  void anInvalidOptionValueIsReportedWithItsLine() throws IOException {
     Cli.Run time = run("name: n1\ncluster: c\nzookeeper: h:1\n\nsession-timeout: soon\n");
     Cli.Run number = run("name: n1\ncluster: c\nzookeeper: h:1\nnode-number: three\n");
     Cli.Run typed = run("name: n1\ncluster: c\nzookeeper: h:1", "--session-timeout", "soon");
@@ -303,7 +303,7 @@ class NodeConfigFileTest {
    * disks.
    */
   @Test
-  void coherentOnTheCommandLineIsNotForArraysOfTheFileAndSaysSo() throws IOException {
+  void theCoherentOptionWarnsThatItDoesNotApplyToArraysInTheFile() throws IOException {
     String file = "name: n1\narrays:\n  - {name: v, disks: [/gone/a]%s}\n";
     Object[] typed = {"--coherent", "--socket", "/dev/null/node.sock"};
 
@@ -407,7 +407,7 @@ class NodeConfigFileTest {
     assertThat(target.luns().get(1).blockSize()).hasValue(4096);
     assertThat(target.initiators().get(0).initiator()).endsWith("host1");
     assertThat(target.initiators().get(1).chap())
-        .contains(new TargetRecord.Proof("guest", "/etc/guest.secret"));
+        .contains(new TargetRecord.ChapCredential("guest", "/etc/guest.secret"));
   }
 
   @Test

@@ -141,7 +141,7 @@ class CompareCommandTest {
   }
 
   @Test
-  void membersMayHaveTheirDataInDifferentPlaces() throws IOException {
+  void membersMayHaveDifferentDataOffsets() throws IOException {
     MemberImages.changeSuperblock(second, 0x80, 4096); // data_offset
     MemberImages.changeSuperblock(second, 0x88, (int) (BYTES / 512 - 4096)); // data_size
     for (Path member : new Path[] {first, second}) {

@@ -77,7 +77,7 @@ class DiskComparisonTest {
             "16375..16375 [0, 1]");
     assertThat(result.identical()).isFalse();
     assertThat(result.differingSectors()).isEqualTo(2);
-    assertThat(result.unreadSectors()).isEqualTo(5);
+    assertThat(result.unreadableSectors()).isEqualTo(5);
     assertThat(result.differingRanges()).isEqualTo(2);
   }
 
@@ -109,7 +109,7 @@ class DiskComparisonTest {
     disks.get(1).corrupt(bad.startBytes(), new byte[(int) bad.lengthBytes()]);
     disks
         .get(1)
-        .hook(operation -> {
+        .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.READ
               && SectorRange.coveringBytes(operation.offset(), operation.length()).overlaps(bad)) {
             throw new AssertionError("read " + operation);
@@ -120,7 +120,7 @@ class DiskComparisonTest {
 
     assertThat(found(result)).containsExactly("100..119 [0, -2]");
     assertThat(result.differingSectors()).isZero();
-    assertThat(result.unreadSectors()).isEqualTo(20);
+    assertThat(result.unreadableSectors()).isEqualTo(20);
   }
 
   @Test
@@ -143,7 +143,7 @@ class DiskComparisonTest {
   }
 
   @Test
-  void aDiskThatIsGoneEndsTheComparison() {
+  void anUnreachableDiskAbortsTheComparison() {
     List<SimDisk> disks = disks(2, 512);
     disks.get(0).inject(SimFault.reads(onDevice(3, 1), IoFailure.GONE));
 

@@ -98,7 +98,7 @@ class ExamineBitmapCommandTest {
   }
 
   @Test
-  void aDiskWithoutABitmapSaysSo() throws IOException {
+  void aMissingBitmapIsReported() throws IOException {
     Path first = MemberImages.sparse(directory.resolve("a"), 8 << 20);
     Path second = MemberImages.sparse(directory.resolve("b"), 8 << 20);
     Cli.run("create", "plain", first, second, "--bitmap", "none");
@@ -110,7 +110,7 @@ class ExamineBitmapCommandTest {
   }
 
   @Test
-  void aDiskWithoutASuperblockSaysSo() throws IOException {
+  void aMissingSuperblockIsReported() throws IOException {
     var run = Cli.run("examine-bitmap", MemberImages.sparse(directory.resolve("a"), 1 << 20));
 
     assertThat(run.code()).isEqualTo(1);

@@ -46,7 +46,7 @@ class ExamineCommandTest {
           "Array State");
 
   /** The suffix that mdadm adds when it runs on the host where the array was created. */
-  private static final String OF_ITS_HOST = "  (local to host node1)";
+  private static final String LOCAL_HOST_SUFFIX = "  (local to host node1)";
 
   @TempDir Path directory;
 
@@ -64,7 +64,8 @@ class ExamineCommandTest {
       assertThat(run.code()).isZero();
       assertThat(run.err()).isEmpty();
       Map<String, String> ours = fields(run.out());
-      Map<String, String> mdadms = fields(textOfMdadm(fixture, member).replace(OF_ITS_HOST, ""));
+      Map<String, String> mdadms =
+          fields(textOfMdadm(fixture, member).replace(LOCAL_HOST_SUFFIX, ""));
       assertThat(mdadms).hasSizeGreaterThan(10);
       for (String label : LABELS) {
         assertThat(ours.get(label)).as(label).isEqualTo(mdadms.get(label));
@@ -76,7 +77,7 @@ class ExamineCommandTest {
 
   @ParameterizedTest
   @MethodSource("fixtures")
-  void programsGetEveryFieldOfTheSuperblock(KernelFixture fixture) throws IOException {
+  void jsonContainsEverySuperblockField(KernelFixture fixture) throws IOException {
     for (int member = 0; member < fixture.members(); member++) {
       Path file = Files.write(directory.resolve("m" + member), fixture.image(member));
       JsonNode ours = Cli.run("examine", "--json", file).json();
@@ -95,7 +96,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void severalDisksAreAnArray() throws IOException {
+  void severalDisksArePrintedAsAJsonArray() throws IOException {
     Path first = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     Path second = MemberImages.ofKernel(directory.resolve("b"), "F2-clustered-chunk64k", 1);
 
@@ -107,7 +108,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void shellsGetVariables() throws IOException {
+  void theExportFormatPrintsShellVariables() throws IOException {
     Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
 
     assertThat(Cli.run("examine", "--export", file).out())
@@ -132,7 +133,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void aDamagedTableOfRolesIsShownAsFarAsItCan() throws IOException {
+  void aDamagedRoleTableIsShownAsFarAsPossible() throws IOException {
     Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.damageSuperblock(file, 0xDC, 123456);
 
@@ -195,7 +196,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void aDirectoryIsNoDisk() {
+  void aDirectoryIsRejected() {
     var run = Cli.run("examine", directory);
 
     assertThat(run.code()).isEqualTo(1);

@@ -17,7 +17,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
-import io.mirrorctl.node.targets.TargetRecord.Proof;
+import io.mirrorctl.node.targets.TargetRecord.ChapCredential;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -171,7 +171,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void anArrayThatWasStoppedWhenItWasUnmappedIsWholeAgainOnceItIsMapped() throws Exception {
+  void anArrayUnmappedWhileStoppedReleasesItsRedoAreaAtTheNextMap() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       List<Path> disks = node.mirror();
       long size = node.node().device("m").sizeBytes();
@@ -188,7 +188,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void aLunKeepsItsSizeWhenItIsUnmappedWhereItsArrayWasBefore() throws Exception {
+  void aLunKeepsItsSizeWhenItIsUnmappedOnItsFormerNode() throws Exception {
     try (NodeRig before = NodeRig.start(Files.createDirectory(directory.resolve("before")));
         NodeRig now = NodeRig.start(Files.createDirectory(directory.resolve("now")))) {
       List<Path> disks = before.mirror();
@@ -365,8 +365,8 @@ class TargetCommandsTest {
         new TargetChangeRequest.Allow(
             DISKS,
             HOST,
-            Optional.of(new Proof("007", chap.toString())),
-            Optional.of(new Proof("null", mutual.toString())));
+            Optional.of(new ChapCredential("007", chap.toString())),
+            Optional.of(new ChapCredential("null", mutual.toString())));
     var command = Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
     assertThat(NodeConfigFile.read(file, command).targets())
         .containsExactly(

@@ -16,19 +16,19 @@ class ServeDiskCommandTest {
   void theStateOfADeviceIsKeyedByTheGivenPath() throws IOException {
     Path fences = Files.createDirectory(directory.resolve("fences"));
     Path typed = Files.createSymbolicLink(directory.resolve("wwn-1"), Path.of("/dev/null"));
-    Path state = ServeDiskCommand.stateOf(typed, fences);
+    Path state = ServeDiskCommand.stateFile(typed, fences);
     assertThat(state).isEqualTo(fences.resolve(typed.toString().substring(1).replace('/', '-')));
     assertThat(state).doesNotExist();
 
     Path former = Files.writeString(fences.resolve("dev-null"), "kept");
-    assertThat(ServeDiskCommand.stateOf(typed, fences)).isEqualTo(state).hasContent("kept");
+    assertThat(ServeDiskCommand.stateFile(typed, fences)).isEqualTo(state).hasContent("kept");
     Files.writeString(former, "of another disk, after a boot");
-    assertThat(ServeDiskCommand.stateOf(typed, fences)).hasContent("kept");
+    assertThat(ServeDiskCommand.stateFile(typed, fences)).hasContent("kept");
   }
 
   @Test
   void theStateOfAFileIsStoredNextToIt() throws IOException {
     Path disk = Files.createFile(directory.resolve("disk")).toRealPath();
-    assertThat(ServeDiskCommand.stateOf(disk)).isEqualTo(disk.resolveSibling("disk.fences"));
+    assertThat(ServeDiskCommand.stateFile(disk)).isEqualTo(disk.resolveSibling("disk.fences"));
   }
 }

@@ -16,9 +16,9 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class StateDirectoryTest {
   @Test
-  void eachUserHasItsOwn() throws CommandException {
-    assertThat(StateDirectory.state(Map.of(), "root", "?")).isEqualTo(Path.of("/var/lib"));
-    assertThat(StateDirectory.state(Map.of(), "?", "/home/u"))
+  void eachUserHasASeparateStateDirectory() throws CommandException {
+    assertThat(StateDirectory.stateHome(Map.of(), "root", "?")).isEqualTo(Path.of("/var/lib"));
+    assertThat(StateDirectory.stateHome(Map.of(), "?", "/home/u"))
         .isEqualTo(Path.of("/home/u/.local/state"));
   }
 
@@ -40,7 +40,7 @@ class StateDirectoryTest {
       throws Exception {
     Path home = Path.of("").toAbsolutePath().relativize(directory.resolve("?"));
     Files.createDirectories(home.resolve(".local/state/mirrorctl/fences"));
-    assertThat(StateDirectory.state(Map.of(), "?", home.toString()))
+    assertThat(StateDirectory.stateHome(Map.of(), "?", home.toString()))
         .isEqualTo(home.resolve(".local/state"));
   }
 
@@ -48,11 +48,11 @@ class StateDirectoryTest {
   @ParameterizedTest
   @ValueSource(strings = {"?", ""})
   void aUserWithoutAHomeIsAskedForADirectory(String home) throws CommandException {
-    assertThatThrownBy(() -> StateDirectory.state(Map.of(), "?", home))
+    assertThatThrownBy(() -> StateDirectory.stateHome(Map.of(), "?", home))
         .isInstanceOfSatisfying(
             CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.USAGE))
         .hasMessageContaining("XDG_STATE_HOME");
-    assertThat(StateDirectory.state(Map.of("XDG_STATE_HOME", "/kept"), "?", home))
+    assertThat(StateDirectory.stateHome(Map.of("XDG_STATE_HOME", "/kept"), "?", home))
         .isEqualTo(Path.of("/kept"));
   }
 }

@@ -26,18 +26,18 @@ class EventHookRunnerTest {
   private static final Duration LONG = Duration.ofSeconds(30);
 
   @TempDir Path directory;
-  private final StringWriter told = new StringWriter();
+  private final StringWriter errorOutput = new StringWriter();
   private final Console console =
       new Console(
           new PrintWriter(new StringWriter()),
-          new PrintWriter(told),
+          new PrintWriter(errorOutput),
           ReportFormat.TEXT,
           false,
           false);
 
-  private EventHookRunner commands(String command, Duration limit, int mostWaiting) {
+  private EventHookRunner commands(String command, Duration limit, int maxQueued) {
     return new EventHookRunner(
-        new EventHookRunner.Settings(command, limit, mostWaiting),
+        new EventHookRunner.Settings(command, limit, maxQueued),
         directory.resolve("node.sock"),
         console,
         Env.system());
@@ -62,26 +62,26 @@ class EventHookRunnerTest {
   void theEventIsALineOfJsonOnItsStandardInput() throws IOException {
     try (EventHookRunner commands =
         commands("sh -c 'cat >> %s'".formatted(directory.resolve("in")), LONG, 10)) {
-      commands.run(event(1));
-      commands.run(event(2));
+      commands.submit(event(1));
+      commands.submit(event(2));
     }
 
     assertThat(lines("in")).containsExactly(event(1).toJson(), event(2).toJson());
     assertThat(JsonMapper.shared().readTree(lines("in").getFirst()).get("disk").asString())
         .isEqualTo("/disk1");
-    assertThat(told.toString()).isEmpty();
+    assertThat(errorOutput.toString()).isEmpty();
   }
 
   @Test
   void aCommandThatReadsNothingOrFailsBlocksNothing() throws IOException {
     try (EventHookRunner commands =
         commands("echo x >> %s; exit 3 #".formatted(directory.resolve("ran")), LONG, 10)) {
-      commands.run(event(1));
-      commands.run(event(2));
+      commands.submit(event(1));
+      commands.submit(event(2));
     }
 
     assertThat(lines("ran")).hasSize(2);
-    assertThat(told.toString().lines())
+    assertThat(errorOutput.toString().lines())
         .hasSize(2)
         .allMatch(l -> l.contains("exited with status 3"));
   }
@@ -100,14 +100,15 @@ class EventHookRunnerTest {
             .formatted(directory.resolve("next"), directory.resolve("child")));
     do { // Repeat if a command was killed before it had started.
       try (EventHookRunner commands = commands("sh " + script, Duration.ofSeconds(2), 10)) {
-        commands.run(event(1));
-        commands.run(event(2));
+        commands.submit(event(1));
+        commands.submit(event(2));
       }
     } while (Files.notExists(directory.resolve("child"))
         || Files.notExists(directory.resolve("next")));
 
     assertThat(lines("next")).containsExactly("next");
-    assertThat(told.toString()).contains("was killed for member-failed of m", "--exec-timeout");
+    assertThat(errorOutput.toString())
+        .contains("was killed for member-failed of m", "--exec-timeout");
     long child = Long.parseLong(lines("child").getFirst());
     Awaitility.await()
         .until(() -> ProcessHandle.of(child).filter(ProcessHandle::isAlive).isEmpty());
@@ -121,10 +122,10 @@ class EventHookRunnerTest {
         "echo \"$MIRRORCTL_EVENT $MIRRORCTL_DISK $MIRRORCTL_MESSAGE\" >> %s; until [ -e %s ]; do sleep 0.02; done; true"
             .formatted(out, go);
     try (EventHookRunner commands = commands(command, LONG, 2)) {
-      commands.run(event(1));
+      commands.submit(event(1));
       Awaitility.await().until(() -> Files.exists(out)); // The event is no longer in the queue.
       for (int number = 2; number <= 6; number++) {
-        commands.run(event(number));
+        commands.submit(event(number));
       }
       Files.createFile(go);
     }
@@ -145,11 +146,11 @@ class EventHookRunnerTest {
     try (EventHookRunner commands =
         commands("echo \"$MIRRORCTL_DISK\" >> " + out + " #", LONG, 1)) {
       for (int number = 1; number <= 20; number++) {
-        commands.run(event(number));
+        commands.submit(event(number));
       }
       Awaitility.await()
           .until(() -> {
-            commands.run(event(21));
+            commands.submit(event(21));
             return Files.exists(out) && Files.readString(out).contains("/disk21");
           });
     }

@@ -124,7 +124,7 @@ class LocksAndWhyCommandsTest {
     return answer.body();
   }
 
-  private static void assertAllIsTold(String metrics) throws IOException {
+  private static void assertMetricsComplete(String metrics) throws IOException {
     assertThat(Http.value(metrics, "mirrorctl_array_state{array=\"m\",state=\"clean\"}")).isOne();
     assertThat(Http.value(metrics, "mirrorctl_array_state{array=\"own\",state=\"recovering\"}"))
         .isOne();
@@ -167,7 +167,8 @@ class LocksAndWhyCommandsTest {
     one.done("sync", "summed", "--pause");
     one.done("grow", "summed", "--checksums", "on");
 
-    await().untilAsserted(() -> assertAllIsTold(metrics(one))); // A lease may have just expired.
+    await()
+        .untilAsserted(() -> assertMetricsComplete(metrics(one))); // A lease may have just expired.
     two.done("leave");
     assertThat(Http.value(metrics(two), "mirrorctl_cluster_joined{cluster=\"c\"}")).isZero();
     HttpResponse<String> ready = Http.get(two.node().httpAddress().orElseThrow(), "/ready");
@@ -205,7 +206,7 @@ class LocksAndWhyCommandsTest {
 
     await()
         .untilAsserted(() ->
-            assertThat(one.node().ask(new NodeRequest.AwayNodes()))
+            assertThat(one.node().execute(new NodeRequest.AwayNodes()))
                 .singleElement()
                 .matches(node -> node.sinceMillis() >= killed, "its death is recorded")
                 .matches(node -> !node.lost(), "it is not expected back"));

@@ -68,7 +68,7 @@ class NodeWatchdogTest {
   @Test
   void aDeathIsReportedImmediatelyAndOnce() throws Exception {
     rig.node().kill();
-    watchdog.disconnected();
+    watchdog.onDisconnected();
     assertThat(events).containsExactly("node-unreachable");
     checkAfter(NodeWatchdog.TIMEOUT);
     rig = NodeRig.start(directory);
@@ -78,7 +78,7 @@ class NodeWatchdogTest {
 
   @Test
   void silenceCountsAsADeathButADroppedConnectionDoesNot() {
-    watchdog.disconnected();
+    watchdog.onDisconnected();
     assertThat(events).isEmpty();
     rig.node().kill();
     checkAfter(NodeWatchdog.TIMEOUT);
@@ -95,7 +95,7 @@ class NodeWatchdogTest {
             () ->
                 assertThatThrownBy(() ->
                     new NodeClient(rig.socket())
-                        .ask(
+                        .call(
                             new NodeRequest.Monitor(true),
                             NodeEvent.class,
                             event -> {
@@ -104,8 +104,8 @@ class NodeWatchdogTest {
                             })));
     assertThat(listening.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
     rig.close();
-    assertThat(Await.ends(stream, TestTimeout.AFTER)).isTrue();
-    watchdog.disconnected();
+    assertThat(Await.completesWithin(stream, TestTimeout.AFTER)).isTrue();
+    watchdog.onDisconnected();
     checkAfter(NodeWatchdog.TIMEOUT);
     assertThat(events).isEmpty();
     checkAfter(NodeHealthMonitor.PLANNED_WORK_LIMIT);

@@ -33,8 +33,8 @@ final class DiskAliases {
    * Returns whether the text is the short name of a disk. An existing file of the same name takes
    * precedence.
    */
-  static boolean isAlias(String typed) {
-    return ALIAS.matcher(typed).matches() && !new File(typed).exists();
+  static boolean isAlias(String argument) {
+    return ALIAS.matcher(argument).matches() && !new File(argument).exists();
   }
 
   /**
@@ -43,17 +43,17 @@ final class DiskAliases {
    * @throws IllegalArgumentException if the cluster has disk servers, but none matches the short
    *     name
    */
-  String resolve(String typed) {
+  String resolve(String argument) {
     Map<String, String> disks =
-        isAlias(typed)
+        isAlias(argument)
             ? topology.get().map(KnownServerAddresses::disks).orElse(Map.of())
             : Map.of();
     checkArgument(
-        disks.isEmpty() || disks.containsKey(typed),
+        disks.isEmpty() || disks.containsKey(argument),
         "%s is neither a file nor one of the cluster's disks, which are %s; to export a disk, run mirrorctl setup --disk DISK on its host",
-        typed,
+        argument,
         String.join(", ", disks.keySet()));
-    return disks.getOrDefault(typed, typed);
+    return disks.getOrDefault(argument, argument);
   }
 
   /** Returns the certificates with which the local node opens its disks. */
@@ -63,7 +63,7 @@ final class DiskAliases {
 
   private static Optional<KnownServerAddresses> query(NodeClient node) {
     try {
-      return Optional.of(node.ask(new NodeRequest.Discover()));
+      return Optional.of(node.call(new NodeRequest.Discover()));
     } catch (IOException e) {
       if (e instanceof CommandException refusal
           && (refusal.code() == ExitCode.NO_NODE || refusal.code() == ExitCode.USAGE)) {

@@ -48,7 +48,7 @@ public abstract class DiskSubcommand extends Subcommand {
             .flatMap(parameter -> parameter.originalStringValues().stream())
             .anyMatch(DiskAliases::isAlias);
     return new DiskOpener(
-        usesAlias && given.equals(NbdClientTls.DEFAULT) ? parsed(aliases()::tls) : given);
+        usesAlias && given.equals(NbdClientTls.DEFAULT) ? parseArgument(aliases()::tls) : given);
   }
 
   /**

@@ -43,7 +43,7 @@ public final class HealthReportFormatter {
           .line("")
           .line(
               "%-10s%s".formatted(problem.severity().name(), problem.message()),
-              tone(problem.severity()))
+              outputSeverity(problem.severity()))
           .line(
               "%s[%s] since %s (%s)%s"
                   .formatted(
@@ -64,7 +64,7 @@ public final class HealthReportFormatter {
   }
 
   /** Returns the colour of a severity. */
-  public static OutputSeverity tone(Severity severity) {
+  public static OutputSeverity outputSeverity(Severity severity) {
     return switch (severity) {
       case DEBUG, INFO -> OutputSeverity.PLAIN;
       case WARNING -> OutputSeverity.WARNING;

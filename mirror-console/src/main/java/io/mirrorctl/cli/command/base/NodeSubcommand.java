@@ -37,11 +37,11 @@ public abstract class NodeSubcommand extends Subcommand {
    * Sends a request to the node. If the response is slow, this method shows the user what the node
    * is waiting for.
    */
-  protected final <A> A ask(Console console, NodeRequest<A> request)
+  protected final <A> A send(Console console, NodeRequest<A> request)
       throws IOException, InterruptedException {
     NodeClient node = node();
-    try (var _ = WaitReasonPrinter.with(console, node)) {
-      return node.ask(request);
+    try (var _ = WaitReasonPrinter.start(console, node)) {
+      return node.call(request);
     }
   }
 
@@ -49,10 +49,10 @@ public abstract class NodeSubcommand extends Subcommand {
    * Returns the node's response, or empty if the node runs a release that does not support the
    * request.
    */
-  protected final <A> Optional<A> askIfKnown(NodeRequest<A> request)
+  protected final <A> Optional<A> sendIfSupported(NodeRequest<A> request)
       throws IOException, InterruptedException {
     try {
-      return Optional.of(node().ask(request));
+      return Optional.of(node().call(request));
     } catch (CommandException e) {
       if (e.code() != ExitCode.USAGE) {
         throw e;
@@ -63,22 +63,22 @@ public abstract class NodeSubcommand extends Subcommand {
 
   /** Returns the iSCSI targets of the node. */
   protected final List<TargetStatus> targets() throws IOException, InterruptedException {
-    return askIfKnown(new NodeRequest.Targets()).orElse(List.of());
+    return sendIfSupported(new NodeRequest.Targets()).orElse(List.of());
   }
 
   /** Validates the name or number of a node from the command line. */
-  protected final String nodeName(String typed) {
-    if (typed.isBlank()) {
+  protected final String nodeName(String argument) {
+    if (argument.isBlank()) {
       throw usage("the name of the node is empty");
     }
-    return typed;
+    return argument;
   }
 
   /** Sends a request to the node and prints what the node did. */
   protected final ExitCode sendAndPrint(Console console, NodeRequest<NodeRequest.Outcome> request)
       throws IOException, InterruptedException {
-    String done = ask(console, request).text();
-    console.print(CommandOutputReport.builder().data("done", done).line(done).build());
+    String outcome = send(console, request).text();
+    console.print(CommandOutputReport.builder().data("done", outcome).line(outcome).build());
     return ExitCode.DONE;
   }
 
@@ -86,18 +86,18 @@ public abstract class NodeSubcommand extends Subcommand {
    * Performs a dry run of the requests. This method prints what the requests would change, or fails
    * with the error that the real requests would cause.
    */
-  protected final ExitCode runDry(Console console, NodeRequest<?>... requests)
+  protected final ExitCode performDryRun(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {
     List<String> effects = new ArrayList<>();
     for (NodeRequest<?> request : requests) {
-      effects.add(ask(console, new NodeRequest.DryRun(request)).text());
+      effects.add(send(console, new NodeRequest.DryRun(request)).text());
     }
-    String would = String.join("; ", effects);
+    String summary = String.join("; ", effects);
     console.print(
         CommandOutputReport.builder()
             .data("dryRun", true)
-            .data("would", would)
-            .line("dry run: %s; nothing was changed".formatted(would))
+            .data("would", summary)
+            .line("dry run: %s; nothing was changed".formatted(summary))
             .build());
     return ExitCode.DONE;
   }

@@ -22,13 +22,13 @@ public final class ServerLifecycle {
    * Registers an action that runs when the process is about to exit. The service manager is
    * notified before the action runs.
    */
-  public static void onEnd(Runnable end) {
+  public static void onShutdown(Runnable action) {
     Runtime.getRuntime()
         .addShutdownHook(
             new Thread(
                 () -> {
-                  SystemdNotifier.ofEnvironment().stopping();
-                  end.run();
+                  SystemdNotifier.ofEnvironment().notifyStopping();
+                  action.run();
                 },
                 "mirror-shutdown"));
   }
@@ -44,23 +44,23 @@ public final class ServerLifecycle {
 
   /** Announces that this process is ready, and blocks until a signal terminates it. */
   public static void serve(String readyLine, Console console) throws InterruptedException {
-    String line = TerminalTextEscaper.of(readyLine); // A disk name may contain any characters.
+    String line = TerminalTextEscaper.escape(readyLine); // A disk name may contain any characters.
     console.out().println(line);
     console.out().flush();
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();
-    manager.ready(line);
+    manager.notifyReady(line);
     manager.startWatchdog(Env.system());
     openJars(ServerLifecycle.class.getClassLoader());
     new CountDownLatch(1).await();
   }
 
   /** Closes the server and exits the process. A shutdown hook calls this method. */
-  public static void end(Closeable served, Console console) {
+  public static void closeAndExit(Closeable server, Console console) {
     int status = 0;
     try {
-      served.close();
+      server.close();
     } catch (IOException | RuntimeException | Error e) {
-      console.fail(CommandFailure.of(e));
+      console.printFailure(CommandFailure.of(e));
       status = 1;
     }
     halt(status);

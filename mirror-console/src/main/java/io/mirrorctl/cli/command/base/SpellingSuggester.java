@@ -10,10 +10,10 @@ public final class SpellingSuggester {
   private SpellingSuggester() {}
 
   /** Returns the word with the smallest edit distance, or empty if that distance is too large. */
-  public static Optional<String> of(String typed, Collection<String> words) {
-    int most = Math.max(1, typed.length() / 3);
+  public static Optional<String> suggest(String typed, Collection<String> words) {
+    int maxDistance = Math.max(1, typed.length() / 3);
     return words.stream()
-        .filter(word -> distance(typed, word) <= most)
+        .filter(word -> distance(typed, word) <= maxDistance)
         .min(Comparator.comparingInt(word -> distance(typed, word)));
   }
 
@@ -29,10 +29,11 @@ public final class SpellingSuggester {
           changes[i][j] = i + j;
           continue;
         }
-        int other = from.charAt(i - 1) == to.charAt(j - 1) ? 0 : 1;
+        int substitutionCost = from.charAt(i - 1) == to.charAt(j - 1) ? 0 : 1;
         changes[i][j] =
             Math.min(
-                changes[i - 1][j - 1] + other, 1 + Math.min(changes[i - 1][j], changes[i][j - 1]));
+                changes[i - 1][j - 1] + substitutionCost,
+                1 + Math.min(changes[i - 1][j], changes[i][j - 1]));
         if (i > 1
             && j > 1
             && from.charAt(i - 1) == to.charAt(j - 2)

@@ -35,7 +35,7 @@ public abstract class Subcommand implements Callable<Integer> {
     Console console(CommandLine command);
 
     /** Returns a new command line that can parse the given arguments. */
-    CommandLine parserOf(String... arguments);
+    CommandLine newParser(String... arguments);
   }
 
   @Override
@@ -90,7 +90,7 @@ public abstract class Subcommand implements Callable<Integer> {
   }
 
   /** Parses user input, and reports an {@link IllegalArgumentException} as a usage error. */
-  protected final <T> T parsed(Supplier<T> parser) {
+  protected final <T> T parseArgument(Supplier<T> parser) {
     try {
       return parser.get();
     } catch (IllegalArgumentException e) {
@@ -99,35 +99,35 @@ public abstract class Subcommand implements Callable<Integer> {
   }
 
   /** Validates an array name from the command line. */
-  protected final String array(String typed) {
-    return parsed(() -> ArrayNameValidator.check(typed));
+  protected final String array(String input) {
+    return parseArgument(() -> ArrayNameValidator.check(input));
   }
 
   /** Parses the value of an option that takes a duration. */
-  protected final Duration time(String option, String typed) {
-    return parsed(() -> DurationOptionParser.parse(option, typed));
+  protected final Duration parseDuration(String option, String input) {
+    return parseArgument(() -> DurationOptionParser.parse(option, input));
   }
 
   /** Returns the canonical name of a disk, which all commands and nodes use. */
-  protected final String disk(String typed) {
-    return parsed(() -> DiskOpener.name(aliases().resolve(typed)));
+  protected final String disk(String input) {
+    return parseArgument(() -> DiskOpener.canonicalName(aliases().resolve(input)));
   }
 
   /** Returns the canonical names of disks, which all commands and nodes use. */
-  protected final List<String> disks(List<String> typed) {
-    return typed.stream().map(this::disk).toList();
+  protected final List<String> disks(List<String> input) {
+    return input.stream().map(this::disk).toList();
   }
 
   /**
    * Works like {@link #disks}, but rejects a disk that is named twice, even through different
    * paths.
    */
-  protected final List<String> distinctDisks(List<String> typed) {
-    List<String> names = disks(typed);
+  protected final List<String> distinctDisks(List<String> input) {
+    List<String> names = disks(input);
     for (int i = 0; i < names.size(); i++) {
       for (int j = 0; j < i; j++) {
         if (isSameDisk(names.get(i), names.get(j))) {
-          throw usage("%s and %s are the same disk", typed.get(j), typed.get(i));
+          throw usage("%s and %s are the same disk", input.get(j), input.get(i));
         }
       }
     }

@@ -19,10 +19,10 @@ public final class SyncProgressDisplay {
   public static <T> T follow(ConsoleProgressBar progress, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     try (progress) {
-      return node.ask(
+      return node.call(
           request,
           SyncState.class,
-          sync -> progress.at(sync.description(), sync.percent(), speed(sync)));
+          sync -> progress.update(sync.description(), sync.percent(), speed(sync)));
     }
   }
 
@@ -34,7 +34,7 @@ public final class SyncProgressDisplay {
     if (sync.paused()) {
       return "paused";
     }
-    String speed = ByteSize.text(sync.bytesPerSecond()) + "/s";
+    String speed = ByteSize.format(sync.bytesPerSecond()) + "/s";
     return sync.etaSeconds() < 0
         ? speed
         : speed + ", " + ByteProgressDisplay.timeLeft(sync.etaSeconds());

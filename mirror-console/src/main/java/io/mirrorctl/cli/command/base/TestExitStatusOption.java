@@ -38,9 +38,9 @@ public final class TestExitStatusOption {
    * Runs the check. With {@code --test}, the exit status distinguishes "the check could not run"
    * from "the check found a problem".
    */
-  public ExitCode run(Check look, Console console) throws IOException, InterruptedException {
+  public ExitCode run(Check check, Console console) throws IOException, InterruptedException {
     try {
-      return look.check(console);
+      return check.check(console);
     } catch (IOException e) {
       CommandFailure failure = CommandFailure.of(e);
       if (!given || failure.code() != ExitCode.FAILED) {

@@ -14,21 +14,22 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that shows the user why a command is waiting on a node. It prints the first note after two seconds, and another whenever the reason changes. The caller must
- * close the monitor when the node has responded.
+ * A monitor that shows the user why a command is waiting on a node. It prints the first note after
+ * two seconds, and another whenever the reason changes. The caller must close the monitor when the
+ * node has responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
-  private static final int SECONDS = 2;
+  private static final int POLL_INTERVAL_SECONDS = 2;
 
   /**
    * The timeout for the node's response to a query, in seconds. After the timeout, the node counts
    * as unresponsive.
    */
-  private static final int SILENT_SECONDS = 5;
+  private static final int QUERY_TIMEOUT_SECONDS = 5;
 
   private final Console console;
   private final NodeClient node;
-  private final CountDownLatch answered = new CountDownLatch(1);
+  private final CountDownLatch responded = new CountDownLatch(1);
 
   private WaitReasonPrinter(Console console, NodeClient node) {
     this.console = console;
@@ -39,22 +40,22 @@ public final class WaitReasonPrinter implements AutoCloseable {
    * Starts monitoring the wait. Notes are shown only to a user at a terminal, because scripts may
    * read standard error.
    */
-  public static WaitReasonPrinter with(Console console, NodeClient node) {
-    var patience = new WaitReasonPrinter(console, node);
+  public static WaitReasonPrinter start(Console console, NodeClient node) {
+    var printer = new WaitReasonPrinter(console, node);
     if (console.terminal() && console.isHumanReadable()) {
-      Thread.ofPlatform().daemon().start(patience::printNotes);
+      Thread.ofPlatform().daemon().start(printer::printNotes);
     }
-    return patience;
+    return printer;
   }
 
   private void printNotes() {
-    Set<String> told = new HashSet<>();
+    Set<String> printed = new HashSet<>();
     try {
-      while (!answered.await(SECONDS, TimeUnit.SECONDS)) {
-        Optional<BlockedOperation> reason = reason();
-        if (reason.isPresent() && answered.getCount() > 0 && told.add(reason.get().what())) {
+      while (!responded.await(POLL_INTERVAL_SECONDS, TimeUnit.SECONDS)) {
+        Optional<BlockedOperation> reason = queryReason();
+        if (reason.isPresent() && responded.getCount() > 0 && printed.add(reason.get().what())) {
           console.note(
-              "%s%s", sentence(reason.get()), reason.get().advice().map("; "::concat).orElse(""));
+              "%s%s", describe(reason.get()), reason.get().advice().map("; "::concat).orElse(""));
         }
       }
     } catch (InterruptedException e) {
@@ -66,50 +67,50 @@ public final class WaitReasonPrinter implements AutoCloseable {
    * Returns the reason why the most recent command is blocked. If the node does not respond, the
    * node itself is reported as the reason.
    */
-  private Optional<BlockedOperation> reason() throws InterruptedException {
-    var asked = new Question();
-    Thread.ofPlatform().daemon().start(asked);
-    if (!asked.end.await(SILENT_SECONDS, TimeUnit.SECONDS)) {
+  private Optional<BlockedOperation> queryReason() throws InterruptedException {
+    var query = new WaitReasonQuery();
+    Thread.ofPlatform().daemon().start(query);
+    if (!query.done.await(QUERY_TIMEOUT_SECONDS, TimeUnit.SECONDS)) {
       return Optional.of(
           BlockedOperation.of("this command", "the node at %s to respond".formatted(node.socket()))
               .advising("it may still be starting; see its log"));
     }
-    return asked.waiters.stream()
+    return query.waiters.stream()
         .filter(waiter -> waiter.who().startsWith("the command "))
         .reduce((_, last) -> last)
-        .map(WaitReasonPrinter::first);
+        .map(WaitReasonPrinter::rootCause);
   }
 
   /** Returns the root cause in a chain of waits. */
-  private static BlockedOperation first(BlockedOperation waiter) {
-    return waiter.because().isEmpty() ? waiter : first(waiter.because().getFirst());
+  private static BlockedOperation rootCause(BlockedOperation waiter) {
+    return waiter.because().isEmpty() ? waiter : rootCause(waiter.because().getFirst());
   }
 
-  private final class Question implements Runnable {
-    private final CountDownLatch end = new CountDownLatch(1);
+  private final class WaitReasonQuery implements Runnable {
+    private final CountDownLatch done = new CountDownLatch(1);
     private volatile List<BlockedOperation> waiters = List.of();
 
     @Override
     public void run() {
       try {
-        waiters = node.ask(new NodeRequest.Why(Optional.empty()));
+        waiters = node.call(new NodeRequest.Why(Optional.empty()));
       } catch (IOException e) {
         // The command itself reports this failure.
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       } finally {
-        end.countDown();
+        done.countDown();
       }
     }
   }
 
   @Override
   public void close() {
-    answered.countDown();
+    responded.countDown();
   }
 
   /** Returns a sentence that says what is waiting, for what, and for how long. */
-  public static String sentence(BlockedOperation waiter) {
+  public static String describe(BlockedOperation waiter) {
     String by =
         waiter
             .by()

@@ -42,7 +42,7 @@ class WaitReasonPrinterTest {
 
   @TempDir Path directory;
   private ServerSocketChannel server;
-  private final CountDownLatch patienceEnds = new CountDownLatch(1);
+  private final CountDownLatch replyGate = new CountDownLatch(1);
   private final StringWriter err = new StringWriter();
 
   @BeforeEach
@@ -54,7 +54,7 @@ class WaitReasonPrinterTest {
 
   @AfterEach
   void stop() throws IOException {
-    patienceEnds.countDown();
+    replyGate.countDown();
     server.close();
   }
 
@@ -76,7 +76,7 @@ class WaitReasonPrinterTest {
               .readLine();
       boolean isWhy = request.contains("\"why\"");
       if (!isWhy) {
-        patienceEnds.await();
+        replyGate.await();
       }
       client.write(
           ByteBuffer.wrap((isWhy ? WHY : "{\"reply\":\"done\",\"value\":[]}\n").getBytes(UTF_8)));
@@ -100,11 +100,11 @@ class WaitReasonPrinterTest {
     Thread.ofVirtual()
         .start(() -> {
           Awaitility.await().until(() -> err.toString().contains("\n"));
-          patienceEnds.countDown();
+          replyGate.countDown();
         });
 
-    try (var _ = WaitReasonPrinter.with(console, node)) {
-      var _ = node.ask(new NodeRequest.Stop("m"));
+    try (var _ = WaitReasonPrinter.start(console, node)) {
+      var _ = node.call(new NodeRequest.Stop("m"));
     }
 
     assertThat(err.toString())

@@ -17,16 +17,16 @@ final class BlkidProbe {
    * criteria than mirrorctl does. For these types, libblkid may report an empty partition table or
    * a coincidental match.
    */
-  private static final ImmutableSet<String> LOOSE =
+  private static final ImmutableSet<String> UNRELIABLE_TYPES =
       ImmutableSet.of("dos partition table", "atari partition table");
 
-  private static final ImmutableSet<String> EXT = ImmutableSet.of("ext2", "ext3", "ext4");
+  private static final ImmutableSet<String> EXT_TYPES = ImmutableSet.of("ext2", "ext3", "ext4");
 
   /**
    * The blkid signature types that mirrorctl detects with its own, more thorough checks; see {@link
    * DiskReuseDetector}.
    */
-  private static final ImmutableSet<String> KNOWN_HERE =
+  private static final ImmutableSet<String> SELF_DETECTED_TYPES =
       ImmutableSet.of(
           "gpt partition table",
           "PMBR partition table",
@@ -35,12 +35,12 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * The formats that overwrite the location of the md superblock when they are written to a disk; see {@link
-   * DiskContentSignature#takesSector8}. If a disk has both a valid superblock and one of these
-   * signatures, the signature must be the older of the two. Some of these signatures have only two
-   * bytes, and could match by coincidence.
+   * The formats that overwrite the location of the md superblock when they are written to a disk;
+   * see {@link DiskContentSignature#overwritesSuperblock}. If a disk has both a valid superblock
+   * and one of these signatures, the signature must be the older of the two. Some of these
+   * signatures have only two bytes, and could match by coincidence.
    */
-  private static final ImmutableSet<String> OLDER =
+  private static final ImmutableSet<String> SUPERBLOCK_OVERWRITING_TYPES =
       ImmutableSet.of(
           "ext2",
           "ext3",
@@ -79,40 +79,44 @@ final class BlkidProbe {
 
   /** Returns the first signature found on a disk that is not a member. */
   static Optional<String> find(AlignedReader reader) throws IOException {
-    return find(UnusedMemberRanges.ofDisk(reader.deviceSectors()), reader, LOOSE);
+    return find(UnusedMemberRanges.ofDisk(reader.deviceSectors()), reader, UNRELIABLE_TYPES);
   }
 
   /**
    * Returns the first signature on a disk like {@link #find(AlignedReader)}, but ignores ext2, ext3
    * and ext4.
    */
-  static Optional<String> findBesideExt(AlignedReader reader) throws IOException {
+  static Optional<String> findIgnoringExt(AlignedReader reader) throws IOException {
     return find(
         UnusedMemberRanges.ofDisk(reader.deviceSectors()),
         reader,
-        ImmutableSet.<String>builder().addAll(LOOSE).addAll(EXT).build());
+        ImmutableSet.<String>builder().addAll(UNRELIABLE_TYPES).addAll(EXT_TYPES).build());
   }
 
   /**
    * Searches a member's unused ranges, and returns a signature that may be newer than the member's
    * superblock.
    */
-  static Optional<String> findBesideSuperblock(UnusedMemberRanges free, AlignedReader reader)
+  static Optional<String> findOnMember(UnusedMemberRanges free, AlignedReader reader)
       throws IOException {
     return find(
         free,
         reader,
-        ImmutableSet.<String>builder().addAll(LOOSE).addAll(KNOWN_HERE).addAll(OLDER).build());
+        ImmutableSet.<String>builder()
+            .addAll(UNRELIABLE_TYPES)
+            .addAll(SELF_DETECTED_TYPES)
+            .addAll(SUPERBLOCK_OVERWRITING_TYPES)
+            .build());
   }
 
   private static Optional<String> find(
-      UnusedMemberRanges places, AlignedReader reader, ImmutableSet<String> ignored)
+      UnusedMemberRanges ranges, AlignedReader reader, ImmutableSet<String> ignored)
       throws IOException {
     if (!PartialDiskImage.isSupported()) {
       return Optional.empty();
     }
-    try (PartialDiskImage sketch = places.toPartialImage(reader)) {
-      return sketch.signatures().stream()
+    try (PartialDiskImage image = ranges.toPartialImage(reader)) {
+      return image.signatures().stream()
           .filter(type -> !ignored.contains(type))
           .map(
               type -> DESCRIPTIONS.getOrDefault(type, "what libblkid calls \"%s\"".formatted(type)))

@@ -16,14 +16,15 @@ import java.util.function.Predicate;
  * signatures, with human-readable names. The host's libblkid recognizes more file systems and
  * volumes, but does not recognize disk images.
  *
- * @param what a human-readable description of the contents
+ * @param description a human-readable description of the contents
  * @param offset the offset from the start of the device, or from its end if negative
  * @param bytes the signature, with one byte per char
- * @param takesSector8 whether a program that writes this signature also overwrites sector 8, where
- *     a version 1.2 superblock is stored. If sector 8 is overwritten, a valid superblock on the
- *     same disk must be newer than the signature
+ * @param overwritesSuperblock whether a program that writes this signature also overwrites sector
+ *     8, where a version 1.2 superblock is stored. If sector 8 is overwritten, a valid superblock
+ *     on the same disk must be newer than the signature
  */
-record DiskContentSignature(String what, long offset, String bytes, boolean takesSector8) {
+record DiskContentSignature(
+    String description, long offset, String bytes, boolean overwritesSuperblock) {
   private static final String LVM = "an LVM physical volume";
   private static final String EXT = "an ext2, ext3 or ext4 file system";
   private static final ImmutableList<DiskContentSignature> ALL = all();
@@ -31,56 +32,56 @@ record DiskContentSignature(String what, long offset, String bytes, boolean take
   private static ImmutableList<DiskContentSignature> all() {
     var list = ImmutableList.<DiskContentSignature>builder();
     list.add(
-        whole("a LUKS volume", 0, "LUKS" + hex("babe")),
-        whole(EXT, 1080, hex("53ef")),
-        whole("an xfs file system", 0, "XFSB"),
-        whole("a btrfs file system", 0x10040, "_BHRfS_M"),
-        whole("an NTFS file system", 3, "NTFS    "),
-        whole("an exFAT file system", 3, "EXFAT   "),
-        whole("a FAT file system", 54, "FAT12   "),
-        whole("a FAT file system", 54, "FAT16   "),
-        whole("a FAT file system", 82, "FAT32   "),
-        whole("an f2fs file system", 1024, hex("1020f5f2")),
-        whole("a squashfs file system", 0, "hsqs"),
-        whole("an ISO 9660 file system", 0x8001, "CD001"),
-        whole("a bcache device", 4120, hex("c68573f64e1a45ca")),
-        whole("a bcachefs file system", 4120, hex("c68573f666ce90a9")),
-        part("a Ceph BlueStore device", 0, "bluestore block device"),
-        part("a VMFS volume", 0x100000, hex("0dd001c0")),
-        part("a VMFS file system", 0x200000, hex("5ef1ab2f")),
-        part("a qcow2 disk image", 0, "QFI" + hex("fb")),
-        part("a QED disk image", 0, "QED\0"),
-        part("a VMDK disk image", 0, "KDMV"),
-        part("a VMDK disk image", 0, "COWD"),
-        part("a VMDK disk image", 0, "# Disk DescriptorFile"),
-        part("a VHDX disk image", 0, "vhdxfile"),
-        part("a VHD disk image", 0, "conectix"),
-        part("a VHD disk image", -512, "conectix"),
-        part("a VDI disk image", 64, hex("7f10dabe")),
-        part("a Parallels disk image", 0, "WithoutFreeSpace"),
-        part("a Parallels disk image", 0, "WithouFreSpacExt"),
-        part("a DMG disk image", -512, "koly"),
-        part("a member of a DDF firmware RAID", -512, hex("de11de11")),
-        part("a member of an Intel firmware RAID", -1024, "Intel Raid ISM Cfg Sig. "),
-        part("a member of an Intel firmware RAID", -8192, "Intel Raid ISM Cfg Sig. "));
+        overwriting("a LUKS volume", 0, "LUKS" + hex("babe")),
+        overwriting(EXT, 1080, hex("53ef")),
+        overwriting("an xfs file system", 0, "XFSB"),
+        overwriting("a btrfs file system", 0x10040, "_BHRfS_M"),
+        overwriting("an NTFS file system", 3, "NTFS    "),
+        overwriting("an exFAT file system", 3, "EXFAT   "),
+        overwriting("a FAT file system", 54, "FAT12   "),
+        overwriting("a FAT file system", 54, "FAT16   "),
+        overwriting("a FAT file system", 82, "FAT32   "),
+        overwriting("an f2fs file system", 1024, hex("1020f5f2")),
+        overwriting("a squashfs file system", 0, "hsqs"),
+        overwriting("an ISO 9660 file system", 0x8001, "CD001"),
+        overwriting("a bcache device", 4120, hex("c68573f64e1a45ca")),
+        overwriting("a bcachefs file system", 4120, hex("c68573f666ce90a9")),
+        coexisting("a Ceph BlueStore device", 0, "bluestore block device"),
+        coexisting("a VMFS volume", 0x100000, hex("0dd001c0")),
+        coexisting("a VMFS file system", 0x200000, hex("5ef1ab2f")),
+        coexisting("a qcow2 disk image", 0, "QFI" + hex("fb")),
+        coexisting("a QED disk image", 0, "QED\0"),
+        coexisting("a VMDK disk image", 0, "KDMV"),
+        coexisting("a VMDK disk image", 0, "COWD"),
+        coexisting("a VMDK disk image", 0, "# Disk DescriptorFile"),
+        coexisting("a VHDX disk image", 0, "vhdxfile"),
+        coexisting("a VHD disk image", 0, "conectix"),
+        coexisting("a VHD disk image", -512, "conectix"),
+        coexisting("a VDI disk image", 64, hex("7f10dabe")),
+        coexisting("a Parallels disk image", 0, "WithoutFreeSpace"),
+        coexisting("a Parallels disk image", 0, "WithouFreSpacExt"),
+        coexisting("a DMG disk image", -512, "koly"),
+        coexisting("a member of a DDF firmware RAID", -512, hex("de11de11")),
+        coexisting("a member of an Intel firmware RAID", -1024, "Intel Raid ISM Cfg Sig. "),
+        coexisting("a member of an Intel firmware RAID", -8192, "Intel Raid ISM Cfg Sig. "));
     for (int sector = 0; sector < 4; sector++) {
-      list.add(part(LVM, sector * 512L, "LABELONE"));
+      list.add(coexisting(LVM, sector * 512L, "LABELONE"));
     }
     // The first page that is swapped out overwrites sector 8. Before that, the swap
     // space contains no data that could be lost.
     for (int page = 4096; page <= 65536; page *= 2) {
-      list.add(whole("swap space", page - 10L, "SWAPSPACE2"));
-      list.add(whole("swap space", page - 10L, "SWAP-SPACE"));
+      list.add(overwriting("swap space", page - 10L, "SWAPSPACE2"));
+      list.add(overwriting("swap space", page - 10L, "SWAP-SPACE"));
     }
     return list.build();
   }
 
-  private static DiskContentSignature whole(String what, long offset, String bytes) {
-    return new DiskContentSignature(what, offset, bytes, true);
+  private static DiskContentSignature overwriting(String description, long offset, String bytes) {
+    return new DiskContentSignature(description, offset, bytes, true);
   }
 
-  private static DiskContentSignature part(String what, long offset, String bytes) {
-    return new DiskContentSignature(what, offset, bytes, false);
+  private static DiskContentSignature coexisting(String description, long offset, String bytes) {
+    return new DiskContentSignature(description, offset, bytes, false);
   }
 
   private static String hex(String digits) {
@@ -88,30 +89,30 @@ record DiskContentSignature(String what, long offset, String bytes, boolean take
   }
 
   boolean isLvm() {
-    return what.equals(LVM);
+    return description.equals(LVM);
   }
 
   boolean isExt() {
-    return what.equals(EXT);
+    return description.equals(EXT);
   }
 
   /**
    * Returns the signatures that are present on a device, in the order in which this class lists
    * them.
    *
-   * @param counts receives the sectors of a signature, and returns whether to search for that
+   * @param shouldSearch receives the sectors of a signature, and returns whether to search for that
    *     signature
    */
   static ImmutableList<DiskContentSignature> find(
-      AlignedReader reader, Predicate<SectorRange> counts) throws IOException {
+      AlignedReader reader, Predicate<SectorRange> shouldSearch) throws IOException {
     var found = ImmutableList.<DiskContentSignature>builder();
-    var window = new Window(reader);
+    var window = new ReadCache(reader);
     for (DiskContentSignature signature : ALL) {
-      long place = signature.offsetOn(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
+      long position = signature.offsetOn(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
       int length = signature.bytes().length();
-      if (place >= 0
-          && counts.test(SectorRange.coveringBytes(place, length))
-          && window.at(place, length).equals(signature.encoded())) {
+      if (position >= 0
+          && shouldSearch.test(SectorRange.coveringBytes(position, length))
+          && window.at(position, length).equals(signature.encoded())) {
         found.add(signature);
       }
     }
@@ -131,23 +132,23 @@ record DiskContentSignature(String what, long offset, String bytes, boolean take
   }
 
   /** A read cache, so that signatures that are close together need only one read. */
-  private static final class Window {
+  private static final class ReadCache {
     private static final int BYTES = 8192;
 
     private final AlignedReader reader;
-    private final Map<Long, ByteBuffer> read = new HashMap<>();
+    private final Map<Long, ByteBuffer> windows = new HashMap<>();
 
-    private Window(AlignedReader reader) {
+    private ReadCache(AlignedReader reader) {
       this.reader = reader;
     }
 
     private ByteBuffer at(long offset, int length) throws IOException {
       long start = offset / BYTES * BYTES;
-      ByteBuffer window = read.get(start);
+      ByteBuffer window = windows.get(start);
       if (window == null) {
         ByteBuffer bytes = reader.read(start, 2 * BYTES);
         window = ByteBuffer.allocate(bytes.remaining()).put(bytes).flip();
-        read.put(start, window);
+        windows.put(start, window);
       }
       int from = Math.toIntExact(offset - start);
       int to = Math.min(window.limit(), from + length);

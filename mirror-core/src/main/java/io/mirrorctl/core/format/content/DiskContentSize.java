@@ -41,10 +41,10 @@ public record DiskContentSize(String kind, long sectors) {
     found.add(
         new DiskContentSize("file system or LVM volume", RecordedVolumeSizeReader.read(reader)));
     found.add(new DiskContentSize("last partition", mbrEnd(reader, sectorBytes)));
-    for (int block : PartitionTables.LOGICAL_BLOCKS) {
+    for (int blockBytes : PartitionTables.LOGICAL_BLOCK_SIZES) {
       found.add(
           new DiskContentSize(
-              "last partition (with room for the backup GPT)", gptEnd(reader, block)));
+              "last partition (with room for the backup GPT)", gptEnd(reader, blockBytes)));
     }
     return found
         .build()
@@ -56,27 +56,27 @@ public record DiskContentSize(String kind, long sectors) {
    * Returns the end of the last MBR partition in sectors, or 0 if there is none. Logical partitions
    * need no check, because an extended partition contains them.
    */
-  private static long mbrEnd(AlignedReader reader, int block) throws IOException {
-    ByteBuffer table = PartitionTables.mbr(reader);
+  private static long mbrEnd(AlignedReader reader, int blockBytes) throws IOException {
+    ByteBuffer table = PartitionTables.readMbr(reader);
     if (!PartitionTables.isMbr(table)) {
       return 0;
     }
     long end = 0;
     for (int i = 0; i < PartitionTables.MBR_ENTRIES; i++) {
       int type = PartitionTables.type(table, i);
-      if (type != 0 && type != PartitionTables.PROTECTIVE) {
-        int at = PartitionTables.entry(i);
+      if (type != 0 && type != PartitionTables.PROTECTIVE_TYPE) {
+        int at = PartitionTables.entryOffset(i);
         end = Math.max(end, unsigned(table, at + MBR_START) + unsigned(table, at + MBR_LENGTH));
       }
     }
-    return end * (block / SECTOR_BYTES);
+    return end * (blockBytes / SECTOR_BYTES);
   }
 
-  private static long gptEnd(AlignedReader reader, int block) throws IOException {
-    if (!PartitionTables.isGpt(reader, block)) {
+  private static long gptEnd(AlignedReader reader, int blockBytes) throws IOException {
+    if (!PartitionTables.isGpt(reader, blockBytes)) {
       return 0;
     }
-    ByteBuffer header = PartitionTables.sector(reader, block / SECTOR_BYTES);
+    ByteBuffer header = PartitionTables.readSector(reader, blockBytes / SECTOR_BYTES);
     long tableLba = header.getLong(GPT_TABLE_LBA);
     int entryBytes = header.getInt(GPT_ENTRY_SIZE);
     long tableBytes = unsigned(header, GPT_ENTRY_COUNT) * entryBytes;
@@ -86,7 +86,7 @@ public record DiskContentSize(String kind, long sectors) {
         || tableBytes > MAX_GPT_TABLE_BYTES) {
       return 0;
     }
-    ByteBuffer table = reader.read(tableLba * block, (int) tableBytes);
+    ByteBuffer table = reader.read(tableLba * blockBytes, (int) tableBytes);
     long end = 0;
     for (int at = 0; at + entryBytes <= table.limit(); at += entryBytes) {
       boolean hasType = table.getLong(at) != 0 || table.getLong(at + Long.BYTES) != 0;
@@ -94,8 +94,8 @@ public record DiskContentSize(String kind, long sectors) {
         end = Math.max(end, table.getLong(at + GPT_LAST_LBA) + 1);
       }
     }
-    long backupBlocks = Math.ceilDiv(tableBytes, block) + 1;
-    return end == 0 ? 0 : (end + backupBlocks) * (block / SECTOR_BYTES);
+    long backupBlocks = Math.ceilDiv(tableBytes, blockBytes) + 1;
+    return end == 0 ? 0 : (end + backupBlocks) * (blockBytes / SECTOR_BYTES);
   }
 
   private static long unsigned(ByteBuffer bytes, int at) {

@@ -44,46 +44,46 @@ public final class DiskReuseDetector {
       return Optional.empty();
     }
     var reader = AlignedReader.ignoringBadSectors(device);
-    UnusedMemberRanges free = UnusedMemberRanges.of(metadata, member);
-    Optional<String> found = findArray(reader, member);
-    if (found.isPresent() || free.isBlank(reader)) {
+    UnusedMemberRanges unused = UnusedMemberRanges.of(metadata, member);
+    Optional<String> found = findNewerArray(reader, member);
+    if (found.isPresent() || unused.isBlank(reader)) {
       return found;
     }
-    found = PartitionTables.findBesideSuperblock(reader, member);
+    found = PartitionTables.findOnMember(reader, member);
     if (found.isEmpty()) {
-      found = findPool(free, reader, member);
+      found = findPool(unused, reader, member);
     }
-    return found.isPresent() ? found : BlkidProbe.findBesideSuperblock(free, reader);
+    return found.isPresent() ? found : BlkidProbe.findOnMember(unused, reader);
   }
 
   private static Optional<String> findPool(
-      UnusedMemberRanges free, AlignedReader reader, Superblock member) throws IOException {
+      UnusedMemberRanges unused, AlignedReader reader, Superblock member) throws IOException {
     for (DiskContentSignature signature :
-        DiskContentSignature.find(reader, sectors -> free.contains(sectors))) {
+        DiskContentSignature.find(reader, sectors -> unused.contains(sectors))) {
       boolean older =
-          signature.takesSector8()
+          signature.overwritesSuperblock()
               || (signature.isLvm()
-                  && VolumeManagerLabels.lvmTextWasIn(
+                  && VolumeManagerLabels.lvmMetadataOverlaps(
                       reader, signature.offset() / SectorRange.SECTOR_BYTES, SUPERBLOCK));
       if (!older) {
-        return Optional.of(signature.what());
+        return Optional.of(signature.description());
       }
     }
-    OptionalLong written = VolumeManagerLabels.zfsWritten(reader, free);
-    boolean later =
-        written.isPresent()
-            && (written.getAsLong() == 0
-                || written.getAsLong() >= member.ctimeInstant().getEpochSecond());
-    return later ? Optional.of(VolumeManagerLabels.ZFS) : Optional.empty();
+    OptionalLong zfsWriteTime = VolumeManagerLabels.zfsLastWriteTime(reader, unused);
+    boolean isNewer =
+        zfsWriteTime.isPresent()
+            && (zfsWriteTime.getAsLong() == 0
+                || zfsWriteTime.getAsLong() >= member.ctimeInstant().getEpochSecond());
+    return isNewer ? Optional.of(VolumeManagerLabels.ZFS_DESCRIPTION) : Optional.empty();
   }
 
   /**
    * Searches the disk for a newer superblock of another array. The other superblock must be at a
    * different location and must have a later update time than the member's superblock.
    */
-  private static Optional<String> findArray(AlignedReader reader, Superblock member)
+  private static Optional<String> findNewerArray(AlignedReader reader, Superblock member)
       throws IOException {
-    return SuperblockLocator.everywhere(reader).stream()
+    return SuperblockLocator.readAllLocations(reader).stream()
         .flatMap(read -> read.examinable().stream())
         .filter(other ->
             !other.setUuid().equals(member.setUuid())
@@ -107,8 +107,8 @@ public final class DiskReuseDetector {
    * member's data will start at sector {@code dataOffset}. Call this method before anything is
    * written to the disk.
    */
-  public static void eraseBefore(BlockDevice device, long dataOffset) throws IOException {
-    UnusedMemberRanges.before(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES)
+  public static void eraseForNewMember(BlockDevice device, long dataOffset) throws IOException {
+    UnusedMemberRanges.ofNewMember(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES)
         .clear(device);
   }
 }

@@ -19,8 +19,8 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects existing data on a disk before it becomes a member: an array, a file system, a
- * volume, a partition table, a disk image, or any other non-blank content.
+ * Detects existing data on a disk before it becomes a member: an array, a file system, a volume, a
+ * partition table, a disk image, or any other non-blank content.
  */
 public final class ExistingDataDetector {
   private ExistingDataDetector() {}
@@ -34,10 +34,12 @@ public final class ExistingDataDetector {
     var reader = new AlignedReader(device);
     Optional<String> array = findArray(reader);
     if (array.isEmpty()) {
-      return findOther(device, reader);
+      return findNonArrayData(device, reader);
     }
-    Optional<String> owner = DiskReuseDetector.find(device, MemberMetadata.read(device));
-    return owner.isPresent() ? owner.map(other -> other + ", and was " + array.get()) : array;
+    Optional<String> reusedFor = DiskReuseDetector.find(device, MemberMetadata.read(device));
+    return reusedFor.isPresent()
+        ? reusedFor.map(other -> other + ", and was " + array.get())
+        : array;
   }
 
   /**
@@ -45,36 +47,37 @@ public final class ExistingDataDetector {
    * belongs to. The disk may be a complete or partly initialized member of an array. If a former
    * member appears to have been reused for other data, that data is still reported.
    */
-  public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
+  public static Optional<String> findIgnoringArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     return findArray(reader).isPresent()
         ? DiskReuseDetector.find(device, MemberMetadata.read(device))
-        : findOther(device, reader);
+        : findNonArrayData(device, reader);
   }
 
-  private static Optional<String> findOther(BlockDevice device, AlignedReader reader)
+  private static Optional<String> findNonArrayData(BlockDevice device, AlignedReader reader)
       throws IOException {
-    List<DiskContentSignature> known = DiskContentSignature.find(reader, _ -> true);
-    if (!known.isEmpty()) {
-      return Optional.of(known.getFirst().what());
+    List<DiskContentSignature> signatures = DiskContentSignature.find(reader, _ -> true);
+    if (!signatures.isEmpty()) {
+      return Optional.of(signatures.getFirst().description());
     }
-    if (VolumeManagerLabels.zfsWritten(reader, UnusedMemberRanges.ofDisk(reader.deviceSectors()))
+    if (VolumeManagerLabels.zfsLastWriteTime(
+            reader, UnusedMemberRanges.ofDisk(reader.deviceSectors()))
         .isPresent()) {
-      return Optional.of(VolumeManagerLabels.ZFS);
+      return Optional.of(VolumeManagerLabels.ZFS_DESCRIPTION);
     }
     Optional<String> partitions = PartitionTables.find(reader);
     if (partitions.isPresent()) {
       return partitions;
     }
-    Optional<String> named = BlkidProbe.find(reader);
-    return named.isPresent() || wasMember(reader) ? named : findUnknown(device, reader);
+    Optional<String> blkidResult = BlkidProbe.find(reader);
+    return blkidResult.isPresent() || wasMember(reader) ? blkidResult : findUnknown(device, reader);
   }
 
   private static Optional<String> findUnknown(BlockDevice device, AlignedReader reader)
       throws IOException {
-    OptionalLong place = new BlankDiskScanner(device, reader).find(bootCode(reader));
-    return place.isPresent()
-        ? Optional.of("data of an unknown type, at byte " + place.getAsLong())
+    OptionalLong offset = new BlankDiskScanner(device, reader).findData(mbrBytes(reader));
+    return offset.isPresent()
+        ? Optional.of("data of an unknown type, at byte " + offset.getAsLong())
         : Optional.empty();
   }
 
@@ -82,19 +85,19 @@ public final class ExistingDataDetector {
    * Returns the size of the MBR at the start of the disk, or 0 if there is none. Overwriting the
    * MBR loses nothing, because the caller has already checked that the disk has no partitions.
    */
-  private static int bootCode(AlignedReader reader) throws IOException {
-    return PartitionTables.isMbr(PartitionTables.mbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
+  private static int mbrBytes(AlignedReader reader) throws IOException {
+    return PartitionTables.isMbr(PartitionTables.readMbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
   }
 
   /**
-   * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this state if the
-   * superblock was deliberately zeroed, or if the disk was being prepared as a member. This method
-   * looks for a bitmap directly after the superblock's usual location. To detect arrays that had
-   * no bitmap, this method also looks for an empty bad-block log.
+   * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this
+   * state if the superblock was deliberately zeroed, or if the disk was being prepared as a member.
+   * This method looks for a bitmap directly after the superblock's usual location. To detect arrays
+   * that had no bitmap, this method also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
-    int from = bootCode(reader);
+    int from = mbrBytes(reader);
     int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
     if (!BlankDiskScanner.isZero(reader.read(from, length))) {
       // The start of the disk holds other data, which was written later or was never erased.
@@ -104,10 +107,11 @@ public final class ExistingDataDetector {
     if (bitmap.remaining() >= Integer.BYTES && bitmap.getInt(0) == BitmapHeaderCodec.MAGIC) {
       return true;
     }
-    for (long sector : MemberLayout.logsWithoutBitmap()) {
+    for (long sector : MemberLayout.logSectorsWithoutBitmap()) {
       long log = sector * SectorRange.SECTOR_BYTES;
-      ByteBuffer around = reader.read(log - SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
-      if (BlankDiskScanner.isZero(around)
+      ByteBuffer precedingSector =
+          reader.read(log - SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
+      if (BlankDiskScanner.isZero(precedingSector)
           && BlankDiskScanner.isFilledWith(
               (byte) 0xFF, reader.read(log, SuperblockCodec.BLOCK_BYTES))) {
         return true;
@@ -117,7 +121,7 @@ public final class ExistingDataDetector {
   }
 
   private static Optional<String> findArray(AlignedReader reader) throws IOException {
-    for (SuperblockReadResult read : SuperblockLocator.everywhere(reader)) {
+    for (SuperblockReadResult read : SuperblockLocator.readAllLocations(reader)) {
       Optional<String> array =
           switch (read) {
             case SuperblockReadResult.Valid(Superblock s) -> Optional.of(describe(s));
@@ -130,7 +134,7 @@ public final class ExistingDataDetector {
         return array;
       }
     }
-    return SuperblockLocator.findOld(reader).isPresent()
+    return SuperblockLocator.findVersion090(reader).isPresent()
         ? Optional.of("a member of an md array, metadata version 0.90")
         : Optional.empty();
   }

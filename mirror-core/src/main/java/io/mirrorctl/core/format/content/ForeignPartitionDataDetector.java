@@ -22,15 +22,15 @@ public final class ForeignPartitionDataDetector {
   private ForeignPartitionDataDetector() {}
 
   /** A disk with its superblock. */
-  public record Copy(BlockDevice device, Superblock member) {
+  public record MemberDisk(BlockDevice device, Superblock member) {
     private SectorRange data() {
       return SectorRange.ofLength(member.dataOffset(), member.size());
     }
   }
 
   /** Returns whether the disk has partitions with unrecognized data. */
-  public static boolean isOn(Copy disk) throws IOException {
-    return !PartitionTables.unnamedPartitions(
+  public static boolean hasUnrecognizedData(MemberDisk disk) throws IOException {
+    return !PartitionTables.unrecognizedPartitions(
             AlignedReader.ignoringBadSectors(disk.device()), disk.member())
         .isEmpty();
   }
@@ -41,37 +41,44 @@ public final class ForeignPartitionDataDetector {
    * @param others members that have the same contents as this disk, except for the most recent
    *     writes
    */
-  public static boolean isForeign(Copy disk, List<Copy> others) throws IOException {
+  public static boolean hasForeignData(MemberDisk disk, List<MemberDisk> others)
+      throws IOException {
     var reader = AlignedReader.ignoringBadSectors(disk.device());
     return !others.isEmpty()
-        && isForeign(
-            disk, others, reader, PartitionTables.unnamedPartitions(reader, disk.member()));
+        && hasForeignData(
+            disk, others, reader, PartitionTables.unrecognizedPartitions(reader, disk.member()));
   }
 
   /**
    * Returns whether any partition of the disk contains data that no other member has. Unlike {@link
-   * #isForeign(Copy, List)}, this method also compares partitions whose contents are recognized.
+   * #hasForeignData(MemberDisk, List)}, this method also compares partitions whose contents are
+   * recognized.
    */
-  public static boolean isAnyForeign(Copy disk, List<Copy> others) throws IOException {
+  public static boolean hasAnyForeignData(MemberDisk disk, List<MemberDisk> others)
+      throws IOException {
     var reader = AlignedReader.ignoringBadSectors(disk.device());
-    return !others.isEmpty() && isForeign(disk, others, reader, PartitionTables.partitions(reader));
+    return !others.isEmpty()
+        && hasForeignData(disk, others, reader, PartitionTables.partitions(reader));
   }
 
-  private static boolean isForeign(
-      Copy disk, List<Copy> others, AlignedReader reader, Collection<SectorRange> partitions)
+  private static boolean hasForeignData(
+      MemberDisk disk,
+      List<MemberDisk> others,
+      AlignedReader reader,
+      Collection<SectorRange> partitions)
       throws IOException {
     for (SectorRange partition : partitions) {
       SectorRange data = partition.intersection(disk.data());
       long length = Math.min(data.length(), WINDOW_SECTORS);
       for (long start : new long[] {data.start(), data.end() - length}) {
-        ByteBuffer own = copy(reader, start, length);
-        boolean known = false;
-        for (Copy other : others) {
-          long same = start - disk.member().dataOffset() + other.member().dataOffset();
-          var there = AlignedReader.ignoringBadSectors(other.device());
-          known |= isAlike(own, copy(there, same, length));
+        ByteBuffer own = readSectors(reader, start, length);
+        boolean matched = false;
+        for (MemberDisk other : others) {
+          long otherStart = start - disk.member().dataOffset() + other.member().dataOffset();
+          var otherReader = AlignedReader.ignoringBadSectors(other.device());
+          matched |= mostlyMatches(own, readSectors(otherReader, otherStart, length));
         }
-        if (!known) {
+        if (!matched) {
           return true;
         }
       }
@@ -79,7 +86,8 @@ public final class ForeignPartitionDataDetector {
     return false;
   }
 
-  private static ByteBuffer copy(AlignedReader reader, long start, long length) throws IOException {
+  private static ByteBuffer readSectors(AlignedReader reader, long start, long length)
+      throws IOException {
     ByteBuffer read =
         reader.read(
             start * SectorRange.SECTOR_BYTES, Math.toIntExact(length * SectorRange.SECTOR_BYTES));
@@ -90,7 +98,7 @@ public final class ForeignPartitionDataDetector {
    * Returns whether at least half of the nonzero blocks in {@code own} are identical in {@code
    * other}. An exact match is not required, because a crash can leave a few blocks that differ.
    */
-  private static boolean isAlike(ByteBuffer own, ByteBuffer other) {
+  private static boolean mostlyMatches(ByteBuffer own, ByteBuffer other) {
     int blocks = 0;
     int equal = 0;
     for (int at = 0; at < Math.min(own.limit(), other.limit()); at += BLOCK_BYTES) {

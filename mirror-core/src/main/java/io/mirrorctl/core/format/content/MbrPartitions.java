@@ -10,9 +10,9 @@ import java.util.Set;
 
 /** Lists the partitions of an MBR, including the logical partitions in an extended partition. */
 final class MbrPartitions {
-  private static final ImmutableSet<Integer> EXTENDED = ImmutableSet.of(0x05, 0x0F, 0x85);
-  private static final int START = 8;
-  private static final int LENGTH = 12;
+  private static final ImmutableSet<Integer> EXTENDED_TYPES = ImmutableSet.of(0x05, 0x0F, 0x85);
+  private static final int START_OFFSET = 8;
+  private static final int LENGTH_OFFSET = 12;
   private static final int MAX_LOGICAL_PARTITIONS = 64;
 
   private final AlignedReader reader;
@@ -31,7 +31,7 @@ final class MbrPartitions {
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();
-    for (int block : PartitionTables.LOGICAL_BLOCKS) {
+    for (int block : PartitionTables.LOGICAL_BLOCK_SIZES) {
       var partitions = new MbrPartitions(reader, block / SectorRange.SECTOR_BYTES);
       partitions.addPrimary();
       all.addAll(partitions.found);
@@ -40,12 +40,12 @@ final class MbrPartitions {
   }
 
   private void addPrimary() throws IOException {
-    ByteBuffer table = PartitionTables.mbr(reader);
+    ByteBuffer table = PartitionTables.readMbr(reader);
     for (int i = 0; i < PartitionTables.MBR_ENTRIES; i++) {
       int type = PartitionTables.type(table, i);
-      if (EXTENDED.contains(type)) {
+      if (EXTENDED_TYPES.contains(type)) {
         addLogical(start(table, i));
-      } else if (type != PartitionTables.PROTECTIVE) {
+      } else if (type != PartitionTables.PROTECTIVE_TYPE) {
         add(table, i, 0);
       }
     }
@@ -58,19 +58,20 @@ final class MbrPartitions {
   private void addLogical(long extended) throws IOException {
     long at = extended;
     for (int i = 0; i < MAX_LOGICAL_PARTITIONS && at > 0 && at < reader.deviceSectors(); i++) {
-      ByteBuffer table = PartitionTables.sector(reader, at);
+      ByteBuffer table = PartitionTables.readSector(reader, at);
       if (!PartitionTables.isMbr(table)) {
         return;
       }
       add(table, 0, at);
-      at = EXTENDED.contains(PartitionTables.type(table, 1)) ? extended + start(table, 1) : 0;
+      at = EXTENDED_TYPES.contains(PartitionTables.type(table, 1)) ? extended + start(table, 1) : 0;
     }
   }
 
   private void add(ByteBuffer table, int entry, long base) {
     long start = base + start(table, entry);
     long length =
-        Integer.toUnsignedLong(table.getInt(PartitionTables.entry(entry) + LENGTH)) * blockSectors;
+        Integer.toUnsignedLong(table.getInt(PartitionTables.entryOffset(entry) + LENGTH_OFFSET))
+            * blockSectors;
     long end = Math.min(start + length, reader.deviceSectors());
     if (PartitionTables.type(table, entry) != 0 && start < end) {
       found.add(new SectorRange(start, end));
@@ -78,7 +79,7 @@ final class MbrPartitions {
   }
 
   private long start(ByteBuffer table, int entry) {
-    return Integer.toUnsignedLong(table.getInt(PartitionTables.entry(entry) + START))
+    return Integer.toUnsignedLong(table.getInt(PartitionTables.entryOffset(entry) + START_OFFSET))
         * blockSectors;
   }
 }

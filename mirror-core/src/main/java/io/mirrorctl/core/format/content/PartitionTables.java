@@ -23,10 +23,10 @@ final class PartitionTables {
   static final int MBR_ENTRIES = 4;
   private static final int MBR_ENTRY_BYTES = 16;
   private static final int MBR_TYPE = 4;
-  static final int PROTECTIVE = 0xEE;
+  static final int PROTECTIVE_TYPE = 0xEE;
 
-  private static final long GPT = 0x5452415020494645L; // "EFI PART"
-  static final ImmutableList<Integer> LOGICAL_BLOCKS = ImmutableList.of(512, 4096);
+  private static final long GPT_MAGIC = 0x5452415020494645L; // "EFI PART"
+  static final ImmutableList<Integer> LOGICAL_BLOCK_SIZES = ImmutableList.of(512, 4096);
   private static final int GPT_HEADER_CRC = 16;
   private static final int GPT_MIN_HEADER_BYTES = 92;
   private static final int MAX_ENTRIES_BYTES = 1 << 16;
@@ -36,12 +36,12 @@ final class PartitionTables {
   /** Returns a description of the disk's partition table, if it may still contain a partition. */
   static Optional<String> find(AlignedReader reader) throws IOException {
     long bytes = reader.deviceSectors() * SectorRange.SECTOR_BYTES;
-    for (int block : LOGICAL_BLOCKS) {
+    for (int block : LOGICAL_BLOCK_SIZES) {
       if (isGpt(reader, block) || isGpt(reader, bytes - block)) {
         return Optional.of(GPT_NAME);
       }
     }
-    return hasPartition(mbr(reader), type -> true) ? Optional.of(MBR_NAME) : Optional.empty();
+    return hasPartition(readMbr(reader), type -> true) ? Optional.of(MBR_NAME) : Optional.empty();
   }
 
   /**
@@ -49,12 +49,11 @@ final class PartitionTables {
    * (version 1.2). An intact GPT must be the newer of the two, because writing the superblock would
    * have damaged it. The age of an MBR is inferred from the contents of its partitions.
    */
-  static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
-      throws IOException {
+  static Optional<String> findOnMember(AlignedReader reader, Superblock member) throws IOException {
     if (isIntactGpt(reader)) {
       return Optional.of(GPT_NAME);
     }
-    return hasPartition(mbr(reader), type -> type != PROTECTIVE)
+    return hasPartition(readMbr(reader), type -> type != PROTECTIVE_TYPE)
             && !new StaleMbrDetector(member, Env.system().wallClock().instant())
                 .predatesArray(reader)
         ? Optional.of(MBR_NAME)
@@ -63,31 +62,32 @@ final class PartitionTables {
 
   /** Returns the partitions that a member's MBR lists, whatever those partitions contain. */
   static ImmutableSet<SectorRange> partitions(AlignedReader reader) throws IOException {
-    return hasPartition(mbr(reader), type -> type != PROTECTIVE)
+    return hasPartition(readMbr(reader), type -> type != PROTECTIVE_TYPE)
         ? MbrPartitions.list(reader)
         : ImmutableSet.of();
   }
 
   /** Returns the MBR partitions that contain data of an unknown kind. */
-  static ImmutableList<SectorRange> unnamedPartitions(AlignedReader reader, Superblock member)
+  static ImmutableList<SectorRange> unrecognizedPartitions(AlignedReader reader, Superblock member)
       throws IOException {
     return partitions(reader).isEmpty()
         ? ImmutableList.of()
-        : new StaleMbrDetector(member, Env.system().wallClock().instant()).unnamed(reader);
+        : new StaleMbrDetector(member, Env.system().wallClock().instant())
+            .unrecognizedPartitions(reader);
   }
 
   static boolean isGpt(AlignedReader reader, long offset) throws IOException {
     ByteBuffer magic = offset < 0 ? ByteBuffer.allocate(0) : reader.read(offset, Long.BYTES);
-    return magic.remaining() == Long.BYTES && magic.getLong(0) == GPT;
+    return magic.remaining() == Long.BYTES && magic.getLong(0) == GPT_MAGIC;
   }
 
   /** Returns the first sector, or a blank sector if the device has none. */
-  static ByteBuffer mbr(AlignedReader reader) throws IOException {
-    return sector(reader, 0);
+  static ByteBuffer readMbr(AlignedReader reader) throws IOException {
+    return readSector(reader, 0);
   }
 
   /** Returns a copy of a sector, or a blank sector if it is beyond the end of the device. */
-  static ByteBuffer sector(AlignedReader reader, long number) throws IOException {
+  static ByteBuffer readSector(AlignedReader reader, long number) throws IOException {
     ByteBuffer sector = ByteBuffer.allocate(SectorRange.SECTOR_BYTES);
     return sector
         .put(reader.read(number * SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES))
@@ -102,26 +102,26 @@ final class PartitionTables {
   static boolean isMbr(ByteBuffer sector) {
     boolean plausible = sector.getShort(MBR_SIGNATURE) == (short) 0xAA55;
     for (int i = 0; i < MBR_ENTRIES; i++) {
-      plausible &= (sector.get(entry(i)) & 0x7F) == 0; // Only the bootable flag may be set.
+      plausible &= (sector.get(entryOffset(i)) & 0x7F) == 0; // Only the bootable flag may be set.
     }
     return plausible;
   }
 
   /** Returns the offset of a table entry. */
-  static int entry(int number) {
+  static int entryOffset(int number) {
     return MBR_TABLE + number * MBR_ENTRY_BYTES;
   }
 
   /** Returns an entry's partition type, or 0 if the entry is unused. */
   static int type(ByteBuffer sector, int entry) {
-    return Byte.toUnsignedInt(sector.get(entry(entry) + MBR_TYPE));
+    return Byte.toUnsignedInt(sector.get(entryOffset(entry) + MBR_TYPE));
   }
 
-  private static boolean hasPartition(ByteBuffer sector, IntPredicate counts) {
+  private static boolean hasPartition(ByteBuffer sector, IntPredicate typeFilter) {
     boolean found = false;
     for (int i = 0; i < MBR_ENTRIES; i++) {
       int type = type(sector, i);
-      found |= type != 0 && counts.test(type);
+      found |= type != 0 && typeFilter.test(type);
     }
     return found && isMbr(sector);
   }

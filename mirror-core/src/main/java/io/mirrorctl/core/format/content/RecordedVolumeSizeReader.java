@@ -8,13 +8,13 @@ import java.nio.ByteOrder;
 
 /** A reader for the device size that a file system or LVM volume recorded when it was created. */
 final class RecordedVolumeSizeReader {
-  private static final int XFS = 0x58465342; // "XFSB"
-  private static final int EXT = 1024;
+  private static final int XFS_MAGIC = 0x58465342; // "XFSB"
+  private static final int EXT_OFFSET = 1024;
   private static final short EXT_MAGIC = (short) 0xEF53;
-  private static final int EXT_LARGE = 0x80;
-  private static final int BTRFS = 0x10000;
+  private static final int EXT_FEATURE_64BIT = 0x80;
+  private static final int BTRFS_OFFSET = 0x10000;
   private static final long BTRFS_MAGIC = 0x4D5F53665248425FL; // "_BHRfS_M"
-  private static final long LVM = 0x454E4F4C4542414CL; // "LABELONE"
+  private static final long LVM_MAGIC = 0x454E4F4C4542414CL; // "LABELONE"
 
   private RecordedVolumeSizeReader() {}
 
@@ -23,29 +23,29 @@ final class RecordedVolumeSizeReader {
    * unknown.
    */
   static long read(AlignedReader reader) throws IOException {
-    ByteBuffer head = ByteBuffer.allocate(2 * EXT).order(ByteOrder.LITTLE_ENDIAN);
+    ByteBuffer head = ByteBuffer.allocate(2 * EXT_OFFSET).order(ByteOrder.LITTLE_ENDIAN);
     head.put(reader.read(0, head.capacity())).clear();
-    if (head.getShort(EXT + 0x38) == EXT_MAGIC) {
-      return ext(head);
+    if (head.getShort(EXT_OFFSET + 0x38) == EXT_MAGIC) {
+      return extSectors(head);
     }
-    if (head.getLong(SectorRange.SECTOR_BYTES) == LVM) {
+    if (head.getLong(SectorRange.SECTOR_BYTES) == LVM_MAGIC) {
       return head.getLong(SectorRange.SECTOR_BYTES + 64) / SectorRange.SECTOR_BYTES;
     }
     head.order(ByteOrder.BIG_ENDIAN);
-    if (head.getInt(0) == XFS) {
+    if (head.getInt(0) == XFS_MAGIC) {
       return head.getLong(8) * (head.getInt(4) / SectorRange.SECTOR_BYTES);
     }
-    ByteBuffer btrfs = reader.read(BTRFS, SectorRange.SECTOR_BYTES);
+    ByteBuffer btrfs = reader.read(BTRFS_OFFSET, SectorRange.SECTOR_BYTES);
     return btrfs.remaining() == SectorRange.SECTOR_BYTES && btrfs.getLong(0x40) == BTRFS_MAGIC
         ? btrfs.getLong(0xD1) / SectorRange.SECTOR_BYTES
         : 0;
   }
 
-  private static long ext(ByteBuffer b) {
-    long blocks = Integer.toUnsignedLong(b.getInt(EXT + 0x4));
-    if ((b.getInt(EXT + 0x60) & EXT_LARGE) != 0) {
-      blocks |= (long) b.getInt(EXT + 0x150) << 32;
+  private static long extSectors(ByteBuffer b) {
+    long blocks = Integer.toUnsignedLong(b.getInt(EXT_OFFSET + 0x4));
+    if ((b.getInt(EXT_OFFSET + 0x60) & EXT_FEATURE_64BIT) != 0) {
+      blocks |= (long) b.getInt(EXT_OFFSET + 0x150) << 32;
     }
-    return blocks << (1 + (b.getInt(EXT + 0x18) & 0xF));
+    return blocks << (1 + (b.getInt(EXT_OFFSET + 0x18) & 0xF));
   }
 }

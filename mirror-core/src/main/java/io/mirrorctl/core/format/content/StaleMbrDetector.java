@@ -26,7 +26,8 @@ import java.util.List;
  * system to the array in only two cases.
  *
  * <ul>
- *   <li>The array was updated after the file system was created, so the partition cannot have replaced the array.
+ *   <li>The array was updated after the file system was created, so the partition cannot have
+ *       replaced the array.
  *   <li>The file system is too large for the partition.
  * </ul>
  *
@@ -36,7 +37,8 @@ import java.util.List;
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
-  private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
+  private static final long MIN_PLAUSIBLE_TIME =
+      Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
   /**
    * The number of leading sectors to examine when checking whether a partition is in use. Every
@@ -45,22 +47,24 @@ final class StaleMbrDetector {
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
   private final Superblock member;
-  private final long created;
-  private final long updated;
-  private final boolean clocksWereRight;
+  private final long arrayCreatedAt;
+  private final long arrayUpdatedAt;
+  private final boolean timestampsPlausible;
 
   StaleMbrDetector(Superblock member, Instant now) {
     this.member = member;
-    this.created = member.ctimeInstant().getEpochSecond();
-    this.updated = member.utimeInstant().getEpochSecond();
-    this.clocksWereRight =
-        FIRST_TIME <= created && created <= updated && updated <= now.getEpochSecond();
+    this.arrayCreatedAt = member.ctimeInstant().getEpochSecond();
+    this.arrayUpdatedAt = member.utimeInstant().getEpochSecond();
+    this.timestampsPlausible =
+        MIN_PLAUSIBLE_TIME <= arrayCreatedAt
+            && arrayCreatedAt <= arrayUpdatedAt
+            && arrayUpdatedAt <= now.getEpochSecond();
   }
 
   /** Returns whether the partition table on the disk is older than the array. */
   boolean predatesArray(AlignedReader disk) throws IOException {
     for (SectorRange partition : MbrPartitions.list(disk)) {
-      if (mayBeInUse(partition, disk.within(partition))) {
+      if (mayBeInUse(partition, disk.slice(partition))) {
         return false;
       }
     }
@@ -68,74 +72,76 @@ final class StaleMbrDetector {
   }
 
   /** Returns the partitions that contain data of unknown kind and age. */
-  ImmutableList<SectorRange> unnamed(AlignedReader disk) throws IOException {
-    var unnamed = ImmutableList.<SectorRange>builder();
-    for (SectorRange place : MbrPartitions.list(disk)) {
-      AlignedReader partition = disk.within(place);
-      if (!isUnused(place, partition)
+  ImmutableList<SectorRange> unrecognizedPartitions(AlignedReader disk) throws IOException {
+    var unrecognized = ImmutableList.<SectorRange>builder();
+    for (SectorRange range : MbrPartitions.list(disk)) {
+      AlignedReader partition = disk.slice(range);
+      if (!isUnused(range, partition)
           && DiskContentSignature.find(partition, _ -> true).isEmpty()
-          && !mayBeInUse(place, partition)) {
-        unnamed.add(place);
+          && !mayBeInUse(range, partition)) {
+        unrecognized.add(range);
       }
     }
-    return unnamed.build();
+    return unrecognized.build();
   }
 
   /**
    * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
    * partition that starts before the array's data area needs to be blank only at its beginning.
    */
-  private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
-    long ownSectors = member.dataOffset() - place.start();
+  private boolean isUnused(SectorRange range, AlignedReader partition) throws IOException {
+    long sectorsBeforeData = member.dataOffset() - range.start();
     return UnusedMemberRanges.ofDisk(partition.deviceSectors()).isBlank(partition)
-        || (ownSectors >= MIN_HEAD_SECTORS
-            && UnusedMemberRanges.ofDisk(Math.min(ownSectors, partition.deviceSectors()))
+        || (sectorsBeforeData >= MIN_HEAD_SECTORS
+            && UnusedMemberRanges.ofDisk(Math.min(sectorsBeforeData, partition.deviceSectors()))
                 .isBlank(partition));
   }
 
-  private boolean mayBeInUse(SectorRange place, AlignedReader partition) throws IOException {
-    if (isUnused(place, partition)) {
+  private boolean mayBeInUse(SectorRange range, AlignedReader partition) throws IOException {
+    if (isUnused(range, partition)) {
       return false;
     }
-    List<DiskContentSignature> known = DiskContentSignature.find(partition, _ -> true);
-    long size = known.size() == 1 ? RecordedVolumeSizeReader.read(partition) : 0;
-    boolean fillsArray = place.start() == member.dataOffset() && fillsArray(size);
-    if (fillsArray && size > place.length()) {
+    List<DiskContentSignature> signatures = DiskContentSignature.find(partition, _ -> true);
+    long size = signatures.size() == 1 ? RecordedVolumeSizeReader.read(partition) : 0;
+    boolean fillsArray = range.start() == member.dataOffset() && fillsArray(size);
+    if (fillsArray && size > range.length()) {
       return false; // The file system cannot have been created in this partition.
     }
-    if (!known.stream().allMatch(DiskContentSignature::isExt)
-        || VolumeManagerLabels.zfsWritten(
+    if (!signatures.stream().allMatch(DiskContentSignature::isExt)
+        || VolumeManagerLabels.zfsLastWriteTime(
                 partition, UnusedMemberRanges.ofDisk(partition.deviceSectors()))
             .isPresent()
-        || BlkidProbe.findBesideExt(partition).isPresent()) {
+        || BlkidProbe.findIgnoringExt(partition).isPresent()) {
       return true;
     }
-    if (known.isEmpty()) {
+    if (signatures.isEmpty()) {
       // Without libblkid, the built-in signature table may have missed a known format.
       return !PartialDiskImage.isSupported();
     }
-    FileSystemAge found = FileSystemAge.read(partition);
-    return !clocksWereRight
-        || found.made() < FIRST_TIME
-        || found.written() < found.made()
-        || !(isOlder(found) || (fillsArray && belongsToArray(found)));
+    ExtTimestamps found = ExtTimestamps.read(partition);
+    return !timestampsPlausible
+        || found.createdAt() < MIN_PLAUSIBLE_TIME
+        || found.writtenAt() < found.createdAt()
+        || !(isOlderThanArray(found) || (fillsArray && belongsToArray(found)));
   }
 
   /** Returns whether the file system has not been used since the array was created. */
-  private boolean isOlder(FileSystemAge found) {
-    return found.made() < created && found.written() <= created;
+  private boolean isOlderThanArray(ExtTimestamps found) {
+    return found.createdAt() < arrayCreatedAt && found.writtenAt() <= arrayCreatedAt;
   }
 
   /**
    * Returns whether the file system is known to have been used only through the array. If the file
    * system was written after the array's last update, either the array crashed or someone mounted
    * the partition directly to rescue data. The file system's "mounted" flag distinguishes a crash
-   * from a rescue. A crash leaves the flag set, whereas unmounting the partition after a rescue clears it.
+   * from a rescue. A crash leaves the flag set, whereas unmounting the partition after a rescue
+   * clears it.
    */
-  private boolean belongsToArray(FileSystemAge found) {
+  private boolean belongsToArray(ExtTimestamps found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);
-    return found.made() < updated
-        && (found.written() <= updated || (!stopped && found.inUse() && found.made() >= created));
+    return found.createdAt() < arrayUpdatedAt
+        && (found.writtenAt() <= arrayUpdatedAt
+            || (!stopped && found.inUse() && found.createdAt() >= arrayCreatedAt));
   }
 
   private boolean fillsArray(long size) {
@@ -146,32 +152,32 @@ final class StaleMbrDetector {
   /**
    * The timestamps and state that an ext2, ext3 or ext4 file system records.
    *
-   * @param made the creation time in seconds since 1970; 0 if it is not recorded
-   * @param written the time of the last mount or write, in the same format
+   * @param createdAt the creation time in seconds since 1970; 0 if it is not recorded
+   * @param writtenAt the time of the last mount or write, in the same format
    * @param inUse whether the file system was mounted and never unmounted
    */
-  record FileSystemAge(long made, long written, boolean inUse) {
+  record ExtTimestamps(long createdAt, long writtenAt, boolean inUse) {
     private static final int SUPERBLOCK = 1024;
     private static final int MOUNTED = 0x2C;
     private static final int WRITTEN = 0x30;
     private static final int STATE = 0x3A;
     private static final int INCOMPATIBLE = 0x60;
-    private static final int MADE = 0x108;
+    private static final int CREATED = 0x108;
     private static final int WRITTEN_HIGH = 0x274;
     private static final int MOUNTED_HIGH = 0x275;
-    private static final int MADE_HIGH = 0x276;
+    private static final int CREATED_HIGH = 0x276;
 
     private static final int UNMOUNTED = 1;
     private static final int RECOVER = 0x4;
 
     /** Reads the timestamps of the file system on a device. */
-    static FileSystemAge read(AlignedReader reader) throws IOException {
+    static ExtTimestamps read(AlignedReader reader) throws IOException {
       ByteBuffer b = reader.read(SUPERBLOCK, SUPERBLOCK);
       if (b.remaining() < SUPERBLOCK) {
-        return new FileSystemAge(0, 0, false);
+        return new ExtTimestamps(0, 0, false);
       }
-      return new FileSystemAge(
-          time(b, MADE, MADE_HIGH),
+      return new ExtTimestamps(
+          time(b, CREATED, CREATED_HIGH),
           Math.max(time(b, WRITTEN, WRITTEN_HIGH), time(b, MOUNTED, MOUNTED_HIGH)),
           (b.getInt(INCOMPATIBLE) & RECOVER) != 0 || (b.getShort(STATE) & UNMOUNTED) == 0);
     }

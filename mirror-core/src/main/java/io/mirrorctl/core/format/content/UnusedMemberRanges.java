@@ -38,7 +38,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
    * Returns the unused ranges of a disk that is about to become a member and has not been written
    * to yet.
    */
-  static UnusedMemberRanges before(long dataOffset, long deviceSectors) {
+  static UnusedMemberRanges ofNewMember(long dataOffset, long deviceSectors) {
     return nearEnds(
         List.of(
             new SectorRange(0, Superblock.SUPER_OFFSET),
@@ -48,7 +48,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
 
   static UnusedMemberRanges of(MemberMetadata metadata, Superblock member) {
     long sectors = metadata.deviceSectors();
-    List<SectorRange> free = new ArrayList<>(before(member.dataOffset(), sectors).ranges());
+    List<SectorRange> free = new ArrayList<>(ofNewMember(member.dataOffset(), sectors).ranges());
     long end = Math.min(sectors, member.dataOffset() + member.dataSize());
     free.addAll(nearEnds(List.of(new SectorRange(Math.max(0, end), sectors)), sectors).ranges());
     List<SectorRange> used = new ArrayList<>();
@@ -110,7 +110,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
 
   /** Returns whether the ranges contain only zeroes, as they do on most members. */
   boolean isBlank(AlignedReader reader) throws IOException {
-    for (SectorRange range : steps()) {
+    for (SectorRange range : pieces()) {
       if (!BlankDiskScanner.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
         return false;
       }
@@ -120,17 +120,17 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
 
   /** Returns a partial disk image that contains only these ranges. */
   PartialDiskImage toPartialImage(AlignedReader reader) throws IOException {
-    var sketch = new PartialDiskImage(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
+    var image = new PartialDiskImage(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
     try {
-      for (SectorRange range : steps()) {
+      for (SectorRange range : pieces()) {
         ByteBuffer bytes = reader.read(range.startBytes(), (int) range.lengthBytes());
         if (!BlankDiskScanner.isZero(bytes)) {
-          sketch.add(range.startBytes(), bytes);
+          image.add(range.startBytes(), bytes);
         }
       }
-      return sketch;
+      return image;
     } catch (IOException | RuntimeException | Error e) {
-      sketch.close();
+      image.close();
       throw e;
     }
   }
@@ -138,14 +138,14 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
   /** Durably zeroes the ranges to erase any signatures in them. */
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
-    for (SectorRange range : steps()) {
+    for (SectorRange range : pieces()) {
       if (!BlankDiskScanner.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
         SuperblockErasure.erase(device, range);
       }
     }
   }
 
-  private ImmutableList<SectorRange> steps() {
+  private ImmutableList<SectorRange> pieces() {
     var steps = ImmutableList.<SectorRange>builder();
     for (SectorRange range : ranges) {
       for (long at = range.start(); at < range.end(); at += STEP_SECTORS) {

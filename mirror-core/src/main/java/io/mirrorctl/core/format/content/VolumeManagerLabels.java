@@ -12,13 +12,13 @@ import java.util.OptionalLong;
  * the labels were written.
  */
 final class VolumeManagerLabels {
-  static final String ZFS = "a member of a ZFS pool";
+  static final String ZFS_DESCRIPTION = "a member of a ZFS pool";
 
-  private static final long ZFS_UBERBLOCK = 0x00bab10cL;
+  private static final long ZFS_UBERBLOCK_MAGIC = 0x00bab10cL;
   private static final int ZFS_LABEL_BYTES = 256 << 10;
-  private static final int ZFS_UBERBLOCKS = 128 << 10;
-  private static final int ZFS_STEP = 1 << 10;
-  private static final int ZFS_TIME = 32;
+  private static final int ZFS_RING_BYTES = 128 << 10;
+  private static final int ZFS_UBERBLOCK_BYTES = 1 << 10;
+  private static final int ZFS_TIME_OFFSET = 32;
 
   private static final int LVM_HEADER_AT = 20;
   private static final int LVM_AREAS = 40;
@@ -31,19 +31,20 @@ final class VolumeManagerLabels {
    * read from the labels at the start of the device. Returns 0 if the labels give no time, or empty
    * if there are no labels.
    *
-   * @param looked the ranges in which labels are considered
+   * @param searchRanges the ranges in which labels are considered
    */
-  static OptionalLong zfsWritten(AlignedReader reader, UnusedMemberRanges looked)
+  static OptionalLong zfsLastWriteTime(AlignedReader reader, UnusedMemberRanges searchRanges)
       throws IOException {
     long latest = -1;
     for (int label = 0; label < 2; label++) {
-      long start = (long) label * ZFS_LABEL_BYTES + ZFS_UBERBLOCKS;
-      ByteBuffer ring = reader.read(start, ZFS_UBERBLOCKS);
-      for (int at = 0; at + ZFS_STEP <= ring.remaining(); at += ZFS_STEP) {
+      long start = (long) label * ZFS_LABEL_BYTES + ZFS_RING_BYTES;
+      ByteBuffer ring = reader.read(start, ZFS_RING_BYTES);
+      for (int at = 0; at + ZFS_UBERBLOCK_BYTES <= ring.remaining(); at += ZFS_UBERBLOCK_BYTES) {
         for (ByteOrder order : new ByteOrder[] {ByteOrder.LITTLE_ENDIAN, ByteOrder.BIG_ENDIAN}) {
-          if (ring.order(order).getLong(at) == ZFS_UBERBLOCK
-              && looked.contains(SectorRange.coveringBytes(start + at, ZFS_STEP))) {
-            latest = Math.max(latest, Math.max(0, ring.getLong(at + ZFS_TIME)));
+          if (ring.order(order).getLong(at) == ZFS_UBERBLOCK_MAGIC
+              && searchRanges.contains(
+                  SectorRange.coveringBytes(start + at, ZFS_UBERBLOCK_BYTES))) {
+            latest = Math.max(latest, Math.max(0, ring.getLong(at + ZFS_TIME_OFFSET)));
           }
         }
       }
@@ -53,13 +54,14 @@ final class VolumeManagerLabels {
 
   /**
    * Returns whether an LVM volume group's metadata overlaps the given range. The location of the
-   * metadata is read from the LVM label in the given sector. The caller must know that the range has been overwritten with non-LVM data.
+   * metadata is read from the LVM label in the given sector. The caller must know that the range
+   * has been overwritten with non-LVM data.
    */
-  static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
+  static boolean lvmMetadataOverlaps(AlignedReader reader, long sector, SectorRange range)
       throws IOException {
     ByteBuffer label = reader.read(sector * SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
     int at = label.getInt(LVM_HEADER_AT);
-    boolean text = false;
+    boolean inMetadataList = false;
     if (at < 0 || at > SectorRange.SECTOR_BYTES) {
       return false;
     }
@@ -71,11 +73,11 @@ final class VolumeManagerLabels {
       long start = label.getLong(area);
       long length = label.getLong(area + 8);
       if (start == 0 && length == 0) {
-        if (text) {
+        if (inMetadataList) {
           return false;
         }
-        text = true;
-      } else if (text
+        inMetadataList = true;
+      } else if (inMetadataList
           && start >= 0
           && length > 0
           && start < range.startBytes() + range.lengthBytes()

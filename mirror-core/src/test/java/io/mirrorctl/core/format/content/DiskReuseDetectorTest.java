@@ -127,7 +127,7 @@ class DiskReuseDetectorTest {
   }
 
   @Test
-  void anMbrCountsIfItHasAPartitionThatIsNotThereForAGpt() throws IOException {
+  void anMbrCountsIfItHasANonProtectivePartition() throws IOException {
     assertThat(find(partition(member(), 0x83))).contains("an MBR partition table");
     // See StaleMbrDetector.
     assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0))).isEmpty();
@@ -142,7 +142,7 @@ class DiskReuseDetectorTest {
    */
   @ParameterizedTest
   @CsvSource({"128, false", "4, true"})
-  void aGptCountsIfItIsWholeBesideTheSuperblock(int entries, boolean counts) throws IOException {
+  void aGptCountsIfItIsIntactNextToTheSuperblock(int entries, boolean counts) throws IOException {
     int size = entries * 128;
     var crc = new CRC32();
     crc.update(new byte[size]);

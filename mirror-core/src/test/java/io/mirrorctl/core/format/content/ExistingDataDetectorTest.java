@@ -124,7 +124,7 @@ class ExistingDataDetectorTest {
    * content.
    */
   @Test
-  void aFormerMemberIsEmptyButForANewOwner() throws IOException {
+  void aFormerMemberCountsAsEmptyUnlessItWasReused() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.internal());
     Head head = new Head(2 * SIZE).put(s, Samples.internalHeader()).fill(SIZE, SIZE, 'd');
     assertThat(ExistingDataDetector.find(device(head.fill(4096, 4096, 0)))).isEmpty();
@@ -161,15 +161,15 @@ class ExistingDataDetectorTest {
     Head head =
         new Head(Math.toIntExact(Samples.DEVICE_SECTORS * 512))
             .put(Samples.internal(), Samples.internalHeader());
-    assertThat(ExistingDataDetector.findBesideArrays(new MemoryImage(head.bytes()))).isEmpty();
+    assertThat(ExistingDataDetector.findIgnoringArrays(new MemoryImage(head.bytes()))).isEmpty();
     head.put(512, ByteBuffer.wrap("LABELONE".getBytes(StandardCharsets.US_ASCII)));
-    assertThat(ExistingDataDetector.findBesideArrays(new MemoryImage(head.bytes())))
+    assertThat(ExistingDataDetector.findIgnoringArrays(new MemoryImage(head.bytes())))
         .contains("an LVM physical volume");
   }
 
   @ParameterizedTest
   @ValueSource(ints = {0, 8, 2032})
-  void aDamagedSuperblockIsStillAReasonToAsk(int sector) throws IOException {
+  void aDamagedSuperblockCountsAsExistingData(int sector) throws IOException {
     Superblock s = Samples.plain().toBuilder().superOffset(sector).build();
     Head head = new Head(SIZE).put(s).fill(sector * 512 + SuperblockCodec.AT_SIZE, 1, 9);
     assertThat(ExistingDataDetector.find(device(head))).contains("a damaged md superblock");

@@ -36,8 +36,9 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Scans the disks and assembles the configured arrays, when the node starts and on request. If the disks of an array are missing at startup, it retries until they appear.
- * The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
+ * Scans the disks and assembles the configured arrays, when the node starts and on request. If the
+ * disks of an array are missing at startup, it retries until they appear. The first retry follows
+ * after 1 s, and the delay then grows to 4 s, and later to 10 s.
  *
  * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even
  * if an array is allowed to start without them. See also {@link DegradedStartPolicy}.
@@ -49,7 +50,7 @@ public final class ArrayAutoAssembler {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
   /** How long a newly started node expects more disks to appear. */
-  private static final long DISK_WAIT_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
+  private static final long GRACE_PERIOD_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
 
   private static final Backoff STARTUP_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(4));
@@ -57,14 +58,15 @@ public final class ArrayAutoAssembler {
   private final String node;
   private final ScanConfig config;
   private final DiskCatalog catalog;
-  private final AutoAssemblyDecision.ScanningNode looker;
+  private final AutoAssemblyDecision.ScanningNode scanningNode;
   private final RunningArrayRegistry arrays;
   private final Env env;
-  private final long sinceMillis;
-  private final ReentrantLock scanning = new ReentrantLock();
+  private final long startMillis;
+  private final ReentrantLock scanLock = new ReentrantLock();
 
   /** The configured arrays that have not been in use since the node started. */
-  private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
+  private final ConcurrentSkipListMap<String, PendingArray> pendingArrays =
+      new ConcurrentSkipListMap<>();
 
   /**
    * The remembered arrays, which were recorded for automatic start. The node starts these arrays in
@@ -74,21 +76,21 @@ public final class ArrayAutoAssembler {
 
   /**
    * The arrays that failed to assemble and need an operator, because starting them degraded would
-   * not help. Guarded by {@link #scanning} for writing.
+   * not help. Guarded by {@link #scanLock} for writing.
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
   /** An array for which the node is waiting. */
-  private static final class Missing {
+  private static final class PendingArray {
     private volatile String reason;
 
     /**
      * Whether the array is no longer wanted. The thread that stops the array sets this flag, even
      * while the array is being assembled.
      */
-    private volatile boolean unwanted;
+    private volatile boolean cancelled;
 
-    private Missing(String reason) {
+    private PendingArray(String reason) {
       this.reason = reason;
     }
   }
@@ -97,60 +99,60 @@ public final class ArrayAutoAssembler {
       String node,
       ScanConfig config,
       DiskCatalog catalog,
-      AutoAssemblyDecision.ScanningNode looker,
+      AutoAssemblyDecision.ScanningNode scanningNode,
       RunningArrayRegistry arrays,
       Env env) {
     this.node = node;
     this.config = config;
     this.catalog = catalog;
-    this.looker = looker;
+    this.scanningNode = scanningNode;
     this.arrays = arrays;
     this.env = env;
-    this.sinceMillis = env.millis();
+    this.startMillis = env.millis();
   }
 
   /**
    * Assembles the configured arrays. An array that cannot be assembled is retried later, and the
    * node serves its other arrays in the meantime.
    *
-   * @param unwanted returns true to cancel the scan; checked before each array
+   * @param cancelled returns true to cancel the scan; checked before each array
    */
-  public void begin(BooleanSupplier unwanted) throws InterruptedException {
-    begin(config.arrays(), unwanted);
+  public void start(BooleanSupplier cancelled) throws InterruptedException {
+    start(config.arrays(), cancelled);
   }
 
-  private void begin(List<WantedArray> wanted, BooleanSupplier unwanted)
+  private void start(List<WantedArray> wanted, BooleanSupplier cancelled)
       throws InterruptedException {
     if (wanted.isEmpty()) {
       return;
     }
-    for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), unwanted).arrays()) {
-      reason(array)
+    for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), cancelled).arrays()) {
+      notStartedReason(array)
           .ifPresent(reason -> {
             LOG.log(
                 Level.WARNING,
                 "array {0} has not been started yet; assembly will be retried: {1}",
                 array.name(),
                 reason);
-            missing.put(array.name(), new Missing(reason));
+            pendingArrays.put(array.name(), new PendingArray(reason));
           });
     }
-    tryAfter(BACKOFF.first());
+    scheduleRetry(BACKOFF.first());
   }
 
   /** Assembles additional arrays as if they were configured, and keeps retrying those that fail. */
-  public void adopt(List<WantedArray> wanted, BooleanSupplier unwanted)
+  public void adopt(List<WantedArray> wanted, BooleanSupplier cancelled)
       throws InterruptedException {
     wanted.forEach(array -> adopted.put(array.name(), array));
-    begin(wanted, unwanted);
+    start(wanted, cancelled);
   }
 
   private Stream<WantedArray> allWanted() {
     return Stream.concat(config.arrays().stream(), adopted.values().stream());
   }
 
-  private boolean expectsDisks() {
-    return env.millis() - sinceMillis < DISK_WAIT_MILLIS;
+  private boolean isInGracePeriod() {
+    return env.millis() - startMillis < GRACE_PERIOD_MILLIS;
   }
 
   /**
@@ -158,7 +160,7 @@ public final class ArrayAutoAssembler {
    * start. During the startup grace period, a writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
-    return expectsDisks()
+    return isInGracePeriod()
         ? wanted.stream()
             .map(array -> mayStartDegraded(array) ? requiringAllDisks(array) : array)
             .toList()
@@ -176,9 +178,9 @@ public final class ArrayAutoAssembler {
   }
 
   /** Returns why an array was not started automatically. */
-  private Optional<String> reason(DiskScanResult.Entry array) {
+  private Optional<String> notStartedReason(DiskScanResult.Entry array) {
     boolean waits =
-        expectsDisks()
+        isInGracePeriod()
             && config.arrays().stream()
                 .anyMatch(one -> one.name().equals(array.name()) && mayStartDegraded(one));
     return array
@@ -186,29 +188,30 @@ public final class ArrayAutoAssembler {
         .map(reason ->
             waits && !needOperator.contains(array.name())
                 ? "%s; because run: true is set, the array starts with the available disks %d s after the node starts"
-                    .formatted(reason, DISK_WAIT_MILLIS / 1000)
+                    .formatted(reason, GRACE_PERIOD_MILLIS / 1000)
                 : reason);
   }
 
-  private void tryAfter(Duration pause) {
-    if (!missing.isEmpty()) {
-      Future<?> _ = env.after(pause, () -> env.ioWhenPossible(() -> tryMissing(pause)));
+  private void scheduleRetry(Duration delay) {
+    if (!pendingArrays.isEmpty()) {
+      Future<?> _ = env.after(delay, () -> env.ioWhenPossible(() -> retryPendingArrays(delay)));
     }
   }
 
-  private void tryMissing(Duration pause) {
-    if (arrays.hasEnded()) {
+  private void retryPendingArrays(Duration delay) {
+    if (arrays.isShuttingDown()) {
       return;
     }
     try {
-      Map<String, Missing> tried = Map.copyOf(missing);
+      Map<String, PendingArray> tried = Map.copyOf(pendingArrays);
       List<WantedArray> wanted =
           allWanted().filter(array -> tried.containsKey(array.name())).toList();
       if (wanted.isEmpty()) {
         return;
       }
-      for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), arrays::hasEnded).arrays()) {
-        settle(array, tried.get(array.name()));
+      for (DiskScanResult.Entry array :
+          scan(applyGracePeriod(wanted), arrays::isShuttingDown).arrays()) {
+        handleRetryResult(array, tried.get(array.name()));
       }
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}", e.getMessage());
@@ -218,25 +221,25 @@ public final class ArrayAutoAssembler {
       Thread.currentThread().interrupt();
       return;
     }
-    if (!arrays.hasEnded()) {
-      tryAfter((expectsDisks() ? STARTUP_BACKOFF : BACKOFF).after(pause));
+    if (!arrays.isShuttingDown()) {
+      scheduleRetry((isInGracePeriod() ? STARTUP_BACKOFF : BACKOFF).after(delay));
     }
   }
 
-  private void settle(DiskScanResult.Entry array, Missing waited)
+  private void handleRetryResult(DiskScanResult.Entry array, PendingArray pending)
       throws IOException, InterruptedException {
-    Optional<String> why = reason(array);
+    Optional<String> why = notStartedReason(array);
     if (why.isPresent()) {
       String reason = why.get();
-      if (!waited.reason.equals(reason) && !waited.unwanted) {
+      if (!pending.reason.equals(reason) && !pending.cancelled) {
         LOG.log(Level.WARNING, "array {0} has not been started yet: {1}", array.name(), reason);
       }
-      waited.reason = reason;
+      pending.reason = reason;
       return;
     }
-    missing.remove(array.name(), waited);
-    boolean ours = array.outcome() == DiskScanResult.Outcome.ASSEMBLED;
-    if (waited.unwanted && ours && arrays.runs(array.name())) {
+    pendingArrays.remove(array.name(), pending);
+    boolean assembledByRetry = array.outcome() == DiskScanResult.Outcome.ASSEMBLED;
+    if (pending.cancelled && assembledByRetry && arrays.isRunning(array.name())) {
       arrays.stop(array.name());
     }
   }
@@ -246,7 +249,7 @@ public final class ArrayAutoAssembler {
    * are found.
    */
   public DiskScanResult scan() throws IOException, InterruptedException {
-    if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
+    if (!catalog.scanner().hasPatterns() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
           "node %s has no disk locations configured; start it with --config FILE, where the file has a disks: or arrays: entry"
               .formatted(node));
@@ -254,7 +257,7 @@ public final class ArrayAutoAssembler {
     DiskScanResult result = scan(config.arrays(), () -> false);
     result.arrays().stream()
         .filter(array -> array.reason().isEmpty())
-        .forEach(array -> missing.remove(array.name()));
+        .forEach(array -> pendingArrays.remove(array.name()));
     return result;
   }
 
@@ -262,61 +265,61 @@ public final class ArrayAutoAssembler {
    * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method
    * assembles every array that it finds.
    */
-  private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
+  private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier cancelled)
       throws InterruptedException {
-    scanning.lockInterruptibly();
+    scanLock.lockInterruptibly();
     try {
-      Map<String, UUID> running = running();
-      MemberDiskScanner.Result look =
+      Map<String, UUID> running = runningUuids();
+      MemberDiskScanner.Result scanResult =
           catalog.scan(
               wanted.stream()
                   .flatMap(array -> array.uuid().stream())
                   .filter(uuid -> !running.containsValue(uuid))
                   .toList());
-      List<AutoAssemblyDecision> choices =
+      List<AutoAssemblyDecision> decisions =
           wanted.isEmpty()
-              ? AutoAssemblyDecision.found(look, running, looker)
-              : AutoAssemblyDecision.configured(wanted, look, running);
+              ? AutoAssemblyDecision.forDiscoveredArrays(scanResult, running, scanningNode)
+              : AutoAssemblyDecision.forConfiguredArrays(wanted, scanResult, running);
       List<DiskScanResult.Entry> entries = new ArrayList<>();
-      for (AutoAssemblyDecision choice : choices) {
-        if (unwanted.getAsBoolean()) {
+      for (AutoAssemblyDecision decision : decisions) {
+        if (cancelled.getAsBoolean()) {
           break;
         }
-        entries.add(carryOut(choice));
+        entries.add(execute(decision));
       }
-      return new DiskScanResult(look.looked(), entries, look.leftOut());
+      return new DiskScanResult(scanResult.probedCount(), entries, scanResult.exclusions());
     } finally {
-      scanning.unlock();
+      scanLock.unlock();
     }
   }
 
-  private Map<String, UUID> running() {
+  private Map<String, UUID> runningUuids() {
     return arrays.all().stream().collect(toMap(RunningArray::name, RunningArray::uuid));
   }
 
-  private DiskScanResult.Entry carryOut(AutoAssemblyDecision choice) throws InterruptedException {
-    needOperator.remove(choice.name());
-    return switch (choice.verdict()) {
+  private DiskScanResult.Entry execute(AutoAssemblyDecision decision) throws InterruptedException {
+    needOperator.remove(decision.name());
+    return switch (decision.verdict()) {
       case AutoAssemblyDecision.Verdict.Running _ ->
-          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.RUNNING, null);
+          entry(decision.name(), decision.uuid(), DiskScanResult.Outcome.RUNNING, null);
       case AutoAssemblyDecision.Verdict.Missing(String reason) -> {
-        needOperator.add(choice.name());
-        yield entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
+        needOperator.add(decision.name());
+        yield entry(decision.name(), decision.uuid(), DiskScanResult.Outcome.FAILED, reason);
       }
       case AutoAssemblyDecision.Verdict.Foreign(String reason) ->
-          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FOREIGN, reason);
+          entry(decision.name(), decision.uuid(), DiskScanResult.Outcome.FOREIGN, reason);
       case AutoAssemblyDecision.Verdict.Start(NodeRequest.Assemble request) -> {
         try {
-          UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
-          yield entry(choice.name(), Optional.of(uuid), DiskScanResult.Outcome.ASSEMBLED, null);
+          UUID uuid = arrays.assemble(request, decision.uuid()).uuid();
+          yield entry(decision.name(), Optional.of(uuid), DiskScanResult.Outcome.ASSEMBLED, null);
         } catch (IOException e) {
-          noteRemedy(choice.name(), e);
+          recordIfOperatorNeeded(decision.name(), e);
           String reason = Strings.nullToEmpty(e.getMessage());
-          String about = choice.name() + ": ";
+          String prefix = decision.name() + ": ";
           yield startDegraded(
-              choice,
+              decision,
               request,
-              reason.startsWith(about) ? reason.substring(about.length()) : reason);
+              reason.startsWith(prefix) ? reason.substring(prefix.length()) : reason);
         }
       }
     };
@@ -327,29 +330,29 @@ public final class ArrayAutoAssembler {
    * the normal start has failed for the given reason.
    */
   private DiskScanResult.Entry startDegraded(
-      AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {
-    String name = choice.name();
-    Optional<UUID> uuid = choice.uuid().or(() -> lastUuid(name));
-    Missing waited = missing.get(name);
+      AutoAssemblyDecision decision, NodeRequest.Assemble request, String reason) {
+    String name = decision.name();
+    Optional<UUID> uuid = decision.uuid().or(() -> lastUuid(name));
+    PendingArray pending = pendingArrays.get(name);
     try {
-      return waited != null
+      return pending != null
               && uuid.isPresent()
               && !request.run()
               && arrays.startDegraded(
-                  request, uuid.get(), choice.uuid(), sinceMillis, () -> waited.unwanted)
+                  request, uuid.get(), decision.uuid(), startMillis, () -> pending.cancelled)
           ? entry(name, uuid, DiskScanResult.Outcome.ASSEMBLED, null)
-          : entry(name, choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
+          : entry(name, decision.uuid(), DiskScanResult.Outcome.FAILED, reason);
     } catch (IOException e) {
-      noteRemedy(name, e);
+      recordIfOperatorNeeded(name, e);
       return entry(
           name,
-          choice.uuid(),
+          decision.uuid(),
           DiskScanResult.Outcome.FAILED,
           DegradedStartPolicy.explain(reason, e));
     }
   }
 
-  private void noteRemedy(String array, IOException failure) {
+  private void recordIfOperatorNeeded(String array, IOException failure) {
     if (ArrayException.remedyOf(failure) == ArrayException.Remedy.OPERATOR
         || (failure instanceof CommandException refusal && refusal.code() == ExitCode.PROTECTED)) {
       needOperator.add(array);
@@ -357,7 +360,7 @@ public final class ArrayAutoAssembler {
   }
 
   private Optional<UUID> lastUuid(String name) {
-    return catalog.last().of(name).map(LastKnownDisks.Last::array);
+    return catalog.lastKnownDisks().of(name).map(LastKnownDisks.ArrayDisks::array);
   }
 
   private static DiskScanResult.Entry entry(
@@ -367,10 +370,10 @@ public final class ArrayAutoAssembler {
   }
 
   /** Returns the configured arrays that are not in use yet. */
-  public List<NotRunningArray> missing() {
-    return missing.keySet().stream()
+  public List<NotRunningArray> neverStartedArrays() {
+    return pendingArrays.keySet().stream()
         .flatMap(name ->
-            reason(name)
+            notStartedReason(name)
                 .map(why ->
                     new NotRunningArray(
                         name, why, NotRunningArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
@@ -382,31 +385,32 @@ public final class ArrayAutoAssembler {
    * Returns the arrays that were in use and will be reassembled, followed by the configured arrays
    * that are not in use yet.
    */
-  public List<NotRunningArray> absent() {
+  public List<NotRunningArray> notRunningArrays() {
     return Stream.concat(
-            arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
+            arrays.offlineArrays().stream().map(offline -> offline.toNotRunningArray(env.millis())),
+            neverStartedArrays().stream())
         .toList();
   }
 
   /** Returns why a configured array is not in use yet. */
-  public Optional<String> reason(String array) {
-    return Optional.ofNullable(missing.get(array))
-        .filter(_ -> !arrays.runs(array)) // An operator may have assembled the array manually.
-        .map(waited -> waited.reason);
+  public Optional<String> notStartedReason(String array) {
+    return Optional.ofNullable(pendingArrays.get(array))
+        .filter(_ -> !arrays.isRunning(array)) // An operator may have assembled the array manually.
+        .map(pending -> pending.reason);
   }
 
   /**
    * Stops retrying an array. Returns false if the node was not waiting for the array, or if the
    * array is already running.
    */
-  public boolean forget(String array) {
-    Missing waited = missing.remove(array);
-    if (waited != null) {
-      waited.unwanted = true;
+  public boolean cancelRetries(String array) {
+    PendingArray pending = pendingArrays.remove(array);
+    if (pending != null) {
+      pending.cancelled = true;
     }
-    boolean abandoned = waited != null && !arrays.runs(array);
+    boolean abandoned = pending != null && !arrays.isRunning(array);
     if (abandoned) {
-      lastUuid(array).ifPresent(arrays::abandoned);
+      lastUuid(array).ifPresent(arrays::recordOperatorStop);
     }
     return abandoned;
   }

@@ -24,12 +24,13 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * A detector for array name conflicts in a cluster. A conflict exists if two nodes use the same name for different clustered arrays. If a client failed over
- * between two nodes with conflicting names, it would see different data. Each cluster node records
- * the arrays that it runs, so that the nodes can compare names (docs/reference/formats.md,
- * Records). Nodes of the first release do not record their arrays.
+ * A detector for array name conflicts in a cluster. A conflict exists if two nodes use the same
+ * name for different clustered arrays. If a client failed over between two nodes with conflicting
+ * names, it would see different data. Each cluster node records the arrays that it runs, so that
+ * the nodes can compare names (docs/reference/formats.md, Records). Nodes of the first release do
+ * not record their arrays.
  *
- * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
+ * <p>Threading: thread-safe, but calls to {@link #onArraysChanged} must not overlap.
  */
 final class ArrayNameConflictDetector {
   private static final System.Logger LOG =
@@ -37,8 +38,8 @@ final class ArrayNameConflictDetector {
 
   private final ClusterMembership membership;
   private final Supplier<Collection<RunningArray>> arrays;
-  private final Executor sequence;
-  private final AtomicBoolean due = new AtomicBoolean();
+  private final Executor sequentialExecutor;
+  private final AtomicBoolean checkScheduled = new AtomicBoolean();
 
   /**
    * The node incarnation whose ZooKeeper session is watching for changes. Accessed only on the
@@ -55,14 +56,14 @@ final class ArrayNameConflictDetector {
       ClusterMembership membership, Supplier<Collection<RunningArray>> arrays, Env env) {
     this.membership = membership;
     this.arrays = arrays;
-    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+    this.sequentialExecutor = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /**
    * Publishes this node's list of arrays after an array has started or stopped. Returns when the
    * list has been recorded or the attempt has failed.
    */
-  void changed() {
+  void onArraysChanged() {
     try {
       ClusterNode node = membership.node();
       write(records(node), node.self());
@@ -74,17 +75,17 @@ final class ArrayNameConflictDetector {
   }
 
   private static ClusterTextRecordStore records(ClusterNode node) {
-    return new ClusterTextRecordStore(node.lockspaces(), "arrays");
+    return new ClusterTextRecordStore(node.lockspaceContext(), "arrays");
   }
 
-  private List<RunningArray> shared() {
+  private List<RunningArray> clusteredArrays() {
     return arrays.get().stream().filter(array -> array.shared().isPresent()).toList();
   }
 
   private void checkConflicts() {
-    if (due.compareAndSet(false, true)) {
-      sequence.execute(() -> {
-        due.set(false);
+    if (checkScheduled.compareAndSet(false, true)) {
+      sequentialExecutor.execute(() -> {
+        checkScheduled.set(false);
         try {
           checkConflicts(membership.node());
         } catch (IOException e) {
@@ -101,52 +102,54 @@ final class ArrayNameConflictDetector {
     Incarnation self = node.self();
     if (!watchingIncarnation.equals(Optional.of(self))) {
       var _ =
-          Await.answer(records.watch(this::checkConflicts), "watching the arrays of other nodes");
+          Await.response(records.watch(this::checkConflicts), "watching the arrays of other nodes");
       node.membership().onViewChange(this::checkConflicts);
       watchingIncarnation = Optional.of(self);
     }
-    List<RunningArray> own = shared();
+    List<RunningArray> localArrays = clusteredArrays();
     Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
     for (Incarnation other :
-        Await.answer(node.membership().clusterInfo(), "querying the cluster membership").active()) {
-      if (!own.isEmpty() && !other.equals(self)) {
+        Await.response(node.membership().clusterInfo(), "querying the cluster membership")
+            .active()) {
+      if (!localArrays.isEmpty() && !other.equals(self)) {
         others.put(other, read(records, other));
       }
     }
-    own.forEach(array -> compare(array, others));
+    localArrays.forEach(array -> updateConflictNotice(array, others));
   }
 
   private void write(ClusterTextRecordStore records, Incarnation self) throws IOException {
-    List<RunningArray> own = shared();
+    List<RunningArray> localArrays = clusteredArrays();
     String name = Integer.toString(self.node());
     String text =
-        own.stream()
+        localArrays.stream()
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
     Optional<ClusterTextRecord> before =
-        Await.answer(records.read(name), "reading the record of arrays");
-    if (own.isEmpty() && before.isPresent()) {
+        Await.response(records.read(name), "reading the record of arrays");
+    if (localArrays.isEmpty() && before.isPresent()) {
       var _ =
-          Await.answer(
+          Await.response(
               records.remove(name, before.get().version()), "removing the record of arrays");
-    } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
+    } else if (!localArrays.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
       OptionalInt version =
           before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
-      var _ = Await.answer(records.put(name, text, version), "writing the record of arrays");
+      var _ = Await.response(records.put(name, text, version), "writing the record of arrays");
     }
   }
 
   /** Reads the arrays that the given incarnation of a node is running. */
-  private static Map<String, UUID> read(ClusterTextRecordStore records, Incarnation of)
+  private static Map<String, UUID> read(ClusterTextRecordStore records, Incarnation incarnation)
       throws IOException {
     Map<String, UUID> arrays = new HashMap<>();
     String text =
-        Await.answer(records.read(Integer.toString(of.node())), "reading the record of arrays")
+        Await.response(
+                records.read(Integer.toString(incarnation.node())), "reading the record of arrays")
             .map(ClusterTextRecord::text)
             .orElse("");
     List<String> lines = text.lines().toList();
-    if (!lines.isEmpty() && lines.getFirst().equals(Long.toString(of.number()))) {
+    if (!lines.isEmpty() && lines.getFirst().equals(Long.toString(incarnation.number()))) {
       for (String line : lines.subList(1, lines.size())) {
         List<String> words = Splitter.on(' ').limit(2).splitToList(line);
         arrays.put(words.getLast(), UUID.fromString(words.getFirst()));
@@ -155,12 +158,13 @@ final class ArrayNameConflictDetector {
     return arrays;
   }
 
-  private void compare(RunningArray array, Map<Incarnation, Map<String, UUID>> others) {
+  private void updateConflictNotice(
+      RunningArray array, Map<Incarnation, Map<String, UUID>> others) {
     String nodes =
         others.entrySet().stream()
             .filter(other -> {
-              UUID there = other.getValue().get(array.name());
-              return there != null && !there.equals(array.uuid());
+              UUID remoteUuid = other.getValue().get(array.name());
+              return remoteUuid != null && !remoteUuid.equals(array.uuid());
             })
             .map(other -> membership.nameOf(other.getKey().node()))
             .sorted()
@@ -173,7 +177,7 @@ final class ArrayNameConflictDetector {
                         + " different data; stop one of the two arrays and assemble it under"
                         + " another name")
                     .formatted(nodes));
-    if (array.namesake(notice) && notice.isPresent()) {
+    if (array.nameConflictNotice(notice) && notice.isPresent()) {
       LOG.log(Level.WARNING, "{0}: {1}", array.name(), notice.get());
     }
   }

@@ -50,15 +50,15 @@ public final class ArrayStarter {
   private final Duration diskTimeout;
   private final DiskOpener disks;
   private final Optional<ClusterMembership> membership;
-  private final PeerAddedDiskLocator announcements;
-  private final DegradedStartPolicy degraded;
+  private final PeerAddedDiskLocator peerDiskLocator;
+  private final DegradedStartPolicy degradedStartPolicy;
   private final Env env;
 
   /**
    * The disks that an operator forced into a clustered array. These disks are accepted again when
    * the array restarts automatically.
    */
-  private final Set<String> forced = ConcurrentHashMap.newKeySet();
+  private final Set<String> forcedDisks = ConcurrentHashMap.newKeySet();
 
   /** The open members, by name. */
   private final ConcurrentMap<String, MeteredDisk> open = new ConcurrentHashMap<>();
@@ -74,15 +74,15 @@ public final class ArrayStarter {
       Duration diskTimeout,
       DiskOpener disks,
       Optional<ClusterMembership> membership,
-      PeerAddedDiskLocator announcements,
-      DegradedStartPolicy degraded,
+      PeerAddedDiskLocator peerDiskLocator,
+      DegradedStartPolicy degradedStartPolicy,
       Env env) {
-    this.degraded = degraded;
+    this.degradedStartPolicy = degradedStartPolicy;
     this.node = node;
     this.diskTimeout = diskTimeout;
     this.disks = disks;
     this.membership = membership;
-    this.announcements = announcements;
+    this.peerDiskLocator = peerDiskLocator;
     this.env = env;
   }
 
@@ -95,9 +95,9 @@ public final class ArrayStarter {
       throws IOException {
     try {
       if (membership.isPresent()) {
-        SharedArrayProperties identity = identity(request);
-        if (identity.kind() == BitmapKind.CLUSTERED) {
-          return share(request, mode, notices, identity, membership.get());
+        SharedArrayProperties properties = readProperties(request);
+        if (properties.kind() == BitmapKind.CLUSTERED) {
+          return assembleClustered(request, mode, notices, properties, membership.get());
         }
       }
       if (mode == DegradedStartMode.PROVEN_DEGRADED) {
@@ -125,15 +125,15 @@ public final class ArrayStarter {
   /** Returns the disks that are excluded from the start of an array, each with the reason. */
   private static List<String> excludedDisks(List<String> notices) {
     return notices.stream()
-        .filter(notice -> notice.startsWith(AssemblyDiskSelector.LEFT_OUT))
-        .map(notice -> notice.substring(AssemblyDiskSelector.LEFT_OUT.length()))
+        .filter(notice -> notice.startsWith(AssemblyDiskSelector.EXCLUDED_PREFIX))
+        .map(notice -> notice.substring(AssemblyDiskSelector.EXCLUDED_PREFIX.length()))
         .toList();
   }
 
-  private SharedArrayProperties identity(NodeRequest.Assemble request) throws IOException {
-    try (OpenDiskSet looked =
+  private SharedArrayProperties readProperties(NodeRequest.Assemble request) throws IOException {
+    try (OpenDiskSet probed =
         OpenDiskSet.open(disks, request.disks(), new DeviceAccess.ReadOnly())) {
-      return SharedArrayProperties.read(looked.devices());
+      return SharedArrayProperties.read(probed.devices());
     }
   }
 
@@ -161,31 +161,31 @@ public final class ArrayStarter {
       throw failed.values().iterator().next();
     }
     try {
-      for (Map.Entry<String, IOException> left : failed.entrySet()) {
-        if (CommandFailure.of(left.getValue()).code() == ExitCode.PROTECTED) {
-          throw left.getValue();
+      for (Map.Entry<String, IOException> failure : failed.entrySet()) {
+        if (CommandFailure.of(failure.getValue()).code() == ExitCode.PROTECTED) {
+          throw failure.getValue();
         }
-        Optional<Superblock> own = disks.superblock(left.getKey());
+        Optional<Superblock> failedSuperblock = disks.readSuperblock(failure.getKey());
         List<Superblock> opened = new ArrayList<>();
         for (BlockDevice device : open.devices()) {
-          DiskOpener.superblock(device).ifPresent(opened::add);
+          DiskOpener.readSuperblock(device).ifPresent(opened::add);
         }
-        AssemblyDiskSelector.refuseNewer(left.getValue(), own, opened);
-        notices.add(AssemblyDiskSelector.LEFT_OUT + left.getValue().getMessage());
+        AssemblyDiskSelector.refuseNewer(failure.getValue(), failedSuperblock, opened);
+        notices.add(AssemblyDiskSelector.EXCLUDED_PREFIX + failure.getValue().getMessage());
       }
       return open.devices();
     } catch (IOException e) {
-      OpenDiskSet.closeAfter(open, e);
+      OpenDiskSet.closeAfterFailure(open, e);
       throw e;
     }
   }
 
-  private Mirror share(
+  private Mirror assembleClustered(
       NodeRequest.Assemble request,
       DegradedStartMode mode,
       List<String> notices,
-      SharedArrayProperties identity,
-      ClusterMembership in)
+      SharedArrayProperties properties,
+      ClusterMembership cluster)
       throws IOException {
     if (request.readOnly()) {
       throw new CommandException(
@@ -194,36 +194,38 @@ public final class ArrayStarter {
                   + " node without --cluster")
               .formatted(request.array()));
     }
-    ClusterNode joined = in.node();
-    OpenDiskSet.Opener any = openerFor(joined, in, identity.uuid());
-    OpenDiskSet.Opener opener = checked(any, request.force());
-    return joined.assemble(
+    ClusterNode clusterNode = cluster.node();
+    OpenDiskSet.Opener uncheckedOpener = openerFor(clusterNode, cluster, properties.uuid());
+    OpenDiskSet.Opener opener = withSharedDiskCheck(uncheckedOpener, request.force());
+    return clusterNode.assemble(
         request.array(),
         open(request, opener, notices),
         options(request),
         request.coherent() ? WriteCoherenceMode.RANGE_LOCKS : WriteCoherenceMode.CLIENTS,
         announced ->
-            announcements.find(
+            peerDiskLocator.find(
                 // The node that is adding the disk has already checked the disk server named in its
                 // announcement.
-                announced, disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
-        new ClusterNode.Start(degraded.witness(), mode == DegradedStartMode.PROVEN_DEGRADED));
+                announced,
+                disk -> (disk.equals(announced.disk()) ? uncheckedOpener : opener).open(disk)),
+        new ClusterNode.StartOptions(
+            degradedStartPolicy.inSyncRecords(), mode == DegradedStartMode.PROVEN_DEGRADED));
   }
 
   /** Returns an opener that accepts only disks on which all nodes see the same data. */
-  private OpenDiskSet.Opener checked(OpenDiskSet.Opener opener, boolean force) {
+  private OpenDiskSet.Opener withSharedDiskCheck(OpenDiskSet.Opener opener, boolean force) {
     return name -> {
       BlockDevice disk = opener.open(name);
       try {
         if (force && !SharedDiskCheck.isConsistent(disk)) {
-          forced.add(disk.name());
+          forcedDisks.add(disk.name());
         }
-        if (!forced.contains(disk.name())) {
+        if (!forcedDisks.contains(disk.name())) {
           SharedDiskCheck.check(disk);
         }
         return disk;
       } catch (IOException | RuntimeException e) {
-        OpenDiskSet.closeAfter(disk, e);
+        OpenDiskSet.closeAfterFailure(disk, e);
         throw e;
       }
     };
@@ -241,21 +243,24 @@ public final class ArrayStarter {
         if (!force) {
           SharedDiskCheck.check(disk.get());
         }
-        forced.add(member.disk());
+        forcedDisks.add(member.disk());
       }
     }
   }
 
-  private OpenDiskSet.Opener openerFor(ClusterNode joined, ClusterMembership in, UUID array) {
-    var access = new DeviceAccess.SharedBy(in.cluster() + "/" + array);
-    var self = new NodeIdentity(joined.ensemble(), joined.self().node(), joined.self().number());
-    return in.hasReservations()
+  private OpenDiskSet.Opener openerFor(
+      ClusterNode clusterNode, ClusterMembership cluster, UUID array) {
+    var access = new DeviceAccess.SharedBy(cluster.cluster() + "/" + array);
+    var self =
+        new NodeIdentity(
+            clusterNode.clusterId(), clusterNode.self().node(), clusterNode.self().number());
+    return cluster.hasReservations()
         ? disk -> metered(disks.openReserved(disk, self))
         : disk -> metered(disks.open(disk, access, self));
   }
 
   private MeteredDisk metered(BlockDevice device) {
-    var disk = new MeteredDisk(device, env.ticker(), gone -> open.remove(gone.name(), gone));
+    var disk = new MeteredDisk(device, env.ticker(), closed -> open.remove(closed.name(), closed));
     open.put(disk.name(), disk);
     return disk;
   }
@@ -269,12 +274,13 @@ public final class ArrayStarter {
    * Returns the detector of conflicting array names in the node's cluster, if the node is in a
    * cluster.
    */
-  Optional<ArrayNameConflictDetector> namesakes(Supplier<Collection<RunningArray>> arrays) {
-    return membership.map(in -> new ArrayNameConflictDetector(in, arrays, env));
+  Optional<ArrayNameConflictDetector> newNameConflictDetector(
+      Supplier<Collection<RunningArray>> arrays) {
+    return membership.map(cluster -> new ArrayNameConflictDetector(cluster, arrays, env));
   }
 
-  DegradedStartPolicy degradedStarts() {
-    return degraded;
+  DegradedStartPolicy degradedStartPolicy() {
+    return degradedStartPolicy;
   }
 
   /** Returns all open members. */
@@ -302,9 +308,9 @@ public final class ArrayStarter {
    */
   BlockDevice openFor(RunningArray array, String disk, boolean force) throws IOException {
     if (array.shared().isPresent() && membership.isPresent()) {
-      ClusterMembership in = membership.get();
+      ClusterMembership cluster = membership.get();
       UUID uuid = array.status().uuid();
-      return checked(openerFor(in.node(), in, uuid), force).open(disk);
+      return withSharedDiskCheck(openerFor(cluster.node(), cluster, uuid), force).open(disk);
     }
     return metered(disks.open(disk, new DeviceAccess.Exclusive()));
   }

@@ -32,16 +32,20 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the current details of an array.
    *
-   * @param gap a warning to include if the node could not find the array's current disks from its configuration after a restart
+   * @param configNotice a warning to include if the node could not find the array's current disks
+   *     from its configuration after a restart
    */
   public static ArrayDetail detail(
-      RunningArray array, SlotOwnerLookup slots, Optional<String> gap) {
-    return detail(array, slots, slots.sync(array), gap);
+      RunningArray array, SlotOwnerLookup slots, Optional<String> configNotice) {
+    return detail(array, slots, slots.syncState(array), configNotice);
   }
 
   /** Describes an array whose sync state the caller has already queried. */
   public static ArrayDetail detail(
-      RunningArray array, SlotOwnerLookup slots, Optional<SyncState> sync, Optional<String> gap) {
+      RunningArray array,
+      SlotOwnerLookup slots,
+      Optional<SyncState> sync,
+      Optional<String> configNotice) {
     ArrayStatus status = array.status();
     Optional<Checksums.Status> checksums = array.mirror().checksums().status();
     return new ArrayDetail(
@@ -67,16 +71,16 @@ public final class ArrayStatusReportBuilder {
                 array.mirror().reAdd().status().stream()
                     .filter(_ -> lacksDisks(status))
                     .map(disk -> disk.disk() + ": " + disk.reason()),
-                array.namesake().stream(),
-                gap.stream(),
+                array.nameConflictNotice().stream(),
+                configNotice.stream(),
                 DiskIoEngineReport.ofProcess().notice().stream())
             .flatMap(notice -> notice)
             .toList(),
-        checksums.map(on ->
+        checksums.map(checksumStatus ->
             new ArrayDetail.ChecksumState(
-                on.coveredBytes(),
-                on.verify().name().toLowerCase(Locale.ROOT),
-                on.unresolvedBlocks())));
+                checksumStatus.coveredBytes(),
+                checksumStatus.verify().name().toLowerCase(Locale.ROOT),
+                checksumStatus.unresolvedBlocks())));
   }
 
   private static ArrayDetail.Member member(
@@ -91,7 +95,9 @@ public final class ArrayStatusReportBuilder {
         member.state() instanceof MemberState.Faulty faulty
             ? Optional.of(faulty.cause())
             : Optional.empty(),
-        checksums.map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L)).orElse(0L));
+        checksums
+            .map(checksumStatus -> checksumStatus.wrongBlocks().getOrDefault(member.disk(), 0L))
+            .orElse(0L));
   }
 
   /**
@@ -138,11 +144,11 @@ public final class ArrayStatusReportBuilder {
         map.toString(),
         slots,
         sync,
-        array.namesake());
+        array.nameConflictNotice());
   }
 
   /** Returns the sync state for a copy or check that another node performs. */
-  static SyncState syncElsewhere(ArrayStatus status, ResyncLockHolder.Work work, String node) {
+  static SyncState remoteSync(ArrayStatus status, ResyncLockHolder.Work work, String node) {
     String action =
         switch (work) {
           case COPY -> isRebuilding(status) ? "recovery" : "resync";
@@ -164,7 +170,7 @@ public final class ArrayStatusReportBuilder {
         .or(() ->
             sync.isPaused() && !sync.isIdle()
                 ? Optional.of(
-                    new SyncState(settled ? CHECKSUMS : waiting(status), 0, 0, -1, true, 0))
+                    new SyncState(settled ? CHECKSUMS : pendingAction(status), 0, 0, -1, true, 0))
                 : Optional.empty());
   }
 
@@ -178,7 +184,7 @@ public final class ArrayStatusReportBuilder {
         progress.mismatchSectors() * 512);
   }
 
-  private static String waiting(ArrayStatus status) {
+  private static String pendingAction(ArrayStatus status) {
     return isRebuilding(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
   }
 

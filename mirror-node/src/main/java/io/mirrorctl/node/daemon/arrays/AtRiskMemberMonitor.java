@@ -35,7 +35,7 @@ public final class AtRiskMemberMonitor {
 
   private final String name;
   private final MirrorArray array;
-  private final Map<BlockDevice, DiskPathCheckCache> monitors = new ConcurrentHashMap<>();
+  private final Map<BlockDevice, DiskPathCheckCache> pathChecks = new ConcurrentHashMap<>();
 
   AtRiskMemberMonitor(String name, MirrorArray array) {
     this.name = name;
@@ -45,15 +45,15 @@ public final class AtRiskMemberMonitor {
   /** Starts a check of each member, and publishes an event for each new fault. */
   public void poll(Function<String, Optional<MeteredDisk>> openDisks, EventFeed events, Env env) {
     List<BlockDevice> disks =
-        usedMembers()
+        nonFaultyMembers()
             .flatMap(member -> openDisks.apply(member.disk()).stream())
             .map(MeteredDisk::device)
             .toList();
-    monitors.keySet().retainAll(disks);
+    pathChecks.keySet().retainAll(disks);
     for (BlockDevice disk : disks) {
-      DiskPathCheckCache monitor = monitors.computeIfAbsent(disk, DiskPathCheckCache::new);
+      DiskPathCheckCache pathCheck = pathChecks.computeIfAbsent(disk, DiskPathCheckCache::new);
       env.ioWhenPossible(() -> {
-        if (monitor.poll()) {
+        if (pathCheck.poll()) {
           publish(disk.name(), events);
         }
       });
@@ -61,7 +61,7 @@ public final class AtRiskMemberMonitor {
   }
 
   private void publish(String disk, EventFeed events) {
-    String message = byDisk().get(disk);
+    String message = messagesByDisk().get(disk);
     if (message != null) {
       events.publish(
           NodeEventFactory.memberAtRisk(events.now(), name, disk, message), LOG, Level.WARNING);
@@ -78,7 +78,7 @@ public final class AtRiskMemberMonitor {
 
   /** Returns the members at risk, sorted by name. */
   public List<Risk> all() {
-    return monitors.entrySet().stream()
+    return pathChecks.entrySet().stream()
         .flatMap(disk ->
             disk.getValue().fault().flatMap(fault -> describe(disk.getKey(), fault)).stream())
         .sorted(Comparator.comparing(Risk::disk))
@@ -89,7 +89,7 @@ public final class AtRiskMemberMonitor {
    * Returns a description of the fault and some advice for each member at risk. Each text is worded
    * to be printed after the disk's name.
    */
-  public Map<String, String> byDisk() {
+  public Map<String, String> messagesByDisk() {
     Map<String, String> risks = new TreeMap<>();
     all().forEach(risk -> risks.put(risk.disk(), risk.fault() + " " + risk.advice()));
     return risks;
@@ -97,7 +97,9 @@ public final class AtRiskMemberMonitor {
 
   /** Returns a notice for each member at risk. */
   List<String> notices() {
-    return byDisk().entrySet().stream().map(risk -> risk.getKey() + " " + risk.getValue()).toList();
+    return messagesByDisk().entrySet().stream()
+        .map(risk -> risk.getKey() + " " + risk.getValue())
+        .toList();
   }
 
   /** Returns the notices of the arrays that have any, by array name. */
@@ -108,7 +110,7 @@ public final class AtRiskMemberMonitor {
     return notices;
   }
 
-  private Stream<ArrayStatus.MemberStatus> usedMembers() {
+  private Stream<ArrayStatus.MemberStatus> nonFaultyMembers() {
     return array.status().members().stream()
         .filter(member -> !(member.state() instanceof MemberState.Faulty));
   }
@@ -118,23 +120,23 @@ public final class AtRiskMemberMonitor {
    * because operators often store a member in memory on purpose.
    */
   Stream<String> memoryNotices() {
-    return monitors.keySet().stream()
+    return pathChecks.keySet().stream()
         .filter(disk -> disk instanceof FileDevice file && file.isInMemory())
         .map(disk ->
             "%s is stored in memory, so a reboot erases it. To keep the data, run: mirrorctl replace %s %s --with NEW --wait"
-                .formatted(disk.name(), name, ShellQuoter.of(disk.name())))
+                .formatted(disk.name(), name, ShellQuoter.quote(disk.name())))
         .sorted();
   }
 
   private Optional<Risk> describe(BlockDevice disk, String fault) {
-    return usedMembers()
+    return nonFaultyMembers()
         .filter(member -> member.disk().equals(disk.name()))
         .findFirst()
         .map(member -> new Risk(disk.name(), AT_RISK + fault, advice(disk, member.state())));
   }
 
   private String advice(BlockDevice disk, MemberState state) {
-    String quoted = ShellQuoter.of(disk.name());
+    String quoted = ShellQuoter.quote(disk.name());
     if (array.isReadOnly()) {
       return "Keep the array running until the path is restored or the data has been copied.";
     }

@@ -22,19 +22,20 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
 /**
- * Starts the automatic re-add of failed members for each array of a node, and gives it access to the node's disks and failure records.
+ * Starts the automatic re-add of failed members for each array of a node, and gives it access to
+ * the node's disks and failure records.
  */
 public final class AutomaticReAddStarter {
   /**
    * The minimum interval between searches for a disk. A search reads every configured disk, so it
    * runs less often than the probe of one address.
    */
-  private static final long SEARCH_MILLIS = 30_000;
+  private static final long SEARCH_INTERVAL_MILLIS = 30_000;
 
   private final NodeConfig config;
   private final RunningArrayRegistry arrays;
   private final DiskOpener disks;
-  private final MemberDiskScanner search;
+  private final MemberDiskScanner scanner;
   private final Env env;
   private final Map<UUID, DiskFailureRecordStore> memoryStores = new ConcurrentHashMap<>();
 
@@ -42,17 +43,17 @@ public final class AutomaticReAddStarter {
       NodeConfig config,
       RunningArrayRegistry arrays,
       DiskOpener disks,
-      MemberDiskScanner search,
+      MemberDiskScanner scanner,
       Env env) {
     this.config = config;
     this.arrays = arrays;
     this.disks = disks;
-    this.search = search;
+    this.scanner = scanner;
     this.env = env;
   }
 
   /** Starts the automatic re-add for an array that has just been assembled. */
-  public void watch(RunningArray array) {
+  public void startFor(RunningArray array) {
     if (!array.mirror().isReadOnly()) {
       DiskFailureRecordStore store =
           array.shared().map(ClusterArray::failureStore).orElseGet(() -> localStore(array.uuid()));
@@ -83,18 +84,19 @@ public final class AutomaticReAddStarter {
     @Override
     public Optional<DiskId> probe(DiskId disk) {
       if (disk.isIdentified()) {
-        return read(disk.name(), disk).or(() -> searchIfDue(disk));
+        return readIfMatching(disk.name(), disk).or(() -> searchIfDue(disk));
       }
       return firstMatch(
           Stream.concat(array.request().disks().stream(), config.scan().disks().stream()), disk);
     }
 
     /**
-     * Looks for a disk that the operator deliberately left out when starting the array. A disk does not count as left out if it was requested but was not available yet.
+     * Looks for a disk that the operator deliberately left out when starting the array. A disk does
+     * not count as left out if it was requested but was not available yet.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
-      return probe(disk).filter(found -> !array.wasMeantToInclude(found.name(), search));
+      return probe(disk).filter(found -> !array.wasAssemblyCandidate(found.name(), scanner));
     }
 
     /**
@@ -104,32 +106,32 @@ public final class AutomaticReAddStarter {
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());
-      if (last != null && env.millis() - last < SEARCH_MILLIS) {
+      if (last != null && env.millis() - last < SEARCH_INTERVAL_MILLIS) {
         return Optional.empty();
       }
       searchedAt.put(disk.uuid(), env.millis());
       return firstMatch(
               array.request().disks().stream().filter(name -> !name.equals(disk.name())), disk)
           .or(() ->
-              search
+              scanner
                   .find(disk.uuid())
                   .filter(name ->
                       config.scan().disks().contains(name) || !Files.isRegularFile(Path.of(name)))
-                  .flatMap(name -> read(name, disk)));
+                  .flatMap(name -> readIfMatching(name, disk)));
     }
 
     private Optional<DiskId> firstMatch(Stream<String> names, DiskId disk) {
-      List<String> inUse = array.usedDisks();
+      List<String> inUse = array.nonFaultyDisks();
       return names
           .distinct()
           .filter(name -> !inUse.contains(name))
-          .flatMap(name -> read(name, disk).stream())
+          .flatMap(name -> readIfMatching(name, disk).stream())
           .findFirst();
     }
 
-    private Optional<DiskId> read(String name, DiskId wanted) {
+    private Optional<DiskId> readIfMatching(String name, DiskId wanted) {
       return disks
-          .superblock(name)
+          .readSuperblock(name)
           .filter(superblock -> superblock.setUuid().equals(array.uuid()))
           .map(superblock -> DiskId.of(superblock, name))
           .filter(wanted::matches);
@@ -139,23 +141,23 @@ public final class AutomaticReAddStarter {
     public void open(String name, DiskLocator.Action action) throws IOException {
       Optional<ClusterArray> shared = array.shared();
       if (shared.isPresent()) {
-        handOver(name, disk -> shared.get().admit(disk, action));
+        openAndApply(name, disk -> shared.get().admit(disk, action));
         return;
       }
       try {
-        array.change(() -> handOver(name, action));
+        array.applyChange(() -> openAndApply(name, action));
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         throw new InterruptedIOException("interrupted while re-adding " + name);
       }
     }
 
-    private void handOver(String name, DiskLocator.Action action) throws IOException {
+    private void openAndApply(String name, DiskLocator.Action action) throws IOException {
       BlockDevice disk = arrays.openFor(array, name, false);
       try {
         action.accept(disk);
       } catch (IOException | RuntimeException | Error e) {
-        OpenDiskSet.closeAfter(disk, e);
+        OpenDiskSet.closeAfterFailure(disk, e);
         throw e;
       }
     }

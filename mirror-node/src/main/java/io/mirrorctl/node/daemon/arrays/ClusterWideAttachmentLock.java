@@ -30,11 +30,11 @@ import java.util.function.Function;
  * The lock that determines which client has attached a clustered array. The lock is named {@code
  * attached} in the array's lockspace. While a client has the array attached, the node that serves
  * it holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
- * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released the lock or can no longer write. The lock's value block records the last
- * client: its ID (16 bytes), its name, and the sequence number of its claim on the array (8 bytes).
- * If a node dies while holding the lock in PW mode, the lockspace marks the value block as invalid.
- * An invalid value block is still used, because it contains the last value that the dead node
- * wrote.
+ * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released
+ * the lock or can no longer write. The lock's value block records the last client: its ID (16
+ * bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node dies
+ * while holding the lock in PW mode, the lockspace marks the value block as invalid. An invalid
+ * value block is still used, because it contains the last value that the dead node wrote.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -44,18 +44,18 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
 
   /** The callback that notifies the attached client when another node requests the lock. */
   @GuardedBy("this")
-  private Optional<Runnable> wanted = Optional.empty();
+  private Optional<Runnable> contentionCallback = Optional.empty();
 
   /** The claim of the client that holds the lock, or held it last. */
   @GuardedBy("this")
-  private Claim own = Claim.NONE;
+  private Claim ownClaim = Claim.NONE;
 
   /**
    * The result of the most recent request for the cluster lock. The lock accepts only one request
    * at a time.
    */
   @GuardedBy("this")
-  private CompletableFuture<LockOutcome> last =
+  private CompletableFuture<LockOutcome> lastRequest =
       CompletableFuture.completedFuture(new LockOutcome.Released());
 
   ClusterWideAttachmentLock(Lockspace array, Env env) {
@@ -65,23 +65,23 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   @Override
   public synchronized Optional<String> acquire(
       Client client,
-      boolean returns,
-      Duration patience,
+      boolean reconnecting,
+      Duration timeout,
       Function<Claim, Optional<String>> standing,
-      Runnable whenWanted)
+      Runnable onContention)
       throws InterruptedException {
-    boolean taken = false;
+    boolean acquired = false;
     try {
-      Optional<String> obstacle = acquire(client, returns, patience, standing);
-      taken = obstacle.isEmpty();
-      return obstacle;
+      Optional<String> refusal = acquire(client, reconnecting, timeout, standing);
+      acquired = refusal.isEmpty();
+      return refusal;
     } catch (ExecutionException e) {
       return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
     } catch (TimeoutException e) {
       return Optional.of("ZooKeeper does not answer");
     } finally {
-      if (taken) {
-        wanted = Optional.of(whenWanted);
+      if (acquired) {
+        contentionCallback = Optional.of(onContention);
       } else {
         release(false);
       }
@@ -90,42 +90,47 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
 
   @GuardedBy("this")
   private Optional<String> acquire(
-      Client client, boolean returns, Duration patience, Function<Claim, Optional<String>> standing)
+      Client client,
+      boolean reconnecting,
+      Duration timeout,
+      Function<Claim, Optional<String>> standing)
       throws InterruptedException, ExecutionException, TimeoutException {
-    var _ = last.get(patience.toNanos(), TimeUnit.NANOSECONDS);
-    last = lock.convert(LockMode.EX);
-    LockOutcome outcome = await(last, patience);
+    var _ = lastRequest.get(timeout.toNanos(), TimeUnit.NANOSECONDS);
+    lastRequest = lock.convert(LockMode.EX);
+    LockOutcome outcome = await(lastRequest, timeout);
     if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
       return Optional.of(
           outcome instanceof LockOutcome.Cancelled
-              ? holder() + " has it attached through another node"
+              ? readHolderName() + " has it attached through another node"
               : LEAVING);
     }
-    Claim before = claim(grant.value().content());
-    Optional<String> obstacle = before.refusalReason(client, returns, standing);
-    if (obstacle.isEmpty()) {
-      own = before.next(client);
-      last = lock.convert(LockRequest.to(LockMode.PW).writing(block(own)));
-      return last.get() instanceof LockOutcome.Granted ? Optional.empty() : Optional.of(LEAVING);
+    Claim before = decodeClaim(grant.value().content());
+    Optional<String> refusal = before.refusalReason(client, reconnecting, standing);
+    if (refusal.isEmpty()) {
+      ownClaim = before.next(client);
+      lastRequest = lock.convert(LockRequest.to(LockMode.PW).writing(encodeClaim(ownClaim)));
+      return lastRequest.get() instanceof LockOutcome.Granted
+          ? Optional.empty()
+          : Optional.of(LEAVING);
     }
-    return obstacle;
+    return refusal;
   }
 
-  private LockOutcome await(CompletableFuture<LockOutcome> asked, Duration patience)
+  private LockOutcome await(CompletableFuture<LockOutcome> request, Duration timeout)
       throws InterruptedException, ExecutionException {
     try {
-      return asked.get(patience.toNanos(), TimeUnit.NANOSECONDS);
+      return request.get(timeout.toNanos(), TimeUnit.NANOSECONDS);
     } catch (TimeoutException e) {
       lock.cancel();
-      return asked.get();
+      return request.get();
     } catch (InterruptedException e) {
       lock.cancel();
       throw e;
     }
   }
 
-  private String holder() throws InterruptedException, ExecutionException {
-    return claim(lock.read().get().content()).holder().name();
+  private String readHolderName() throws InterruptedException, ExecutionException {
+    return decodeClaim(lock.read().get().content()).holder().name();
   }
 
   /**
@@ -136,12 +141,12 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private void onBlockingRequest() {
     Optional<Runnable> holder;
     synchronized (this) {
-      holder = wanted;
+      holder = contentionCallback;
     }
     holder.ifPresent(Runnable::run);
     synchronized (this) {
-      if (holder.isPresent() && holder.equals(wanted)) {
-        last = last.thenCompose(_ -> lock.convert(LockMode.PW));
+      if (holder.isPresent() && holder.equals(contentionCallback)) {
+        lastRequest = lastRequest.thenCompose(_ -> lock.convert(LockMode.PW));
       }
     }
   }
@@ -152,30 +157,31 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
    */
   @Override
   public synchronized void release(boolean detached) {
-    wanted = Optional.empty();
-    LockRequest rest = LockRequest.to(LockMode.NL);
-    LockRequest request = detached ? rest.writing(block(own.detached())) : rest;
-    last =
-        last.thenCompose(outcome ->
+    contentionCallback = Optional.empty();
+    LockRequest toNullMode = LockRequest.to(LockMode.NL);
+    LockRequest request =
+        detached ? toNullMode.writing(encodeClaim(ownClaim.detached())) : toNullMode;
+    lastRequest =
+        lastRequest.thenCompose(outcome ->
             outcome instanceof LockOutcome.Granted
                 ? lock.convert(request)
                 : CompletableFuture.completedFuture(outcome));
   }
 
   @Override
-  public Claim last() throws IOException {
+  public Claim lastClaim() throws IOException {
     CompletableFuture<LockOutcome> written;
     synchronized (this) {
-      written = last;
+      written = lastRequest;
     }
-    return claim(
-        Await.answer(
+    return decodeClaim(
+        Await.response(
                 written.thenCompose(_ -> lock.read()),
                 "determining which host has the array attached")
             .content());
   }
 
-  private static Claim claim(Bytes block) {
+  private static Claim decodeClaim(Bytes block) {
     ByteBuffer bytes = block.buffer();
     var id = new UUID(bytes.getLong(), bytes.getLong());
     byte[] name = new byte[NAME_BYTES];
@@ -183,7 +189,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
     return new Claim(new Client(id, new String(name, UTF_8).replace("\0", "")), bytes.getLong());
   }
 
-  private static Bytes block(Claim claim) {
+  private static Bytes encodeClaim(Claim claim) {
     UUID id = claim.holder().id();
     byte[] name = claim.holder().name().getBytes(UTF_8);
     ByteBuffer block = ByteBuffer.allocate(ValueBlock.BYTES);

@@ -28,18 +28,18 @@ public final class DegradedStartPolicy {
 
   private final ScanConfig config;
   private final Optional<ClusterMembership> membership;
-  private final FileInSyncRecordStore witness;
+  private final FileInSyncRecordStore inSyncRecords;
   private final Env env;
 
   public DegradedStartPolicy(ScanConfig config, Optional<ClusterMembership> membership, Env env) {
     this.config = config;
     this.membership = membership;
-    this.witness = new FileInSyncRecordStore(config.last(), env);
+    this.inSyncRecords = new FileInSyncRecordStore(config.last(), env);
     this.env = env;
   }
 
-  LocalInSyncRecordStore witness() {
-    return witness;
+  LocalInSyncRecordStore inSyncRecords() {
+    return inSyncRecords;
   }
 
   /**
@@ -52,17 +52,17 @@ public final class DegradedStartPolicy {
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason
    */
   boolean isDue(String name, UUID array, long sinceMillis) throws IOException {
-    if (membership.isEmpty() || witness.load(array).isEmpty()) {
+    if (membership.isEmpty() || inSyncRecords.load(array).isEmpty()) {
       return false;
     }
-    DegradedStartSafetyCheck proof = proof(array);
-    proof.vote();
+    DegradedStartSafetyCheck safetyCheck = safetyCheck(array);
+    safetyCheck.vote();
     if (env.millis() - sinceMillis < GRACE_PERIOD.toMillis()
         || config.arrays().stream()
             .anyMatch(one -> one.name().equals(name) && one.requiresAllDisks())) {
       return false;
     }
-    return !proof.currentDisks().isEmpty();
+    return !safetyCheck.currentDisks().isEmpty();
   }
 
   /**
@@ -78,18 +78,18 @@ public final class DegradedStartPolicy {
    * Records that an operator has stopped a shared array on this node, perhaps to use its disks
    * elsewhere.
    *
-   * @param last whether no other node was running the array
+   * @param lastNode whether no other node was running the array
    */
-  void stoppedByOperator(UUID array, boolean last) {
-    if (witness.load(array).isEmpty() || membership.isEmpty()) {
+  void onStoppedByOperator(UUID array, boolean lastNode) {
+    if (inSyncRecords.load(array).isEmpty() || membership.isEmpty()) {
       return;
     }
-    witness.discard(array);
+    inSyncRecords.discard(array);
     try {
-      DegradedStartSafetyCheck proof = proof(array);
-      proof.vote();
-      if (last) {
-        proof.revoke();
+      DegradedStartSafetyCheck safetyCheck = safetyCheck(array);
+      safetyCheck.vote();
+      if (lastNode) {
+        safetyCheck.recordOperatorStop();
       }
     } catch (IOException e) {
       LOG.log(
@@ -100,8 +100,8 @@ public final class DegradedStartPolicy {
     }
   }
 
-  private DegradedStartSafetyCheck proof(UUID array) throws IOException {
+  private DegradedStartSafetyCheck safetyCheck(UUID array) throws IOException {
     return new DegradedStartSafetyCheck(
-        membership.orElseThrow().node().lockspaces(), array, witness);
+        membership.orElseThrow().node().lockspaceContext(), array, inSyncRecords);
   }
 }

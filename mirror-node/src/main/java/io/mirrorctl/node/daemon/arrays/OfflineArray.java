@@ -10,7 +10,7 @@ import java.util.OptionalLong;
  * An array that has gone offline. The array restarts when the node rejoins its cluster or when the
  * array's disks respond again.
  *
- * @param last the array's last summary
+ * @param lastSummary the array's last summary
  * @param shared whether the array is shared with other nodes
  * @param pathLost whether the array went offline because its disks were unreachable, rather than
  *     because the node lost its cluster membership
@@ -18,7 +18,7 @@ import java.util.OptionalLong;
  */
 public record OfflineArray(
     ReassemblyParameters reassembly,
-    ArraySummary last,
+    ArraySummary lastSummary,
     String reason,
     boolean shared,
     boolean pathLost,
@@ -27,11 +27,11 @@ public record OfflineArray(
    * How long the restart waits for the array's spares, because a disk may come up later than its
    * node.
    */
-  private static final long SPARES_MILLIS = 120_000;
+  private static final long SPARE_WAIT_MILLIS = 120_000;
 
   static OfflineArray of(RunningArray array, String reason, boolean pathLost, long nowMillis) {
     return new OfflineArray(
-        array.reassembly(),
+        array.reassemblyParameters(),
         ArrayStatusReportBuilder.summary(array, List.of(), Optional.empty()),
         reason,
         array.shared().isPresent(),
@@ -45,10 +45,10 @@ public record OfflineArray(
 
   /** Returns the summary that {@code status} shows. */
   public ArraySummary summary() {
-    return last.unavailable(cause().state());
+    return lastSummary.unavailable(cause().state());
   }
 
-  NotRunningArray absent(long nowMillis) {
+  NotRunningArray toNotRunningArray(long nowMillis) {
     return new NotRunningArray(name(), reason, cause(), OptionalLong.of(nowMillis - sinceMillis));
   }
 
@@ -56,7 +56,7 @@ public record OfflineArray(
     return pathLost ? NotRunningArray.Cause.PATH_LOST : NotRunningArray.Cause.HALTED;
   }
 
-  String text() {
+  String describe() {
     return pathLost
         ? "%s is offline on this node until its disks respond again (run assemble to retry now): %s"
             .formatted(name(), reason)
@@ -69,11 +69,11 @@ public record OfflineArray(
    * but the array's disks are still unavailable.
    */
   OfflineArray waitingForDisks(String why) {
-    return new OfflineArray(reassembly, last, why, shared, true, sinceMillis);
+    return new OfflineArray(reassembly, lastSummary, why, shared, true, sinceMillis);
   }
 
   /** Returns the parameters for reassembling the array at the given time. */
   ReassemblyParameters reassembly(long nowMillis) {
-    return nowMillis - sinceMillis < SPARES_MILLIS ? reassembly : reassembly.withoutSpares();
+    return nowMillis - sinceMillis < SPARE_WAIT_MILLIS ? reassembly : reassembly.withoutSpares();
   }
 }

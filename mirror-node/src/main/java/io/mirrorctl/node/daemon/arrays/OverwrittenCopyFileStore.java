@@ -49,7 +49,10 @@ public final class OverwrittenCopyFileStore implements OverwrittenCopyArchiver.A
         .map(file -> file.resolveSibling("discarded").resolve(array.uuid().toString()));
   }
 
-  /** Attaches an archive to the array, so that a mismatched copy is saved to a file before it is overwritten. */
+  /**
+   * Attaches an archive to the array, so that a mismatched copy is saved to a file before it is
+   * overwritten.
+   */
   public static void attach(NodeConfig config, RunningArray array) {
     directory(config, array)
         .map(OverwrittenCopyFileStore::new)

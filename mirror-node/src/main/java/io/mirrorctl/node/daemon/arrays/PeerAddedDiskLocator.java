@@ -26,10 +26,11 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * Finds this node's path to a disk that another node is adding to an array. The other node announces the disk first. The locator tries three places: the
- * location that the operator specified, the name that the other node uses for the disk, and this
- * node's scan paths. A disk is identified by its device UUID. The other node repeats its request
- * while it is trying to add the disk, and the locator forgets the disk once the requests stop.
+ * Finds this node's path to a disk that another node is adding to an array. The other node
+ * announces the disk first. The locator tries three places: the location that the operator
+ * specified, the name that the other node uses for the disk, and this node's scan paths. A disk is
+ * identified by its device UUID. The other node repeats its request while it is trying to add the
+ * disk, and the locator forgets the disk once the requests stop.
  *
  * <p>Threading: thread-safe.
  */
@@ -38,35 +39,35 @@ public final class PeerAddedDiskLocator {
    * The time after which the announcement of a new disk expires. The value is several times the
    * retry interval of the node that is adding the disk.
    */
-  private static final long STALE_MILLIS = Duration.ofSeconds(10).toMillis();
+  private static final long EXPIRY_MILLIS = Duration.ofSeconds(10).toMillis();
 
   private final DiskOpener disks;
-  private final MemberDiskScanner search;
+  private final MemberDiskScanner scanner;
   private final Supplier<List<String>> hostDevices;
   private final EventFeed events;
   private final Env env;
 
   /** Guarded by this. */
-  private final List<Announced> waiting = new ArrayList<>();
+  private final List<AnnouncedDisk> pending = new ArrayList<>();
 
   /** The state of an announced disk; guarded by the enclosing instance. */
-  private static final class Announced {
+  private static final class AnnouncedDisk {
     private final String array;
     private final UUID device;
     private final String disk;
-    private Optional<String> place = Optional.empty();
+    private Optional<String> location = Optional.empty();
     private boolean missing;
-    private long askedMillis;
+    private long lastRequestMillis;
     private final long sinceMillis;
 
-    private Announced(DiskFinder.Announcement of, long now) {
+    private AnnouncedDisk(DiskFinder.Announcement announcement, long now) {
       sinceMillis = now;
-      array = of.array();
-      device = of.device();
-      disk = of.disk();
+      array = announcement.array();
+      device = announcement.device();
+      disk = announcement.disk();
     }
 
-    private boolean isOf(DiskFinder.Announcement other) {
+    private boolean matches(DiskFinder.Announcement other) {
       return array.equals(other.array()) && device.equals(other.device());
     }
   }
@@ -79,19 +80,19 @@ public final class PeerAddedDiskLocator {
   public record PendingDisk(String name, String deviceUuid, long millis) {}
 
   public PeerAddedDiskLocator(
-      DiskOpener disks, MemberDiskScanner search, EventFeed events, Env env) {
-    this(disks, search, PersistentDeviceNameResolver.HOST::all, events, env);
+      DiskOpener disks, MemberDiskScanner scanner, EventFeed events, Env env) {
+    this(disks, scanner, PersistentDeviceNameResolver.HOST::blockDevices, events, env);
   }
 
   PeerAddedDiskLocator(
       DiskOpener disks,
-      MemberDiskScanner search,
+      MemberDiskScanner scanner,
       Supplier<List<String>> hostDevices,
       EventFeed events,
       Env env) {
     this.hostDevices = hostDevices;
     this.disks = disks;
-    this.search = search;
+    this.scanner = scanner;
     this.events = events;
     this.env = env;
   }
@@ -100,8 +101,8 @@ public final class PeerAddedDiskLocator {
    * Returns the disks that other nodes are adding to an array and that this node has not found yet.
    */
   public synchronized List<PendingDisk> pendingDisks(String array) {
-    dropStale();
-    return waiting.stream()
+    removeExpired();
+    return pending.stream()
         .filter(one -> one.array.equals(array))
         .map(one ->
             new PendingDisk(one.disk, MdUuid.format(one.device), env.millis() - one.sinceMillis))
@@ -111,25 +112,26 @@ public final class PeerAddedDiskLocator {
   /** Searches for a disk on behalf of an array. */
   DiskFinder.Result find(DiskFinder.Announcement announcement, OpenDiskSet.Opener opener)
       throws IOException {
-    Optional<String> said;
+    Optional<String> confirmedLocation;
     synchronized (this) {
-      Announced known = known(announcement);
+      AnnouncedDisk known = trackAnnouncement(announcement);
       if (known.missing) {
-        waiting.remove(known);
+        pending.remove(known);
         return new DiskFinder.Missing();
       }
-      said = known.place;
+      confirmedLocation = known.location;
     }
-    Optional<String> place =
-        said.or(() -> sameName(announcement))
-            .or(() -> search.find(announcement.device()))
-            .or(() -> onHost(announcement));
-    if (place.isEmpty()) {
+    Optional<String> location =
+        confirmedLocation
+            .or(() -> findByAnnouncedName(announcement))
+            .or(() -> scanner.find(announcement.device()))
+            .or(() -> findAmongHostDevices(announcement));
+    if (location.isEmpty()) {
       return new DiskFinder.NotFound();
     }
-    BlockDevice found = opener.open(place.get());
+    BlockDevice found = opener.open(location.get());
     synchronized (this) {
-      waiting.removeIf(one -> one.isOf(announcement));
+      pending.removeIf(one -> one.matches(announcement));
     }
     return new DiskFinder.Found(found);
   }
@@ -138,24 +140,24 @@ public final class PeerAddedDiskLocator {
    * Returns the state of an announcement, and publishes an event if it is new. The caller must hold
    * the lock.
    */
-  private Announced known(DiskFinder.Announcement announcement) {
-    dropStale();
-    Announced known =
-        waiting.stream()
-            .filter(one -> one.isOf(announcement))
+  private AnnouncedDisk trackAnnouncement(DiskFinder.Announcement announcement) {
+    removeExpired();
+    AnnouncedDisk known =
+        pending.stream()
+            .filter(one -> one.matches(announcement))
             .findFirst()
-            .orElseGet(() -> begin(announcement));
-    known.askedMillis = env.millis();
+            .orElseGet(() -> register(announcement));
+    known.lastRequestMillis = env.millis();
     return known;
   }
 
-  private Announced begin(DiskFinder.Announcement announcement) {
-    var begun = new Announced(announcement, env.millis());
-    waiting.add(begun);
+  private AnnouncedDisk register(DiskFinder.Announcement announcement) {
+    var added = new AnnouncedDisk(announcement, env.millis());
+    pending.add(added);
     events.publish(
         NodeEventFactory.diskAnnounced(
             events.now(), announcement.array(), announcement.disk(), announcement.device()));
-    return begun;
+    return added;
   }
 
   /**
@@ -163,35 +165,36 @@ public final class PeerAddedDiskLocator {
    * disk, because its UUID was generated moments ago and cannot have been cloned yet. A disk that
    * was a member before is rejected, because clones with the same UUID may exist.
    */
-  private Optional<String> onHost(DiskFinder.Announcement announcement) {
+  private Optional<String> findAmongHostDevices(DiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {
       return Optional.empty();
     }
     return new MemberDiskScanner(hostDevices.get(), disks, env)
         .find(announcement.device())
-        .filter(disk -> disks.superblock(disk).filter(own -> own.devRoles().isEmpty()).isPresent());
+        .filter(
+            disk -> disks.readSuperblock(disk).filter(own -> own.devRoles().isEmpty()).isPresent());
   }
 
-  private Optional<String> sameName(DiskFinder.Announcement announcement) {
+  private Optional<String> findByAnnouncedName(DiskFinder.Announcement announcement) {
     String name;
     try {
-      name = DiskOpener.name(announcement.disk());
+      name = DiskOpener.canonicalName(announcement.disk());
     } catch (IllegalArgumentException e) {
       return Optional.empty();
     }
-    return uuid(name).filter(announcement.device()::equals).map(_ -> name);
+    return readDeviceUuid(name).filter(announcement.device()::equals).map(_ -> name);
   }
 
   /**
    * Opens a disk that is being added, in read-only mode. Opening succeeds even if a faulty member
    * has the same address as the new disk.
    */
-  public BlockDevice inspect(String disk) throws IOException {
+  public BlockDevice openReadOnly(String disk) throws IOException {
     return disks.open(disk, new DeviceAccess.ReadOnly());
   }
 
-  private Optional<UUID> uuid(String disk) {
-    return disks.superblock(disk).map(Superblock::deviceUuid);
+  private Optional<UUID> readDeviceUuid(String disk) {
+    return disks.readSuperblock(disk).map(Superblock::deviceUuid);
   }
 
   /**
@@ -202,15 +205,15 @@ public final class PeerAddedDiskLocator {
    */
   public void confirm(String array, String disk) throws ArrayException {
     UUID found =
-        uuid(disk)
+        readDeviceUuid(disk)
             .orElseThrow(() ->
                 ArrayException.failed(
                     "%s has no superblock that this node can read, so it is not the disk that is being added to %s"
                         .formatted(disk, array)));
     synchronized (this) {
-      List<Announced> of = of(array);
-      Announced announced =
-          of.stream()
+      List<AnnouncedDisk> candidates = requirePending(array);
+      AnnouncedDisk announced =
+          candidates.stream()
               .filter(one -> one.device.equals(found))
               .findFirst()
               .orElseThrow(() ->
@@ -220,11 +223,11 @@ public final class PeerAddedDiskLocator {
                               disk,
                               MdUuid.format(found),
                               array,
-                              of.stream()
+                              candidates.stream()
                                   .map(one ->
                                       "%s (%s)".formatted(MdUuid.format(one.device), one.disk))
                                   .toList())));
-      announced.place = Optional.of(disk);
+      announced.location = Optional.of(disk);
     }
   }
 
@@ -233,15 +236,15 @@ public final class PeerAddedDiskLocator {
    *
    * @throws ArrayException if no disk is being added to the array
    */
-  public synchronized void missing(String array) throws ArrayException {
-    of(array).forEach(one -> one.missing = true);
+  public synchronized void markMissing(String array) throws ArrayException {
+    requirePending(array).forEach(one -> one.missing = true);
   }
 
   /** Returns the pending announcements of an array. The caller must hold the lock. */
-  private ImmutableList<Announced> of(String array) throws ArrayException {
-    dropStale();
-    ImmutableList<Announced> found =
-        waiting.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
+  private ImmutableList<AnnouncedDisk> requirePending(String array) throws ArrayException {
+    removeExpired();
+    ImmutableList<AnnouncedDisk> found =
+        pending.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
       throw ArrayException.failed(
           "no disk that is being added to %s is waiting for confirmation on this node"
@@ -251,8 +254,8 @@ public final class PeerAddedDiskLocator {
   }
 
   /** Removes expired announcements. The caller must hold the lock. */
-  private void dropStale() {
+  private void removeExpired() {
     long now = env.millis();
-    waiting.removeIf(one -> now - one.askedMillis > STALE_MILLIS);
+    pending.removeIf(one -> now - one.lastRequestMillis > EXPIRY_MILLIS);
   }
 }

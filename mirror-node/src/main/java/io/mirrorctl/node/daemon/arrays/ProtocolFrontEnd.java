@@ -27,9 +27,9 @@ public interface ProtocolFrontEnd extends Closeable {
   /**
    * Starts to accept clients.
    *
-   * @param unwanted whether the node has been asked to stop; checked during long waits
+   * @param cancelled whether the node has been asked to stop; checked during long waits
    */
-  void serve(BooleanSupplier unwanted) throws IOException;
+  void serve(BooleanSupplier cancelled) throws IOException;
 
   /** Returns the addresses at which clients connect, with the ports that the system chose. */
   List<Endpoint> addresses();
@@ -38,7 +38,7 @@ public interface ProtocolFrontEnd extends Closeable {
    * Returns the text that this front end adds to the node's "ready" line, which is printed when the
    * node starts serving. Each field in the text starts with a space.
    */
-  String readyWords();
+  String readyLineFields();
 
   /**
    * Makes an array available to clients. The node calls this method before the array becomes
@@ -55,7 +55,7 @@ public interface ProtocolFrontEnd extends Closeable {
   default void withdraw(String array) throws InterruptedException {}
 
   /** Notifies this front end that a command has assembled or stopped an array. */
-  default void arraysChanged() {}
+  default void onArraysChanged() {}
 
   /**
    * Checks that a command may stop an array.

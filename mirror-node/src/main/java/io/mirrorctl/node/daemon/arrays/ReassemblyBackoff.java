@@ -27,10 +27,10 @@ final class ReassemblyBackoff {
   private static final long RESET_AFTER_MILLIS = 60_000;
 
   private final Env env;
-  private final Map<String, LastAttempt> last = new ConcurrentHashMap<>();
+  private final Map<String, LastAttempt> lastAttempts = new ConcurrentHashMap<>();
 
   /** The last attempt to reassemble an array. */
-  private record LastAttempt(Duration pause, long atMillis) {}
+  private record LastAttempt(Duration delay, long atMillis) {}
 
   ReassemblyBackoff(Env env) {
     this.env = env;
@@ -41,29 +41,31 @@ final class ReassemblyBackoff {
    *
    * @param attempt makes one attempt, and returns whether no further attempt is needed
    */
-  void lost(String array, BooleanSupplier attempt) {
-    LastAttempt before = last.get(array);
-    boolean soon = before != null && env.millis() - before.atMillis() < RESET_AFTER_MILLIS;
-    tryAfter(array, attempt, soon ? BACKOFF.after(before.pause()) : BACKOFF.first());
+  void scheduleRetries(String array, BooleanSupplier attempt) {
+    LastAttempt before = lastAttempts.get(array);
+    boolean failedAgainSoon =
+        before != null && env.millis() - before.atMillis() < RESET_AFTER_MILLIS;
+    scheduleAttempt(
+        array, attempt, failedAgainSoon ? BACKOFF.after(before.delay()) : BACKOFF.first());
   }
 
-  private void tryAfter(String array, BooleanSupplier attempt, Duration pause) {
-    Future<?> _ = env.after(pause, () -> begin(array, attempt, pause));
+  private void scheduleAttempt(String array, BooleanSupplier attempt, Duration delay) {
+    Future<?> _ = env.after(delay, () -> submitAttempt(array, attempt, delay));
   }
 
-  private void begin(String array, BooleanSupplier attempt, Duration pause) {
+  private void submitAttempt(String array, BooleanSupplier attempt, Duration delay) {
     try {
-      env.io().execute(() -> tryNow(array, attempt, pause));
+      env.io().execute(() -> runAttempt(array, attempt, delay));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      tryAfter(array, attempt, BACKOFF.after(pause));
+      scheduleAttempt(array, attempt, BACKOFF.after(delay));
     }
   }
 
-  private void tryNow(String array, BooleanSupplier attempt, Duration pause) {
-    boolean over = attempt.getAsBoolean();
-    last.put(array, new LastAttempt(pause, env.millis()));
-    if (!over) {
-      tryAfter(array, attempt, BACKOFF.after(pause));
+  private void runAttempt(String array, BooleanSupplier attempt, Duration delay) {
+    boolean done = attempt.getAsBoolean();
+    lastAttempts.put(array, new LastAttempt(delay, env.millis()));
+    if (!done) {
+      scheduleAttempt(array, attempt, BACKOFF.after(delay));
     }
   }
 }

@@ -21,8 +21,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Saves the state that the node needs to find the current disks of its arrays after a restart. It stores the disks' names, and reports disks that the configuration does not cover. It also stores which host has attached
- * each array.
+ * Saves the state that the node needs to find the current disks of its arrays after a restart. It
+ * stores the disks' names, and reports disks that the configuration does not cover. It also stores
+ * which host has attached each array.
  *
  * <p>Threading: thread-safe. Files are read and written on background threads that {@code Env}
  * provides.
@@ -34,28 +35,25 @@ public final class RestartStateRecorder {
   private static final long SHUTDOWN_TIMEOUT_SECONDS = 10;
 
   private final StartupAssemblyList startup;
-  private final LastKnownDisks last;
+  private final LastKnownDisks lastKnownDisks;
   private final EventFeed events;
   private final Env env;
 
   /** The most recent warning for each array that has disks not covered by the configuration. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
-  /**
-   * Tracks pending writes, with one party for this recorder and one for
-   * each pending write.
-   */
+  /** Tracks pending writes, with one party for this recorder and one for each pending write. */
   private final Phaser pendingWrites = new Phaser(1);
 
   public RestartStateRecorder(
-      StartupAssemblyList startup, LastKnownDisks last, EventFeed events, Env env) {
+      StartupAssemblyList startup, LastKnownDisks lastKnownDisks, EventFeed events, Env env) {
     this.startup = startup;
-    this.last = last;
+    this.lastKnownDisks = lastKnownDisks;
     this.events = events;
     this.env = env;
   }
 
-  private void later(Runnable task) {
+  private void writeInBackground(Runnable task) {
     pendingWrites.register();
     env.ioWhenPossible(() -> {
       try {
@@ -84,19 +82,19 @@ public final class RestartStateRecorder {
 
   /** Handles an event of a running array. */
   void onEvent(RunningArray array, ArrayEvent event) {
-    boolean isAboutMembers =
+    boolean membersChanged =
         event instanceof ArrayEvent.MemberAdded
             || event instanceof ArrayEvent.MemberInSync
             || event instanceof ArrayEvent.MemberFailed
             || event instanceof ArrayEvent.MemberRemoved;
-    if (isAboutMembers) {
-      changed(array);
+    if (membersChanged) {
+      onDisksChanged(array);
     }
   }
 
   /** Called when the array's set of disks has changed. */
-  void changed(RunningArray array) {
-    later(() -> recordAndCheck(array));
+  void onDisksChanged(RunningArray array) {
+    writeInBackground(() -> recordAndCheck(array));
   }
 
   /**
@@ -106,37 +104,39 @@ public final class RestartStateRecorder {
    */
   public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {
-      if (!last.claim(array.uuid()).equals(ExclusiveClientAttachLock.Claim.ELSEWHERE)) {
+      if (!lastKnownDisks.claim(array.uuid()).equals(ExclusiveClientAttachLock.Claim.ELSEWHERE)) {
         recordDisks(array);
-        last.replace(array.uuid(), ExclusiveClientAttachLock.Claim.ELSEWHERE);
-        last.save();
+        lastKnownDisks.setClaim(array.uuid(), ExclusiveClientAttachLock.Claim.ELSEWHERE);
+        lastKnownDisks.save();
       }
       return new ClusterWideAttachmentLock(array.shared().get().lockspace(), env);
     }
-    return ExclusiveClientAttachLock.ofThisProcess(
-        last.claim(array.uuid()),
+    return ExclusiveClientAttachLock.processLocal(
+        lastKnownDisks.claim(array.uuid()),
         claim -> {
           if (claim.wasReleased()) {
-            last.replace(array.uuid(), claim);
-            later(last::save);
+            lastKnownDisks.setClaim(array.uuid(), claim);
+            writeInBackground(lastKnownDisks::save);
             return true;
           }
           // Record the disks first, because the file needs an entry for the array to hold the
           // claim. The claim is recorded before the client writes any data.
           recordDisks(array);
-          return last.claimed(array.uuid(), claim);
+          return lastKnownDisks.persistClaim(array.uuid(), claim);
         });
   }
 
   private void recordDisks(RunningArray array) {
     if (!AssemblyDiskSelector.isInspection(array.request())) {
-      last.keep(
-          array.name(), new LastKnownDisks.Last(array.uuid(), names(array), array.inSyncDevices()));
-    } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
+      lastKnownDisks.record(
+          array.name(),
+          new LastKnownDisks.ArrayDisks(array.uuid(), allDiskNames(array), array.inSyncDevices()));
+    } else if (startup.of(array.name()).isPresent() && lastKnownDisks.of(array.name()).isEmpty()) {
       // An assembly for inspection may use only some of the disks, which does not imply that the
       // others were removed.
-      last.keep(
-          array.name(), new LastKnownDisks.Last(array.uuid(), names(array), ImmutableList.of()));
+      lastKnownDisks.record(
+          array.name(),
+          new LastKnownDisks.ArrayDisks(array.uuid(), allDiskNames(array), ImmutableList.of()));
     }
   }
 
@@ -145,10 +145,12 @@ public final class RestartStateRecorder {
    * persistent names, and any kernel-assigned names from the assemble request. After a reboot, some
    * of these names may refer to disks that the operator never chose for the array.
    */
-  private static ImmutableList<String> names(RunningArray array) {
-    Set<String> names = new LinkedHashSet<>(array.usedDisks());
-    array.usedDisks().stream().map(PersistentDeviceNameResolver.HOST::best).forEach(names::add);
-    array.usedDisks().stream()
+  private static ImmutableList<String> allDiskNames(RunningArray array) {
+    Set<String> names = new LinkedHashSet<>(array.nonFaultyDisks());
+    array.nonFaultyDisks().stream()
+        .map(PersistentDeviceNameResolver.HOST::preferredName)
+        .forEach(names::add);
+    array.nonFaultyDisks().stream()
         .map(PersistentDeviceNameResolver.HOST::currentName)
         .forEach(names::add);
     array.request().disks().stream()
@@ -159,7 +161,7 @@ public final class RestartStateRecorder {
 
   private void recordAndCheck(RunningArray array) {
     recordDisks(array);
-    Optional<String> gap = gap(array);
+    Optional<String> gap = configurationGap(array);
     String before =
         gap.isPresent()
             ? reportedGaps.put(array.name(), gap.get())
@@ -176,7 +178,7 @@ public final class RestartStateRecorder {
    * Describes what must be added to the configuration so that the node can find the array's current
    * disks. Returns empty if nothing is missing.
    */
-  Optional<String> gap(RunningArray array) {
-    return startup.gap(array.name(), array.uuid(), array.usedDisks());
+  Optional<String> configurationGap(RunningArray array) {
+    return startup.configurationGap(array.name(), array.uuid(), array.nonFaultyDisks());
   }
 }

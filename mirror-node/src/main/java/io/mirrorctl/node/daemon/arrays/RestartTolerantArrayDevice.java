@@ -25,11 +25,11 @@ import java.util.Set;
  */
 public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<RunningArray> unflushed =
-      new UnflushedWriteTracker<>(RunningArray::hasKeptAll, RunningArray::losses);
+      new UnflushedWriteTracker<>(RunningArray::wasFlushedOnStop, RunningArray::losses);
 
   /** Returns the device of the named array, for programs in this process. */
   public static BlockDevice named(String name, RunningArrayRegistry arrays) throws ArrayException {
-    return new ProgramDevice(arrays, arrays.find(name));
+    return new InProcessDevice(arrays, arrays.find(name));
   }
 
   /**
@@ -40,37 +40,38 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
   protected abstract RunningArray array() throws IOException;
 
   @FunctionalInterface
-  private interface Change {
+  private interface WriteOperation {
     void run(BlockDevice device) throws IOException;
   }
 
-  private void change(Set<WriteOption> options, Change change) throws IOException {
+  private void runTrackedWrite(Set<WriteOption> options, WriteOperation operation)
+      throws IOException {
     RunningArray array = array();
-    change.run(array.clients());
+    operation.run(array.clientDevice());
     if (!options.contains(WriteOption.DURABLE)) {
-      unflushed.wrote(array);
+      unflushed.recordWrite(array);
     }
   }
 
   @Override
   public void flush() throws IOException {
-    long begun = unflushed.begin();
+    long flushToken = unflushed.beginFlush();
     RunningArray array = array();
-    boolean written = unflushed.take(array);
+    boolean written = unflushed.clearDirty(array);
     boolean done = false;
     try {
-      if (unflushed.reportsLoss(begun)) {
+      if (unflushed.mustReportLoss(flushToken)) {
         throw new DeviceException(
             IoFailure.VOLATILE_LOSS,
             ("%s went offline after the last flush, so unflushed writes may have been"
                     + " lost; repeat them")
                 .formatted(name()));
       }
-      array.clients().flush();
+      array.clientDevice().flush();
       done = true;
     } finally {
       if (!done && written) {
-        unflushed.wrote(array);
+        unflushed.recordWrite(array);
       }
     }
   }
@@ -92,8 +93,9 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     } catch (IOException e) {
       return false; // The request reports the failure when it is executed.
     }
-    Transfer told = transfer.isWrite() && !transfer.isDurable() ? noted(array, transfer) : transfer;
-    return array.clients().start(batch, offset, buffer, told);
+    Transfer tracked =
+        transfer.isWrite() && !transfer.isDurable() ? trackWrite(array, transfer) : transfer;
+    return array.clientDevice().start(batch, offset, buffer, tracked);
   }
 
   @Override
@@ -105,14 +107,17 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     }
   }
 
-  /** A {@link SharedRanges} that delegates to the running array, and records adopted writes as unflushed. */
+  /**
+   * A {@link SharedRanges} that delegates to the running array, and records adopted writes as
+   * unflushed.
+   */
   private final class Ranges implements SharedRanges {
     private final RunningArray array;
     private final SharedRanges ranges;
 
     Ranges(RunningArray array) {
       this.array = array;
-      this.ranges = array.clients().ranges();
+      this.ranges = array.clientDevice().ranges();
     }
 
     @Override
@@ -132,19 +137,19 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
 
     @Override
     public boolean adoptWrite() {
-      if (array.isOver()) { // The array's last flush may have preceded the write.
+      if (array.isStoppedOrLost()) { // The array's last flush may have preceded the write.
         return false;
       }
-      unflushed.wrote(array);
+      unflushed.recordWrite(array);
       return true;
     }
   }
 
-  private Transfer noted(RunningArray array, Transfer write) {
+  private Transfer trackWrite(RunningArray array, Transfer write) {
     return new Transfer.Forwarded(write) {
       @Override
       public void ended(Outcome outcome) {
-        unflushed.wrote(array); // Record the write even if its outcome is uncertain.
+        unflushed.recordWrite(array); // Record the write even if its outcome is uncertain.
         passed.ended(outcome);
       }
     };
@@ -152,43 +157,43 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    array().clients().read(offset, into);
+    array().clientDevice().read(offset, into);
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    change(options, device -> device.write(offset, from, options));
+    runTrackedWrite(options, device -> device.write(offset, from, options));
   }
 
   @Override
   public void writeAtomically(long offset, ByteBuffer from) throws IOException {
-    array().clients().writeAtomically(offset, from);
+    array().clientDevice().writeAtomically(offset, from);
   }
 
   @Override
   public boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {
     RunningArray array = array();
-    boolean written = array.clients().update(offset, length, update, options);
+    boolean written = array.clientDevice().update(offset, length, update, options);
     if (written && !options.contains(WriteOption.DURABLE)) {
-      unflushed.wrote(array);
+      unflushed.recordWrite(array);
     }
     return written;
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    change(options, device -> device.discard(offset, length, options));
+    runTrackedWrite(options, device -> device.discard(offset, length, options));
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    change(options, device -> device.writeZeroes(offset, length, options));
+    runTrackedWrite(options, device -> device.writeZeroes(offset, length, options));
   }
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    return array().clients().extents(offset, length);
+    return array().clientDevice().extents(offset, length);
   }
 
   /** Does nothing, because the array belongs to its node. */
@@ -196,49 +201,49 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
   public void close() {}
 
   /** The device through which programs in this process access an array by its name. */
-  private static final class ProgramDevice extends RestartTolerantArrayDevice {
+  private static final class InProcessDevice extends RestartTolerantArrayDevice {
     private final RunningArrayRegistry arrays;
 
     /** The running instance of the array, or the most recent instance if the array is offline. */
-    private volatile RunningArray last;
+    private volatile RunningArray lastInstance;
 
-    ProgramDevice(RunningArrayRegistry arrays, RunningArray array) {
+    InProcessDevice(RunningArrayRegistry arrays, RunningArray array) {
       this.arrays = arrays;
-      this.last = array;
+      this.lastInstance = array;
     }
 
     @Override
     protected RunningArray array() throws ArrayException {
-      RunningArray now = arrays.find(last.name());
-      if (now != last) {
-        if (!now.uuid().equals(last.uuid())) {
+      RunningArray current = arrays.find(lastInstance.name());
+      if (current != lastInstance) {
+        if (!current.uuid().equals(lastInstance.uuid())) {
           throw ArrayException.failed(
               "the name %s now refers to another array; request it from the node again"
                   .formatted(name()));
         }
-        last = now;
+        lastInstance = current;
       }
-      return now;
+      return current;
     }
 
     @Override
     public String name() {
-      return last.name();
+      return lastInstance.name();
     }
 
     @Override
     public long sizeBytes() {
-      return last.clients().sizeBytes();
+      return lastInstance.clientDevice().sizeBytes();
     }
 
     @Override
     public BlockSizes blockSizes() {
-      return last.clients().blockSizes();
+      return lastInstance.clientDevice().blockSizes();
     }
 
     @Override
     public Set<DeviceFeature> features() {
-      return last.clients().features();
+      return lastInstance.clientDevice().features();
     }
   }
 }

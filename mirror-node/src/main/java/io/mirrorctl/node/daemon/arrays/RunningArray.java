@@ -42,23 +42,24 @@ public final class RunningArray {
   private final boolean foundByUuid;
   private final Mirror mirror;
   private final UUID uuid;
-  private final MeteredDevice clients;
-  private final ImmutableSet<String> firstDisks;
+  private final MeteredDevice clientDevice;
+  private final ImmutableSet<String> initialDisks;
   private final ImmutableList<String> notices;
   private final boolean wasDegraded;
   private final AtRiskMemberMonitor risks;
 
   /**
-   * The lock that a thread holds to change {@link #stopped}, or to open a disk and add it to the array.
+   * The lock that a thread holds to change {@link #stopped}, or to open a disk and add it to the
+   * array.
    */
-  private final ReentrantLock changes = new ReentrantLock();
+  private final ReentrantLock changeLock = new ReentrantLock();
 
   private volatile boolean stopped;
 
   /** Whether this node has lost access to the disks of a clustered array and must stop it. */
   private volatile boolean lost;
 
-  private final AtomicReference<Optional<String>> namesake =
+  private final AtomicReference<Optional<String>> nameConflictNotice =
       new AtomicReference<>(Optional.empty());
 
   /**
@@ -79,14 +80,14 @@ public final class RunningArray {
     this.request = request;
     this.mirror = mirror;
     this.uuid = mirror.array().status().uuid();
-    this.clients = new MeteredDevice(mirror.device(), ticker);
+    this.clientDevice = new MeteredDevice(mirror.device(), ticker);
     this.risks = new AtRiskMemberMonitor(request.array(), mirror.array());
-    this.firstDisks = disks();
+    this.initialDisks = disks();
     this.notices = ImmutableList.copyOf(notices);
     this.wasDegraded = status().degraded();
     shared()
         .ifPresent(array -> {
-          BackgroundTasks.onSuccess(array.lost(), _ -> lost = true);
+          BackgroundTasks.onSuccess(array.whenAbandoned(), _ -> lost = true);
         });
   }
 
@@ -97,15 +98,18 @@ public final class RunningArray {
   }
 
   /** Returns whether the array has stopped and all client writes have reached stable storage. */
-  boolean hasKeptAll() {
-    return shared().map(ClusterArray::hasKeptAll).orElseGet(() -> mirror.array().hasKeptAll());
+  boolean wasFlushedOnStop() {
+    return shared()
+        .map(ClusterArray::stoppedWithoutLoss)
+        .orElseGet(() -> mirror.array().hasKeptAll());
   }
 
   /**
-   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this node has lost access to the disks, because other nodes continue to use them.
+   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this
+   * node has lost access to the disks, because other nodes continue to use them.
    */
   long losses() {
-    return lost ? 0 : clients.losses();
+    return lost ? 0 : clientDevice.losses();
   }
 
   public String name() {
@@ -120,9 +124,9 @@ public final class RunningArray {
    * Returns whether the given disk was a candidate when the array was assembled. A disk was a
    * candidate if the request listed the disk or the search covered it.
    */
-  boolean wasMeantToInclude(String disk, MemberDiskScanner search) {
+  boolean wasAssemblyCandidate(String disk, MemberDiskScanner scanner) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
-        || (foundByUuid && search.covers(disk));
+        || (foundByUuid && scanner.covers(disk));
   }
 
   /** Returns whether the array's name on this node matches the name in the superblocks. */
@@ -132,7 +136,7 @@ public final class RunningArray {
   }
 
   /** Returns the array's disks, excluding the faulty ones. */
-  public ImmutableList<String> usedDisks() {
+  public ImmutableList<String> nonFaultyDisks() {
     return status().members().stream()
         .filter(member -> !(member.state() instanceof MemberState.Faulty))
         .map(ArrayStatus.MemberStatus::disk)
@@ -153,20 +157,22 @@ public final class RunningArray {
    *
    * @return whether the notice has changed
    */
-  boolean namesake(Optional<String> now) {
-    return !namesake.getAndSet(now).equals(now);
+  boolean nameConflictNotice(Optional<String> notice) {
+    return !nameConflictNotice.getAndSet(notice).equals(notice);
   }
 
-  Optional<String> namesake() {
-    return namesake.get();
+  Optional<String> nameConflictNotice() {
+    return nameConflictNotice.get();
   }
 
   /** Returns the operator notices that were issued during assembly and are still relevant. */
   List<String> notices() {
-    boolean isMended = wasDegraded && !status().degraded();
+    boolean redundancyRestored = wasDegraded && !status().degraded();
     return Stream.concat(
             notices.stream()
-                .filter(notice -> !isMended || !notice.startsWith(AssemblyDiskSelector.LEFT_OUT)),
+                .filter(notice ->
+                    !redundancyRestored
+                        || !notice.startsWith(AssemblyDiskSelector.EXCLUDED_PREFIX)),
             mirror.array().notices().stream())
         .toList();
   }
@@ -206,8 +212,8 @@ public final class RunningArray {
    * Returns the device through which this node's NBD clients use the array. Closing the device has
    * no effect.
    */
-  public MeteredDevice clients() {
-    return clients;
+  public MeteredDevice clientDevice() {
+    return clientDevice;
   }
 
   /** Returns the array as a clustered array, if this node shares it with other nodes. */
@@ -216,20 +222,20 @@ public final class RunningArray {
   }
 
   /** Applies a change, or fails if the array has been stopped. */
-  public void change(Change change) throws IOException, InterruptedException {
-    changes.lockInterruptibly();
+  public void applyChange(Change change) throws IOException, InterruptedException {
+    changeLock.lockInterruptibly();
     try {
       if (stopped) {
         throw ArrayException.failed(name() + " was stopped before the change could be applied");
       }
       change.apply();
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 
   /** Returns whether a disk with this name belongs to the array, in any state. */
-  public boolean has(String disk) {
+  public boolean hasDisk(String disk) {
     return disks().contains(disk);
   }
 
@@ -240,12 +246,12 @@ public final class RunningArray {
   }
 
   /** Returns the parameters for reassembling the array with its current disks. */
-  ReassemblyParameters reassembly() {
+  ReassemblyParameters reassemblyParameters() {
     ArrayStatus status = status();
     // If a disk has several names, use the name under which the array currently knows it.
     Set<String> disks = new LinkedHashSet<>();
     status.members().forEach(member -> disks.add(member.disk()));
-    request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
+    request.disks().stream().filter(disk -> !initialDisks.contains(disk)).forEach(disks::add);
     return new ReassemblyParameters(
         NodeRequest.Assemble.of(name(), new ArrayList<>(disks)).withCoherent(request.coherent()),
         status.uuid(),
@@ -256,7 +262,7 @@ public final class RunningArray {
   }
 
   /** Returns whether the array is no longer usable, even if it has not stopped completely. */
-  public boolean isOver() {
+  public boolean isStoppedOrLost() {
     return stopped || lost;
   }
 
@@ -264,18 +270,18 @@ public final class RunningArray {
    * Announces that the array is about to stop. Call this method before waiting for client requests,
    * because an unresponsive disk may stall them.
    */
-  void aboutToStop() {
+  void prepareToStop() {
     mirror.array().aboutToClose();
   }
 
   /** Stops the array and closes its disks, even if parts of the shutdown fail. */
   void stop() throws IOException {
-    changes.lock();
+    changeLock.lock();
     try {
       stopped = true;
       mirror.close();
     } finally {
-      changes.unlock();
+      changeLock.unlock();
     }
   }
 }

@@ -45,51 +45,55 @@ import java.util.stream.Stream;
  * <p>Threading: safe to call from any thread. Arrays are assembled and stopped one at a time, and
  * can be queried in the meantime.
  */
-public final class RunningArrayRegistry implements ClusterMembership.Tenant {
+public final class RunningArrayRegistry implements ClusterMembership.MembershipListener {
   private static final System.Logger LOG = System.getLogger(RunningArrayRegistry.class.getName());
 
   private final ConcurrentSkipListMap<String, RunningArray> running = new ConcurrentSkipListMap<>();
-  private final ConcurrentSkipListMap<String, OfflineArray> away = new ConcurrentSkipListMap<>();
+  private final ConcurrentSkipListMap<String, OfflineArray> offlineArrays =
+      new ConcurrentSkipListMap<>();
 
   private final List<ProtocolFrontEnd> frontEnds = new CopyOnWriteArrayList<>();
   private final ArrayStarter starter;
   private final DiskCatalog catalog;
-  private final RestartStateRecorder next;
+  private final RestartStateRecorder restartState;
   private final EventFeed events;
   private final Env env;
   private final ReassemblyBackoff backoff;
-  private final Optional<ArrayNameConflictDetector> namesakes;
+  private final Optional<ArrayNameConflictDetector> nameConflictDetector;
 
   /** The listeners that are called for each array before it becomes visible. */
-  private final List<Consumer<RunningArray>> before = new CopyOnWriteArrayList<>();
+  private final List<Consumer<RunningArray>> startListeners = new CopyOnWriteArrayList<>();
 
-  /** Guards {@link #ended}, and every addition or removal in {@link #running} and {@link #away}. */
+  /**
+   * Guards {@link #shuttingDown}, and every addition or removal in {@link #running} and {@link
+   * #offlineArrays}.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
-  private boolean ended;
+  private boolean shuttingDown;
 
   public RunningArrayRegistry(
       ArrayStarter starter,
       DiskCatalog catalog,
-      RestartStateRecorder next,
+      RestartStateRecorder restartState,
       EventFeed events,
       Env env) {
 
     this.starter = starter;
     this.catalog = catalog;
-    this.next = next;
+    this.restartState = restartState;
     this.events = events;
     this.env = env;
     this.backoff = new ReassemblyBackoff(env);
-    this.namesakes = starter.namesakes(running::values);
+    this.nameConflictDetector = starter.newNameConflictDetector(running::values);
   }
 
   /**
    * Registers a listener for arrays that start after this call. The listener is called before each
    * array is used, and may block on disk I/O.
    */
-  public void beforeUse(Consumer<RunningArray> listener) {
-    before.add(listener);
+  public void addStartListener(Consumer<RunningArray> listener) {
+    startListeners.add(listener);
   }
 
   /** Returns all running arrays, sorted by name. */
@@ -103,12 +107,12 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    */
   public Stream<RunningArray> find(UUID uuid) {
     return running.values().stream()
-        .filter(array -> array.uuid().equals(uuid) && !array.isOver())
+        .filter(array -> array.uuid().equals(uuid) && !array.isStoppedOrLost())
         .sorted(Comparator.comparing(array -> array.request().readOnly()));
   }
 
   /** Adds a front end. Must be called before the first array is assembled. */
-  public void offerThrough(ProtocolFrontEnd frontEnd) {
+  public void addFrontEnd(ProtocolFrontEnd frontEnd) {
     frontEnds.add(frontEnd);
   }
 
@@ -129,15 +133,15 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /** Returns whether an array with this name is in use. */
-  public boolean runs(String name) {
+  public boolean isRunning(String name) {
     return running.containsKey(name);
   }
 
   /** Returns whether the node is shutting down and therefore assembles no more arrays. */
-  boolean hasEnded() {
+  boolean isShuttingDown() {
     lock.lock();
     try {
-      return ended;
+      return shuttingDown;
     } finally {
       lock.unlock();
     }
@@ -147,8 +151,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Returns the offline arrays, sorted by name. The node reassembles an offline array after
    * rejoining the cluster, or when the array's disks become reachable again.
    */
-  public Collection<OfflineArray> away() {
-    return away.values();
+  public Collection<OfflineArray> offlineArrays() {
+    return offlineArrays.values();
   }
 
   /**
@@ -156,7 +160,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * restart.
    */
   public Optional<String> configurationGap(RunningArray array) {
-    return next.gap(array);
+    return restartState.configurationGap(array);
   }
 
   /** Returns the open member disk with the given name. */
@@ -168,17 +172,17 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Updates the age tracking for the requests in flight on all arrays and disks, so that
    * long-running requests can be detected.
    */
-  public void turn() {
-    running.values().forEach(array -> array.clients().inFlight().advanceGeneration());
+  public void advanceInFlightGenerations() {
+    running.values().forEach(array -> array.clientDevice().inFlight().advanceGeneration());
     starter.openDisks().forEach(disk -> disk.inFlight().advanceGeneration());
   }
 
   public RunningArray find(String name) throws ArrayException {
     RunningArray array = running.get(name);
     if (array == null) {
-      OfflineArray gone = away.get(name);
-      if (gone != null) {
-        throw ArrayException.failed(gone.text());
+      OfflineArray offline = offlineArrays.get(name);
+      if (offline != null) {
+        throw ArrayException.failed(offline.describe());
       }
       throw ArrayException.failed(
           running.isEmpty()
@@ -192,20 +196,20 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   /**
    * Assembles an array.
    *
-   * @param wanted the UUID of the array, if it is known in addition to the name and the disks
+   * @param expectedUuid the UUID of the array, if it is known in addition to the name and the disks
    */
-  public RunningArray assemble(NodeRequest.Assemble request, Optional<UUID> wanted)
+  public RunningArray assemble(NodeRequest.Assemble request, Optional<UUID> expectedUuid)
       throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      if (ended) {
+      if (shuttingDown) {
         throw ArrayException.failed("the node is stopping");
       }
-      OfflineArray gone = away.get(request.array());
-      if (gone == null || !gone.pathLost()) {
-        checkFree(request.array());
+      OfflineArray offline = offlineArrays.get(request.array());
+      if (offline == null || !offline.pathLost()) {
+        checkNameAvailable(request.array());
       }
-      return start(request, request, wanted);
+      return start(request, request, expectedUuid);
     } finally {
       lock.unlock();
     }
@@ -215,32 +219,34 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Starts a clustered array without its missing members, if {@link DegradedStartPolicy} currently
    * allows a degraded start.
    *
-   * @param wanted the array UUID that is used to search for more members; empty if the operator
-   *     listed the disks
-   * @param unwanted a check that returns true to cancel the start. No other array can start or stop
-   *     during the check
+   * @param expectedUuid the array UUID that is used to search for more members; empty if the
+   *     operator listed the disks
+   * @param cancelled a check that returns true to cancel the start. No other array can start or
+   *     stop during the check
    * @return whether the array has started
    */
   boolean startDegraded(
-      NodeRequest.Assemble asked,
+      NodeRequest.Assemble originalRequest,
       UUID uuid,
-      Optional<UUID> wanted,
+      Optional<UUID> expectedUuid,
       long sinceMillis,
-      BooleanSupplier unwanted)
+      BooleanSupplier cancelled)
       throws IOException {
-    if (asked.readOnly() || !starter.degradedStarts().isDue(asked.array(), uuid, sinceMillis)) {
+    if (originalRequest.readOnly()
+        || !starter.degradedStartPolicy().isDue(originalRequest.array(), uuid, sinceMillis)) {
       return false;
     }
     var degraded =
-        NodeRequest.Assemble.of(asked.array(), asked.disks())
+        NodeRequest.Assemble.of(originalRequest.array(), originalRequest.disks())
             .withRun(true)
-            .withCoherent(asked.coherent());
+            .withCoherent(originalRequest.coherent());
     lock.lock();
     try {
-      if (ended || runs(asked.array()) || unwanted.getAsBoolean()) {
+      if (shuttingDown || isRunning(originalRequest.array()) || cancelled.getAsBoolean()) {
         return false;
       }
-      RunningArray _ = start(asked, degraded, wanted, DegradedStartMode.PROVEN_DEGRADED);
+      RunningArray _ =
+          start(originalRequest, degraded, expectedUuid, DegradedStartMode.PROVEN_DEGRADED);
       return true;
     } finally {
       lock.unlock();
@@ -248,13 +254,13 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /** Records that an operator has stopped an array that this node was waiting to start. */
-  void abandoned(UUID uuid) {
-    starter.degradedStarts().stoppedByOperator(uuid, false);
+  void recordOperatorStop(UUID uuid) {
+    starter.degradedStartPolicy().onStoppedByOperator(uuid, false);
   }
 
   /** Throws an exception if an array of this node already has the given name. */
-  public void checkFree(String name) throws ArrayException {
-    if (running.containsKey(name) || away.containsKey(name)) {
+  public void checkNameAvailable(String name) throws ArrayException {
+    if (running.containsKey(name) || offlineArrays.containsKey(name)) {
       throw ArrayException.failed("%s is assembled already; stop it first".formatted(name));
     }
   }
@@ -262,20 +268,22 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   /**
    * Starts an array. The caller must hold the lock.
    *
-   * @param asked the request as the operator made it
-   * @param now the request, adjusted to the disks that are currently available
-   * @param wanted the UUID of the array, if it is known
+   * @param originalRequest the request as the operator made it
+   * @param effectiveRequest the request, adjusted to the disks that are currently available
+   * @param expectedUuid the UUID of the array, if it is known
    */
   private RunningArray start(
-      NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted)
+      NodeRequest.Assemble originalRequest,
+      NodeRequest.Assemble effectiveRequest,
+      Optional<UUID> expectedUuid)
       throws IOException {
-    return start(asked, now, wanted, DegradedStartMode.AS_REQUESTED);
+    return start(originalRequest, effectiveRequest, expectedUuid, DegradedStartMode.AS_REQUESTED);
   }
 
   private RunningArray start(
-      NodeRequest.Assemble asked,
-      NodeRequest.Assemble now,
-      Optional<UUID> wanted,
+      NodeRequest.Assemble originalRequest,
+      NodeRequest.Assemble effectiveRequest,
+      Optional<UUID> expectedUuid,
       DegradedStartMode mode)
       throws IOException {
     Set<String> renamed =
@@ -283,54 +291,60 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
             .filter(one -> !one.hasSameNameOnDisk())
             .map(RunningArray::name)
             .collect(toSet());
-    AssemblyDiskSelector chosen = catalog.decide(now, wanted, renamed);
-    if (!now.readOnly()) {
-      for (String disk : chosen.disks()) {
+    AssemblyDiskSelector selection = catalog.selectDisks(effectiveRequest, expectedUuid, renamed);
+    if (!effectiveRequest.readOnly()) {
+      for (String disk : selection.disks()) {
         checkNotRunning(disk);
       }
     }
-    List<String> notices = new ArrayList<>(chosen.notices());
+    List<String> notices = new ArrayList<>(selection.notices());
     Mirror mirror;
     try {
-      mirror = starter.start(chosen.request(), mode, notices);
+      mirror = starter.start(selection.request(), mode, notices);
     } catch (CoherenceRequiredException e) {
       LOG.log(
           Level.INFO,
           "{0} starts in coherent mode because the other nodes use that mode",
-          now.array());
-      return start(asked.withCoherent(true), now.withCoherent(true), wanted, mode);
+          effectiveRequest.array());
+      return start(
+          originalRequest.withCoherent(true),
+          effectiveRequest.withCoherent(true),
+          expectedUuid,
+          mode);
     }
-    RunningArray array = offer(asked, wanted.isPresent(), mirror, notices);
-    away.remove(array.name());
+    RunningArray array = offer(originalRequest, expectedUuid.isPresent(), mirror, notices);
+    offlineArrays.remove(array.name());
     events.publish(NodeEventFactory.assembled(events.now(), array.name()));
     array
         .shared()
         .ifPresent(shared -> {
           BackgroundTasks.onSuccess(
-              shared.lost(), why -> env.ioWhenPossible(() -> lost(array, why)));
-          namesakes.ifPresent(ArrayNameConflictDetector::changed);
+              shared.whenAbandoned(), why -> env.ioWhenPossible(() -> onPathLost(array, why)));
+          nameConflictDetector.ifPresent(ArrayNameConflictDetector::onArraysChanged);
         });
     return array;
   }
 
-  /**
-   * Makes a started array available to operators and NBD clients, or stops it if that fails.
-   */
+  /** Makes a started array available to operators and NBD clients, or stops it if that fails. */
   private RunningArray offer(
-      NodeRequest.Assemble asked, boolean foundByUuid, Mirror mirror, List<String> notices) {
+      NodeRequest.Assemble originalRequest,
+      boolean foundByUuid,
+      Mirror mirror,
+      List<String> notices) {
     try {
-      RunningArray array = new RunningArray(asked, foundByUuid, mirror, notices, env.ticker());
-      follow(array);
+      RunningArray array =
+          new RunningArray(originalRequest, foundByUuid, mirror, notices, env.ticker());
+      subscribeToEvents(array);
       loadDamage(array);
-      before.forEach(one -> one.accept(array));
+      startListeners.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));
       // Publish the array after its export, because a client that sees the array connects to it.
       running.put(array.name(), array);
       return array;
     } catch (RuntimeException | Error e) {
       mirror.array().aboutToClose();
-      removeExport(asked.array());
-      OpenDiskSet.closeAfter(mirror, e);
+      removeExport(originalRequest.array());
+      OpenDiskSet.closeAfterFailure(mirror, e);
       throw e;
     }
   }
@@ -366,9 +380,10 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Takes an array offline after this node has lost access to its disks. The export is removed until they respond again.
+   * Takes an array offline after this node has lost access to its disks. The export is removed
+   * until they respond again.
    */
-  private void lost(RunningArray array, DiskPathLossReason why) {
+  private void onPathLost(RunningArray array, DiskPathLossReason why) {
     Optional<String> node =
         why.reachedBy().isPresent()
             ? Optional.of(
@@ -383,22 +398,22 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
       LOG.log(Level.WARNING, "path-lost: {0}: {1}", array.name(), reason);
       events.publish(
           NodeEventFactory.pathLost(events.now(), array.name(), why.disk(), node, reason));
-      ReassemblyParameters _ = withdraw(array, reason, true);
-      tryLater(array.name());
+      ReassemblyParameters _ = takeOffline(array, reason, true);
+      scheduleReassembly(array.name());
     } finally {
       lock.unlock();
     }
   }
 
-  private void tryLater(String name) {
-    backoff.lost(name, () -> tryReassemble(name));
+  private void scheduleReassembly(String name) {
+    backoff.scheduleRetries(name, () -> tryReassemble(name));
   }
 
   /** Tries to reassemble an array. Returns true if no further attempt is needed. */
   private boolean tryReassemble(String name) {
-    OfflineArray gone = away.get(name);
+    OfflineArray offline = offlineArrays.get(name);
     try {
-      if (gone != null && gone.pathLost() && reassemble(gone, () -> false)) {
+      if (offline != null && offline.pathLost() && reassemble(offline, () -> false)) {
         LOG.log(Level.INFO, "{0}: its disks respond again, so the array is back in use", name);
       }
       return true;
@@ -410,26 +425,30 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
 
   /**
    * Reassembles an offline array and returns whether it was started. Does nothing if the array has
-   * been started or stopped since {@code gone} was recorded.
+   * been started or stopped since {@code offline} was recorded.
    *
-   * @param unwanted a check that returns true to cancel the start. No other array can start or stop
-   *     during the check
+   * @param cancelled a check that returns true to cancel the start. No other array can start or
+   *     stop during the check
    */
-  private boolean reassemble(OfflineArray gone, BooleanSupplier unwanted) throws IOException {
-    ReassemblyParameters back = gone.reassembly(env.millis());
-    NodeRequest.Assemble now;
+  private boolean reassemble(OfflineArray offline, BooleanSupplier cancelled) throws IOException {
+    ReassemblyParameters parameters = offline.reassembly(env.millis());
+    NodeRequest.Assemble effectiveRequest;
     try {
-      now = back.now(catalog.search()); // The search may take a long time.
+      effectiveRequest =
+          parameters.resolveRequest(catalog.scanner()); // The search may take a long time.
     } catch (IOException incomplete) {
-      reassembleDegraded(gone, unwanted, incomplete);
+      reassembleDegraded(offline, cancelled, incomplete);
       return true;
     }
     lock.lock();
     try {
-      if (ended || unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()))) {
+      if (shuttingDown
+          || cancelled.getAsBoolean()
+          || !offline.equals(offlineArrays.get(offline.name()))) {
         return false;
       }
-      RunningArray _ = start(back.request(), now, Optional.of(back.array()));
+      RunningArray _ =
+          start(parameters.request(), effectiveRequest, Optional.of(parameters.array()));
       return true;
     } finally {
       lock.unlock();
@@ -437,12 +456,17 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   private void reassembleDegraded(
-      OfflineArray gone, BooleanSupplier unwanted, IOException incomplete) throws IOException {
-    ReassemblyParameters back = gone.reassembly();
-    BooleanSupplier obsolete = () -> unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()));
+      OfflineArray offline, BooleanSupplier cancelled, IOException incomplete) throws IOException {
+    ReassemblyParameters parameters = offline.reassembly();
+    BooleanSupplier obsolete =
+        () -> cancelled.getAsBoolean() || !offline.equals(offlineArrays.get(offline.name()));
     try {
       if (startDegraded(
-          back.request(), back.array(), Optional.of(back.array()), gone.sinceMillis(), obsolete)) {
+          parameters.request(),
+          parameters.array(),
+          Optional.of(parameters.array()),
+          offline.sinceMillis(),
+          obsolete)) {
         return;
       }
     } catch (IOException e) {
@@ -457,7 +481,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    */
   private void checkNotRunning(String disk) throws ArrayException {
     for (RunningArray array : running.values()) {
-      if (array.has(disk)) {
+      if (array.hasDisk(disk)) {
         throw ArrayException.failed(
             "%s is a member of array %s, which is running on this node; first stop that array, or remove the disk from it"
                 .formatted(disk, array.name()));
@@ -466,16 +490,16 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /** Starts reporting the array's events. */
-  private void follow(RunningArray array) {
+  private void subscribeToEvents(RunningArray array) {
     String name = array.name();
     MirrorArray mirror = array.mirror();
     array.notices().forEach(notice -> LOG.log(Level.WARNING, "{0}: {1}", name, notice));
-    next.changed(array);
+    restartState.onDisksChanged(array);
     mirror.listen(event -> {
-      next.onEvent(array, event);
-      NodeEvent told = NodeEventFactory.of(events.now(), name, event);
-      boolean isTrouble = told.severity().compareTo(Severity.WARNING) >= 0;
-      events.publish(told, LOG, isTrouble ? Level.WARNING : Level.INFO);
+      restartState.onEvent(array, event);
+      NodeEvent nodeEvent = NodeEventFactory.of(events.now(), name, event);
+      boolean isWarning = nodeEvent.severity().compareTo(Severity.WARNING) >= 0;
+      events.publish(nodeEvent, LOG, isWarning ? Level.WARNING : Level.INFO);
     });
   }
 
@@ -494,8 +518,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Announces that all arrays are about to be stopped, so that unresponsive disks do not cause long
    * delays.
    */
-  public void aboutToStop() {
-    running.values().forEach(RunningArray::aboutToStop);
+  public void prepareToStop() {
+    running.values().forEach(RunningArray::prepareToStop);
   }
 
   /**
@@ -505,16 +529,16 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      OfflineArray gone = away.remove(name);
-      if (gone != null) {
-        abandoned(gone.reassembly().array());
+      OfflineArray offline = offlineArrays.remove(name);
+      if (offline != null) {
+        recordOperatorStop(offline.reassembly().array());
         return;
       }
       RunningArray array = find(name);
-      array.aboutToStop();
+      array.prepareToStop();
       withdrawFromClients(name);
       running.remove(name);
-      boolean last =
+      boolean lastNode =
           array
               .shared()
               .filter(
@@ -523,9 +547,9 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
       try {
         array.stop();
       } finally {
-        starter.degradedStarts().stoppedByOperator(array.uuid(), last);
+        starter.degradedStartPolicy().onStoppedByOperator(array.uuid(), lastNode);
       }
-      namesakes.ifPresent(ArrayNameConflictDetector::changed);
+      nameConflictDetector.ifPresent(ArrayNameConflictDetector::onArraysChanged);
     } finally {
       lock.unlock();
     }
@@ -537,17 +561,20 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    *
    * @param reason the reason that is reported to clients
    */
-  public RunningArray changeAtStop(String name, String reason, StopChange change)
+  public RunningArray restartWithChange(String name, String reason, StopChange change)
       throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
       RunningArray array = find(name);
-      change.plan(array.mirror());
-      ReassemblyParameters back = withdraw(array, reason, true);
+      change.schedule(array.mirror());
+      ReassemblyParameters parameters = takeOffline(array, reason, true);
       try {
-        return start(back.request(), back.now(catalog.search()), Optional.of(back.array()));
+        return start(
+            parameters.request(),
+            parameters.resolveRequest(catalog.scanner()),
+            Optional.of(parameters.array()));
       } catch (IOException | RuntimeException | Error e) {
-        tryLater(name);
+        scheduleReassembly(name);
         throw e;
       }
     } finally {
@@ -558,25 +585,25 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   /** A callback that schedules a change to an array, to take effect when the array stops. */
   @FunctionalInterface
   public interface StopChange {
-    void plan(MirrorArray array) throws IOException;
+    void schedule(MirrorArray array) throws IOException;
   }
 
   /** Stops the clustered arrays. */
   public void stopShared() throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      away.values().removeIf(OfflineArray::shared);
-      IOException first = null;
+      offlineArrays.values().removeIf(OfflineArray::shared);
+      IOException firstFailure = null;
       for (RunningArray array : running.values()) {
         if (array.shared().isPresent()) {
-          array.aboutToStop();
+          array.prepareToStop();
           withdrawFromClients(array.name());
           running.remove(array.name());
-          first = stopped(array, first);
+          firstFailure = stopCollectingFailure(array, firstFailure);
         }
       }
-      if (first != null) {
-        throw first;
+      if (firstFailure != null) {
+        throw firstFailure;
       }
     } finally {
       lock.unlock();
@@ -587,26 +614,28 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Stops one of several arrays, and returns the earliest failure so far. Returns null if no stop
    * has failed.
    */
-  private static IOException stopped(RunningArray array, IOException first) {
+  private static IOException stopCollectingFailure(RunningArray array, IOException firstFailure) {
     try {
       array.stop();
-      return first;
+      return firstFailure;
     } catch (IOException e) {
       LOG.log(Level.ERROR, "cannot stop {0} cleanly: {1}", array.name(), e.getMessage());
-      return first == null ? e : first;
+      return firstFailure == null ? e : firstFailure;
     }
   }
 
   /**
-   * Withdraws the clustered arrays, which are no longer usable after the node has halted. Their exports are removed until {@link #rejoined} restores them. When this method returns, all I/O on these arrays has ended.
+   * Withdraws the clustered arrays, which are no longer usable after the node has halted. Their
+   * exports are removed until {@link #onRejoined} restores them. When this method returns, all I/O
+   * on these arrays has ended.
    */
   @Override
-  public void halted(String reason) {
+  public void onHalted(String reason) {
     lock.lock();
     try {
       for (RunningArray array : running.values()) {
         if (array.shared().isPresent()) {
-          ReassemblyParameters _ = withdraw(array, reason, false);
+          ReassemblyParameters _ = takeOffline(array, reason, false);
         }
       }
     } finally {
@@ -615,9 +644,9 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /** Takes an array out of use, and returns the parameters for reassembling it. */
-  private ReassemblyParameters withdraw(RunningArray array, String reason, boolean pathLost) {
-    OfflineArray gone = OfflineArray.of(array, reason, pathLost, env.millis());
-    array.aboutToStop();
+  private ReassemblyParameters takeOffline(RunningArray array, String reason, boolean pathLost) {
+    OfflineArray offline = OfflineArray.of(array, reason, pathLost, env.millis());
+    array.prepareToStop();
     removeExport(array.name());
     try {
       array.stop();
@@ -626,52 +655,53 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     } catch (RuntimeException e) {
       LOG.log(Level.ERROR, "stopping " + array.name() + " failed because of a bug", e);
     }
-    away.put(gone.name(), gone);
+    offlineArrays.put(offline.name(), offline);
     running.remove(array.name());
     // If no path was lost, the node is out of its cluster and cannot publish its list of arrays.
     if (pathLost) {
-      namesakes.ifPresent(ArrayNameConflictDetector::changed);
+      nameConflictDetector.ifPresent(ArrayNameConflictDetector::onArraysChanged);
     }
-    return gone.reassembly();
+    return offline.reassembly();
   }
 
   /** Reassembles the clustered arrays that the node had in use. */
   @Override
-  public void rejoined(ClusterNode node) {
-    BooleanSupplier over = () -> node.ended().isPresent();
-    for (OfflineArray gone : away().stream().filter(one -> !one.pathLost()).toList()) {
-      if (over.getAsBoolean() || hasEnded()) {
+  public void onRejoined(ClusterNode node) {
+    BooleanSupplier incarnationEnded = () -> node.endReason().isPresent();
+    for (OfflineArray offline : offlineArrays().stream().filter(one -> !one.pathLost()).toList()) {
+      if (incarnationEnded.getAsBoolean() || isShuttingDown()) {
         return;
       }
       try {
-        boolean _ = reassemble(gone, over);
+        boolean _ = reassemble(offline, incarnationEnded);
       } catch (IOException | RuntimeException e) {
-        LOG.log(Level.WARNING, "{0} cannot be restarted yet: {1}", gone.name(), e.getMessage());
-        if (!over.getAsBoolean()
-            && away.replace(gone.name(), gone, gone.waitingForDisks(e.getMessage()))) {
-          tryLater(gone.name());
+        LOG.log(Level.WARNING, "{0} cannot be restarted yet: {1}", offline.name(), e.getMessage());
+        if (!incarnationEnded.getAsBoolean()
+            && offlineArrays.replace(
+                offline.name(), offline, offline.waitingForDisks(e.getMessage()))) {
+          scheduleReassembly(offline.name());
         }
       }
     }
   }
 
   /** Stops all arrays and accepts no new ones. The exports must no longer be in use. */
-  public void end() throws IOException {
+  public void shutDown() throws IOException {
     lock.lock();
     try {
-      ended = true;
-      IOException first = null;
+      shuttingDown = true;
+      IOException firstFailure = null;
       for (RunningArray array : running.values()) {
-        first = stopped(array, first);
+        firstFailure = stopCollectingFailure(array, firstFailure);
       }
       running.clear();
-      away.clear();
-      if (first != null) {
-        throw first;
+      offlineArrays.clear();
+      if (firstFailure != null) {
+        throw firstFailure;
       }
     } finally {
       lock.unlock();
-      next.awaitWritten();
+      restartState.awaitWritten();
     }
   }
 }

@@ -25,7 +25,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Finds which node occupies each bitmap slot of an array, and which resyncs, rebuilds and checks other nodes are running.
+ * Finds which node occupies each bitmap slot of an array, and which resyncs, rebuilds and checks
+ * other nodes are running.
  *
  * @param self the name of this node
  */
@@ -45,65 +46,66 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
    * reported only if ZooKeeper responds in time. A computation of checksums is reported only if no
    * other work is found.
    */
-  public Optional<SyncState> sync(RunningArray array) {
-    return sync(array, () -> syncElsewhere(array));
+  public Optional<SyncState> syncState(RunningArray array) {
+    return syncState(array, () -> remoteSync(array));
   }
 
   /**
-   * Returns the result of {@link #sync} for each array. The queries run concurrently and share one
-   * short timeout.
+   * Returns the result of {@link #syncState} for each array. The queries run concurrently and share
+   * one short timeout.
    */
-  public Map<RunningArray, Optional<SyncState>> syncs(Collection<RunningArray> arrays) {
+  public Map<RunningArray, Optional<SyncState>> syncStates(Collection<RunningArray> arrays) {
     Map<RunningArray, Future<Optional<ResyncLockHolder>>> queries = new LinkedHashMap<>();
     arrays.forEach(array ->
         queries.put(
             array,
-            copier(array)
+            queryResyncLockHolder(array)
                 .copy()
                 .completeOnTimeout(
                     Optional.empty(), OVERVIEW_TIMEOUT_MILLIS, TimeUnit.MILLISECONDS)));
     Map<RunningArray, Optional<SyncState>> syncs = new LinkedHashMap<>();
     queries.forEach(
-        (array, query) -> syncs.put(array, sync(array, () -> syncElsewhere(array, query))));
+        (array, query) -> syncs.put(array, syncState(array, () -> remoteSync(array, query))));
     return syncs;
   }
 
-  private static Optional<SyncState> sync(
-      RunningArray array, Await.Task<Optional<SyncState>> elsewhere) {
-    Optional<SyncState> own = ArrayStatusReportBuilder.sync(array.status(), array.sync());
+  private static Optional<SyncState> syncState(
+      RunningArray array, Await.Task<Optional<SyncState>> remote) {
+    Optional<SyncState> local = ArrayStatusReportBuilder.sync(array.status(), array.sync());
     try {
-      if (own.isPresent() && !ArrayStatusReportBuilder.computesChecksums(own.get())) {
-        return own;
+      if (local.isPresent() && !ArrayStatusReportBuilder.computesChecksums(local.get())) {
+        return local;
       }
-      return elsewhere
+      return remote
           .run()
-          .filter(other -> own.isEmpty() || !ArrayStatusReportBuilder.computesChecksums(other))
-          .or(() -> own);
+          .filter(other -> local.isEmpty() || !ArrayStatusReportBuilder.computesChecksums(other))
+          .or(() -> local);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "{0}", e.getMessage());
-      return own;
+      return local;
     }
   }
 
-  private static CompletableFuture<Optional<ResyncLockHolder>> copier(RunningArray array) {
+  private static CompletableFuture<Optional<ResyncLockHolder>> queryResyncLockHolder(
+      RunningArray array) {
     return array
         .shared()
         .filter(ClusterArray::isInUseElsewhere)
-        .map(ClusterArray::copier)
+        .map(ClusterArray::resyncLockHolder)
         .orElseGet(() -> CompletableFuture.completedFuture(Optional.empty()));
   }
 
-  private Optional<SyncState> syncElsewhere(RunningArray array) throws IOException {
-    return syncElsewhere(array, copier(array));
+  private Optional<SyncState> remoteSync(RunningArray array) throws IOException {
+    return remoteSync(array, queryResyncLockHolder(array));
   }
 
-  private Optional<SyncState> syncElsewhere(
+  private Optional<SyncState> remoteSync(
       RunningArray array, Future<Optional<ResyncLockHolder>> query) throws IOException {
-    return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
-        .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
-        .map(copier ->
-            ArrayStatusReportBuilder.syncElsewhere(
-                array.status(), copier.work(), nameOf(array, copier.slot())));
+    return Await.response(query, QUERY_TIMEOUT, "determining which node is copying")
+        .filter(holder -> holder.slot() != array.shared().orElseThrow().slot())
+        .map(holder ->
+            ArrayStatusReportBuilder.remoteSync(
+                array.status(), holder.work(), nameOf(array, holder.slot())));
   }
 
   /**
@@ -113,7 +115,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
    */
   public boolean areOthersIdle(RunningArray array) {
     try {
-      return syncElsewhere(array)
+      return remoteSync(array)
               .filter(sync -> !ArrayStatusReportBuilder.computesChecksums(sync))
               .isEmpty()
           && array.shared().stream()
@@ -137,7 +139,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   }
 
   /** Returns the current slots of the other nodes. This method blocks. */
-  public List<ArrayDetail.Slot> ofOthers(RunningArray array) throws IOException {
+  public List<ArrayDetail.Slot> peerSlots(RunningArray array) throws IOException {
     if (array.shared().isPresent()) {
       array.shared().get().catchUp();
     }
@@ -155,14 +157,14 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
 
   /**
    * Returns the nodes that are offline, or an empty list on a standalone node; see {@link
-   * ClusterMembership#away}.
+   * ClusterMembership#offlineNodes}.
    */
-  public List<OfflineNode> awayNodes() throws IOException {
-    return membership.isPresent() ? membership.get().away() : List.of();
+  public List<OfflineNode> offlineNodes() throws IOException {
+    return membership.isPresent() ? membership.get().offlineNodes() : List.of();
   }
 
   private static List<ArrayDetail.Slot> of(
-      ClusterArray array, ClusterMembership names, ArrayStatus status) {
+      ClusterArray array, ClusterMembership cluster, ArrayStatus status) {
     List<ArrayDetail.Slot> found = new ArrayList<>();
     List<SlotState> slots = array.lockspace().view().slots();
     for (int slot = 0; slot < slots.size(); slot++) {
@@ -172,15 +174,15 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
             found.add(
                 new ArrayDetail.Slot(
                     slot,
-                    names.nameOf(member.node()),
+                    cluster.nameOf(member.node()),
                     "active",
                     slot == status.slot()
                         ? OptionalLong.of(status.dirtyChunks())
                         : OptionalLong.empty()));
-        case SlotState.NeedsTakeover gone ->
+        case SlotState.NeedsTakeover dead ->
             found.add(
                 new ArrayDetail.Slot(
-                    slot, names.nameOf(gone.node()), "needs-takeover", OptionalLong.empty()));
+                    slot, cluster.nameOf(dead.node()), "needs-takeover", OptionalLong.empty()));
       }
     }
     return found;

@@ -10,107 +10,108 @@ import java.util.function.ToLongFunction;
  * reports a loss, every other flush that is already in progress must also report the loss.
  */
 final class UnflushedWriteTracker<T> {
-  private final Predicate<T> flushedAtItsEnd;
-  private final ToLongFunction<T> ownLosses;
+  private final Predicate<T> wasFlushedOnStop;
+  private final ToLongFunction<T> deviceLossCount;
 
   /** The device that has unflushed writes, or null if there is none. */
-  private T written;
+  private T dirtyDevice;
 
-  private long losses;
-  private long reported;
+  private long replacementLosses;
+  private long reportedLosses;
 
   /**
-   * The device that was last asked how often it has lost writes, or null if there is none. Its response is stored in {@link #ofCounted}.
+   * The device that was last asked how often it has lost writes, or null if there is none. Its
+   * response is stored in {@link #sampledLosses}.
    */
-  private T counted;
+  private T sampledDevice;
 
-  private long ofCounted;
+  private long sampledLosses;
 
   /**
    * The total number of times that writes were lost on the current device and on the devices that
    * it replaced.
    */
-  private long sum;
+  private long deviceLosses;
 
   /**
    * Creates a tracker.
    *
-   * @param flushedAtItsEnd tests whether a replaced device was flushed when it stopped. A flushed
+   * @param wasFlushedOnStop tests whether a replaced device was flushed when it stopped. A flushed
    *     device has lost no writes
-   * @param ownLosses returns how often a device lost writes during its use. The device itself
+   * @param deviceLossCount returns how often a device lost writes during its use. The device itself
    *     reports these losses
    */
-  UnflushedWriteTracker(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
-    this.flushedAtItsEnd = flushedAtItsEnd;
-    this.ownLosses = ownLosses;
+  UnflushedWriteTracker(Predicate<T> wasFlushedOnStop, ToLongFunction<T> deviceLossCount) {
+    this.wasFlushedOnStop = wasFlushedOnStop;
+    this.deviceLossCount = deviceLossCount;
   }
 
-  synchronized void wrote(T now) {
-    detectLoss(now);
-    written = now;
+  synchronized void recordWrite(T device) {
+    detectLoss(device);
+    dirtyDevice = device;
   }
 
-  private void detectLoss(T now) {
-    if (written != null && !written.equals(now)) {
-      if (!flushedAtItsEnd.test(written)) {
-        losses++;
+  private void detectLoss(T device) {
+    if (dirtyDevice != null && !dirtyDevice.equals(device)) {
+      if (!wasFlushedOnStop.test(dirtyDevice)) {
+        replacementLosses++;
       }
-      written = null;
+      dirtyDevice = null;
     }
   }
 
-  /** Starts a flush, and returns the value to pass to {@link #reportsLoss}. */
-  synchronized long begin() {
-    return reported;
+  /** Starts a flush, and returns the value to pass to {@link #mustReportLoss}. */
+  synchronized long beginFlush() {
+    return reportedLosses;
   }
 
   /**
    * Returns whether the given device has unflushed writes, and marks them as flushed. If the flush
    * fails, the caller must record the writes again.
    */
-  synchronized boolean take(T now) {
-    detectLoss(now);
-    T before = written;
-    written = null;
-    return now.equals(before);
+  synchronized boolean clearDirty(T device) {
+    detectLoss(device);
+    T before = dirtyDevice;
+    dirtyDevice = null;
+    return device.equals(before);
   }
 
   /**
    * Returns whether a flush must fail because earlier writes may be lost. The argument is the value
-   * that {@link #begin} returned for the flush.
+   * that {@link #beginFlush} returned for the flush.
    */
-  synchronized boolean reportsLoss(long begun) {
-    reported = losses;
-    return losses > begun;
+  synchronized boolean mustReportLoss(long flushToken) {
+    reportedLosses = replacementLosses;
+    return replacementLosses > flushToken;
   }
 
   /**
    * Returns how often writes may have been lost, either within a device or because a device was
    * replaced.
    */
-  synchronized long losses(T now) {
-    detectLoss(now);
-    if (!now.equals(counted)) {
-      if (counted != null && flushedAtItsEnd.test(counted)) {
+  synchronized long losses(T device) {
+    detectLoss(device);
+    if (!device.equals(sampledDevice)) {
+      if (sampledDevice != null && wasFlushedOnStop.test(sampledDevice)) {
         // Read the final count only from a device that stopped cleanly. Otherwise the count could
         // include failures during shutdown, which matter only if there were unflushed writes.
-        count();
+        sampleDeviceLosses();
       }
-      counted = now;
-      ofCounted = 0;
+      sampledDevice = device;
+      sampledLosses = 0;
     }
-    count();
+    sampleDeviceLosses();
     return losses();
   }
 
-  private void count() {
-    long own = ownLosses.applyAsLong(counted);
-    sum += Math.max(0, own - ofCounted);
-    ofCounted = Math.max(ofCounted, own);
+  private void sampleDeviceLosses() {
+    long current = deviceLossCount.applyAsLong(sampledDevice);
+    deviceLosses += Math.max(0, current - sampledLosses);
+    sampledLosses = Math.max(sampledLosses, current);
   }
 
   /** Returns the number of write losses detected so far, without querying the device again. */
   synchronized long losses() {
-    return losses + sum;
+    return replacementLosses + deviceLosses;
   }
 }

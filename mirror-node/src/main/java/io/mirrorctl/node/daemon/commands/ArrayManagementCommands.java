@@ -23,8 +23,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The commands that change an array's disks, number of disks, size, bitmap, logical block size and checksums. A refused change leaves the array
- * unchanged.
+ * The commands that change an array's disks, number of disks, size, bitmap, logical block size and
+ * checksums. A refused change leaves the array unchanged.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -32,31 +32,31 @@ final class ArrayManagementCommands {
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
   private final IscsiFrontEnd iscsi;
-  private final OfflineArrayReconfigurer atStop;
+  private final OfflineArrayReconfigurer reconfigurer;
   private final ChecksumSettingCommands checksums;
-  private final PeerAddedDiskLocator announcements;
+  private final PeerAddedDiskLocator peerDiskLocator;
   private final Env env;
 
   ArrayManagementCommands(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
       IscsiFrontEnd iscsi,
-      PeerAddedDiskLocator announcements,
+      PeerAddedDiskLocator peerDiskLocator,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
     this.iscsi = iscsi;
-    this.atStop = new OfflineArrayReconfigurer(slots, arrays, iscsi);
+    this.reconfigurer = new OfflineArrayReconfigurer(slots, arrays, iscsi);
     this.checksums = new ChecksumSettingCommands();
-    this.announcements = announcements;
+    this.peerDiskLocator = peerDiskLocator;
     this.env = env;
   }
 
   RunningArray add(NodeRequest.Add request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
-    if (array.has(request.disk())) {
-      DryRun.Entry _ = checkInPlace(array, request);
+    RunningArray array = findWritable(request.array());
+    if (array.hasDisk(request.disk())) {
+      DryRun.Entry _ = checkSameAddressDisk(array, request);
       RunningArray _ = change(array, () -> array.members().remove(request.disk()));
     }
     return addDisk(
@@ -73,7 +73,7 @@ final class ArrayManagementCommands {
    */
   RunningArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     try {
       return reAdd(array, request, listener);
     } catch (IOException e) {
@@ -87,7 +87,7 @@ final class ArrayManagementCommands {
   private RunningArray reAdd(
       RunningArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    if (array.has(request.disk())) {
+    if (array.hasDisk(request.disk())) {
       return change(array, () -> array.members().reAdd(request.disk()));
     }
     return addDisk(
@@ -100,8 +100,8 @@ final class ArrayManagementCommands {
 
   RunningArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
-    if (array.has(request.with())) {
+    RunningArray array = findWritable(request.array());
+    if (array.hasDisk(request.with())) {
       return change(array, () -> array.members().replaceWithSpare(request.disk(), request.with()));
     }
     return addDisk(
@@ -119,39 +119,39 @@ final class ArrayManagementCommands {
    * blocked on the same disk.
    */
   RunningArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     apply(array, () -> array.members().fail(request.disk()));
     return array;
   }
 
   RunningArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     return change(array, () -> array.members().remove(request.disk()));
   }
 
   RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     return change(
         array,
         () -> {
           // Validate first; otherwise half of the request could be refused after the other half was
           // applied.
-          String _ = wouldGrow(array, request);
+          String _ = dryRunGrow(array, request);
           if (request.members().isPresent()) {
             array.members().growMembers(request.members().getAsInt());
           }
           if (request.sizeBytes().isPresent()) {
             array
                 .members()
-                .growSize(sectors(array, request), request.force(), request.assumeClean());
+                .growSize(requestedSectors(array, request), request.force(), request.assumeClean());
           }
         });
   }
 
-  private String wouldGrow(RunningArray array, NodeRequest.Grow request) throws IOException {
+  private String dryRunGrow(RunningArray array, NodeRequest.Grow request) throws IOException {
     boolean recomputesChecksums = checksums.areRecomputed(array, request);
     if (request.sizeBytes().isPresent()) {
-      checkContentsFit(array, sectors(array, request));
+      checkContentsFit(array, requestedSectors(array, request));
     }
     return new DryRunDescriber(arrays).grow(array, request)
         + (recomputesChecksums ? ", and its checksums would be computed again" : "");
@@ -164,7 +164,7 @@ final class ArrayManagementCommands {
     }
     int sectorBytes =
         iscsi
-            .use(array.uuid())
+            .lunUsage(array.uuid())
             .map(use -> use.lun().blockSize())
             .orElse(array.mirror().sectorBytes());
     Optional<DiskContentSize> contents = DiskContentSize.of(array.mirror().device(), sectorBytes);
@@ -177,7 +177,7 @@ final class ArrayManagementCommands {
   }
 
   /** Returns the requested size in sectors. */
-  static long sectors(RunningArray array, NodeRequest.Grow request) throws IOException {
+  static long requestedSectors(RunningArray array, NodeRequest.Grow request) throws IOException {
     long bytes = request.sizeBytes().orElseThrow();
     int step = array.mirror().device().blockSizes().preferred();
     long sectors =
@@ -193,22 +193,22 @@ final class ArrayManagementCommands {
 
   RunningArray changeBitmap(NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
-    return withArray(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> reconfigurer.change(array, request));
   }
 
   RunningArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
-    return withArray(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> reconfigurer.change(array, request));
   }
 
   RunningArray changeSectorSize(NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
-    return withArray(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> reconfigurer.change(array, request));
   }
 
   RunningArray changeChecksums(NodeRequest.ChangeChecksums request)
       throws IOException, InterruptedException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     return change(array, () -> checksums.change(array, request));
   }
 
@@ -217,57 +217,59 @@ final class ArrayManagementCommands {
    * here.
    */
   RunningArray confirm(NodeRequest.Confirm request) throws IOException {
-    RunningArray array = changeable(request.array());
+    RunningArray array = findWritable(request.array());
     if (request.disk().isPresent()) {
-      announcements.confirm(array.name(), request.disk().get());
+      peerDiskLocator.confirm(array.name(), request.disk().get());
     } else {
-      announcements.missing(array.name());
+      peerDiskLocator.markMissing(array.name());
     }
     return array;
   }
 
   /** Describes what a change would do. */
   String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
-    var run = new DryRunDescriber(arrays);
+    var describer = new DryRunDescriber(arrays);
     return switch (change) {
       case NodeRequest.Add r ->
           withArray(
               r.array(),
               array ->
-                  array.has(r.disk())
-                      ? DryRunDescriber.entry(array, r.disk(), checkInPlace(array, r))
-                      : run.add(array, r));
-      case NodeRequest.ReAdd r -> withArray(r.array(), array -> run.reAdd(array, r));
-      case NodeRequest.Remove r -> withArray(r.array(), array -> run.remove(array, r));
-      case NodeRequest.Replace r -> withArray(r.array(), array -> run.replace(array, r));
-      case NodeRequest.Grow r -> withArray(r.array(), array -> wouldGrow(array, r));
+                  array.hasDisk(r.disk())
+                      ? DryRunDescriber.describeAddition(
+                          array, r.disk(), checkSameAddressDisk(array, r))
+                      : describer.add(array, r));
+      case NodeRequest.ReAdd r -> withArray(r.array(), array -> describer.reAdd(array, r));
+      case NodeRequest.Remove r -> withArray(r.array(), array -> describer.remove(array, r));
+      case NodeRequest.Replace r -> withArray(r.array(), array -> describer.replace(array, r));
+      case NodeRequest.Grow r -> withArray(r.array(), array -> dryRunGrow(array, r));
       case NodeRequest.ChangeBitmap r ->
-          withArray(r.array(), array -> atStop.wouldChange(array, r));
+          withArray(r.array(), array -> reconfigurer.dryRun(array, r));
       case NodeRequest.ChangeLogicalBlocks r ->
-          withArray(r.array(), array -> atStop.wouldChange(array, r));
+          withArray(r.array(), array -> reconfigurer.dryRun(array, r));
       case NodeRequest.ChangeSectorSize r ->
-          withArray(r.array(), array -> atStop.wouldChange(array, r));
+          withArray(r.array(), array -> reconfigurer.dryRun(array, r));
       case NodeRequest.ChangeChecksums r ->
-          withArray(r.array(), array -> checksums.wouldChange(array, r));
+          withArray(r.array(), array -> checksums.dryRun(array, r));
       default -> throw new IllegalArgumentException("no dry run of " + change);
     };
   }
 
-  private interface Work<T> {
-    T on(RunningArray array) throws IOException, InterruptedException;
+  private interface ArrayAction<T> {
+    T apply(RunningArray array) throws IOException, InterruptedException;
   }
 
   /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
-  private <T> T withArray(String name, Work<T> work) throws IOException, InterruptedException {
-    RunningArray array = changeable(name);
+  private <T> T withArray(String name, ArrayAction<T> action)
+      throws IOException, InterruptedException {
+    RunningArray array = findWritable(name);
     try {
-      return work.on(array);
+      return action.apply(array);
     } catch (ArrayException e) {
       throw e.about(name);
     }
   }
 
-  private RunningArray changeable(String name) throws ArrayException {
+  private RunningArray findWritable(String name) throws ArrayException {
     RunningArray array = arrays.find(name);
     if (array.mirror().isReadOnly()) {
       throw ArrayException.failed(
@@ -280,14 +282,14 @@ final class ArrayManagementCommands {
    * Checks a new disk that has the same address as a faulty member. The check runs before the
    * faulty member is removed to make room for the new disk.
    */
-  private DryRun.Entry checkInPlace(RunningArray array, NodeRequest.Add request)
+  private DryRun.Entry checkSameAddressDisk(RunningArray array, NodeRequest.Add request)
       throws IOException {
-    if (array.usedDisks().contains(request.disk())) {
+    if (array.nonFaultyDisks().contains(request.disk())) {
       throw ArrayException.failed(
           "%s is in %s already; to replace it with a new disk at the same address, fail it first"
               .formatted(request.disk(), array.name()));
     }
-    try (BlockDevice disk = announcements.inspect(request.disk())) {
+    try (BlockDevice disk = peerDiskLocator.openReadOnly(request.disk())) {
       return array.members().dryRun().addInPlace(disk, request.force());
     } catch (ArrayException e) {
       throw e.about(array.name());
@@ -297,7 +299,7 @@ final class ArrayManagementCommands {
   /** Applies a change once all earlier changes have completed. */
   private RunningArray change(RunningArray array, RunningArray.Change change)
       throws IOException, InterruptedException {
-    array.change(() -> apply(array, change));
+    array.applyChange(() -> apply(array, change));
     return array;
   }
 
@@ -315,17 +317,14 @@ final class ArrayManagementCommands {
     }
   }
 
-  /**
-   * A callback that takes ownership of a disk, unless it throws an
-   * exception.
-   */
+  /** A callback that takes ownership of a disk, unless it throws an exception. */
   private interface DiskConsumer {
-    void take(BlockDevice disk) throws IOException;
+    void accept(BlockDevice disk) throws IOException;
   }
 
   /** An action that takes ownership of a disk for a clustered array, or throws. */
   private interface SharedDiskConsumer {
-    void take(ClusterArray array, BlockDevice disk) throws IOException;
+    void accept(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
   /**
@@ -337,15 +336,15 @@ final class ArrayManagementCommands {
       RunningArray array,
       String disk,
       boolean force,
-      DiskConsumer alone,
-      SharedDiskConsumer together)
+      DiskConsumer standaloneAction,
+      SharedDiskConsumer clusteredAction)
       throws IOException, InterruptedException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.isEmpty()) {
-      return change(array, () -> addDisk(array, disk, force, alone));
+      return change(array, () -> addDisk(array, disk, force, standaloneAction));
     }
     try {
-      addDisk(array, disk, force, device -> together.take(shared.get(), device));
+      addDisk(array, disk, force, device -> clusteredAction.accept(shared.get(), device));
     } catch (RefusedByPeerException e) {
       throw ArrayException.failed(
           "%s: node %s refused %s: %s; the array is unchanged"
@@ -360,13 +359,13 @@ final class ArrayManagementCommands {
   /**
    * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
    */
-  private void addDisk(RunningArray array, String disk, boolean force, DiskConsumer taker)
+  private void addDisk(RunningArray array, String disk, boolean force, DiskConsumer consumer)
       throws IOException {
     BlockDevice device = arrays.openFor(array, disk, force);
     try {
-      taker.take(device);
+      consumer.accept(device);
     } catch (IOException | RuntimeException | Error e) {
-      OpenDiskSet.closeAfter(device, e);
+      OpenDiskSet.closeAfterFailure(device, e);
       throw e;
     }
   }

@@ -17,10 +17,10 @@ import java.util.Optional;
 final class ChecksumSettingCommands {
 
   void change(RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> next = checked(array, request);
+    Optional<Checksums.Verify> next = validateAndResolveMode(array, request);
     if (next.isEmpty()) {
       array.mirror().checksums().turnOff();
-    } else if (!next.equals(now(array))) {
+    } else if (!next.equals(currentMode(array))) {
       array.mirror().checksums().turnOn(next.get());
     }
   }
@@ -29,15 +29,15 @@ final class ChecksumSettingCommands {
    * Describes what {@link #change} would do, and throws an exception if the change would be
    * refused.
    */
-  String wouldChange(RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> next = checked(array, request);
-    if (next.equals(now(array))) {
+  String dryRun(RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
+    Optional<Checksums.Verify> next = validateAndResolveMode(array, request);
+    if (next.equals(currentMode(array))) {
       return array.name() + " would stay as it is";
     }
     if (next.isEmpty()) {
       return array.name() + " would lose its checksums";
     }
-    return now(array).isEmpty()
+    return currentMode(array).isEmpty()
         ? array.name() + " would get checksums, for which all its data would be read"
         : "%s would verify %s reads"
             .formatted(array.name(), next.get().name().toLowerCase(Locale.ROOT));
@@ -48,27 +48,27 @@ final class ChecksumSettingCommands {
    * recomputed when the array shrinks.
    */
   boolean areRecomputed(RunningArray array, NodeRequest.Grow request) throws IOException {
-    return now(array).isPresent()
+    return currentMode(array).isPresent()
         && request.sizeBytes().isPresent()
-        && ArrayManagementCommands.sectors(array, request) < array.status().sizeSectors();
+        && ArrayManagementCommands.requestedSectors(array, request) < array.status().sizeSectors();
   }
 
   /** Returns which reads are verified, or an empty result if the array has no checksums. */
-  private static Optional<Checksums.Verify> now(RunningArray array) {
+  private static Optional<Checksums.Verify> currentMode(RunningArray array) {
     return array.mirror().checksums().status().map(Checksums.Status::verify);
   }
 
-  private Optional<Checksums.Verify> checked(
+  private Optional<Checksums.Verify> validateAndResolveMode(
       RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> now = now(array);
+    Optional<Checksums.Verify> current = currentMode(array);
 
-    if (request.on().isEmpty() && now.isEmpty()) {
+    if (request.on().isEmpty() && current.isEmpty()) {
       throw ArrayException.failed(
           "the array has no checksums with which to verify reads; add --checksums on");
     }
     Optional<Checksums.Verify> next =
         request.on().orElse(true)
-            ? Optional.of(request.verifyReads().or(() -> now).orElse(Checksums.Verify.CACHED))
+            ? Optional.of(request.verifyReads().or(() -> current).orElse(Checksums.Verify.CACHED))
             : Optional.empty();
     if (next.isPresent()) {
       array.mirror().checksums().checkOn();

@@ -40,7 +40,7 @@ record DamageLogCommands(
     Scrubbing.Correction correction =
         request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
     ScrubResult found =
-        waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
+        waits.awaitScrub(array, array.sync().scrubFrom(from, correction), correction, listener);
     // Save the damage log only after a complete check. An incomplete check may mean that the array
     // is stopping, and stopping saves the log too.
     if (found.complete()) {

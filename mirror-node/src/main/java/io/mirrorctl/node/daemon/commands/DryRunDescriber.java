@@ -28,7 +28,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
 
   String add(RunningArray array, NodeRequest.Add request) throws IOException {
     try (BlockDevice disk = arrays.openFor(array, request.disk(), request.force())) {
-      return entry(array, request.disk(), dryRun(array).add(disk, request.force()));
+      return describeAddition(array, request.disk(), dryRun(array).add(disk, request.force()));
     }
   }
 
@@ -36,17 +36,17 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
     if (array.mirror().reAdd().hasReturned(request.disk())) {
       return "%s has already been re-added, so nothing would change".formatted(request.disk());
     }
-    if (array.has(request.disk())) {
-      return entry(array, request.disk(), dryRun(array).reAdd(request.disk()));
+    if (array.hasDisk(request.disk())) {
+      return describeAddition(array, request.disk(), dryRun(array).reAdd(request.disk()));
     }
     try (BlockDevice disk = arrays.openFor(array, request.disk(), false)) {
-      return entry(array, request.disk(), dryRun(array).reAdd(disk));
+      return describeAddition(array, request.disk(), dryRun(array).reAdd(disk));
     }
   }
 
-  static String entry(RunningArray array, String disk, DryRun.Entry entry) {
+  static String describeAddition(RunningArray array, String disk, DryRun.Entry entry) {
     ArrayStatus status = array.status();
-    String size = ByteSize.text(status.sizeSectors() * SectorRange.SECTOR_BYTES);
+    String size = ByteSize.format(status.sizeSectors() * SectorRange.SECTOR_BYTES);
     return switch (entry) {
           case NEW ->
               "%s would be overwritten and become %s"
@@ -62,17 +62,17 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
               "%s would be re-added in its former role; all %s would be copied"
                   .formatted(disk, size);
         }
-        + others(array);
+        + clusterCaveat(array);
   }
 
-  private static String others(RunningArray array) {
+  private static String clusterCaveat(RunningArray array) {
     return array.shared().isPresent()
         ? "; whether the other nodes can find the disk was not checked"
         : "";
   }
 
   String replace(RunningArray array, NodeRequest.Replace request) throws IOException {
-    if (array.has(request.with())) {
+    if (array.hasDisk(request.with())) {
       dryRun(array).replaceWithSpare(request.disk(), request.with());
     } else {
       try (BlockDevice disk = arrays.openFor(array, request.with(), request.force())) {
@@ -80,7 +80,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
       }
     }
     return "%s would be overwritten and rebuilt while %s stays in use, and the old member would then be marked faulty%s"
-        .formatted(request.with(), request.disk(), others(array));
+        .formatted(request.with(), request.disk(), clusterCaveat(array));
   }
 
   String remove(RunningArray array, NodeRequest.Remove request) throws IOException {
@@ -97,29 +97,32 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
       changes.add("%d members instead of %d".formatted(count, status.raidDisks()));
     }
     if (request.sizeBytes().isPresent()) {
-      long sectors = ArrayManagementCommands.sectors(array, request);
+      long sectors = ArrayManagementCommands.requestedSectors(array, request);
       dryRun(array).growSize(sectors, request.force());
       changes.add(
           "%s instead of %s"
               .formatted(
-                  ByteSize.text(sectors * SectorRange.SECTOR_BYTES),
-                  ByteSize.text(status.sizeSectors() * SectorRange.SECTOR_BYTES)));
+                  ByteSize.format(sectors * SectorRange.SECTOR_BYTES),
+                  ByteSize.format(status.sizeSectors() * SectorRange.SECTOR_BYTES)));
     }
     return "%s would have %s".formatted(array.name(), String.join(" and ", changes));
   }
 
   /** Describes what would happen if a node were ejected from the cluster. */
-  static String eject(ClusterMembers members, List<OfflineNode> away, NodeRequest.Eject request)
+  static String eject(
+      ClusterMembers members, List<OfflineNode> offlineNodes, NodeRequest.Eject request)
       throws ArrayException {
     Optional<OfflineNode> down =
-        away.stream().filter(node -> isMeant(request, node.name(), node.number())).findFirst();
+        offlineNodes.stream()
+            .filter(node -> matchesNode(request, node.name(), node.number()))
+            .findFirst();
     if (down.isPresent()) {
       return "%s, which %s, would no longer be expected to rejoin"
           .formatted(down.get().name(), down.get().lost() ? "died" : "is down");
     }
     ClusterMembers.Member victim =
         members.nodes().stream()
-            .filter(node -> isMeant(request, node.name(), node.number()))
+            .filter(node -> matchesNode(request, node.name(), node.number()))
             .findFirst()
             .orElseThrow(() ->
                 ArrayException.failed(
@@ -153,7 +156,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
                         : " and the fence command, if there is one, succeeds"));
   }
 
-  private static boolean isMeant(NodeRequest.Eject request, String name, int number) {
+  private static boolean matchesNode(NodeRequest.Eject request, String name, int number) {
     return request.node().equals(name) || request.node().equals(Integer.toString(number));
   }
 

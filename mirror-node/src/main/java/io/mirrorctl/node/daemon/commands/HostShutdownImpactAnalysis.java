@@ -14,21 +14,22 @@ import java.util.function.Predicate;
  * An analysis of which disks and servers would remain if this host stopped.
  *
  * <p>A server is on this host if the server uses one of the host's addresses. A container or
- * address translation can make a local server look remote. If no server looks local, the analysis therefore assumes the worst case: that the host with the most working servers stops.
+ * address translation can make a local server look remote. If no server looks local, the analysis
+ * therefore assumes the worst case: that the host with the most working servers stops.
  *
  * @param isLocal whether a host name or address belongs to this host
  */
 record HostShutdownImpactAnalysis(Predicate<String> isLocal) {
   static final HostShutdownImpactAnalysis OF_THIS_HOST =
-      new HostShutdownImpactAnalysis(HostShutdownImpactAnalysis::hasAddress);
+      new HostShutdownImpactAnalysis(HostShutdownImpactAnalysis::isLocalAddress);
 
   /**
    * Returns whether an up-to-date copy of the data would remain if this host stopped. Disks without
    * a disk server are assumed to be on shared storage.
    */
-  boolean leavesCopy(List<String> disks, List<String> current) {
-    return current.stream().anyMatch(disk -> !NbdUri.hasNbdScheme(disk))
-        || remaining(diskHosts(disks), diskHosts(current)) > 0;
+  boolean leavesCopy(List<String> disks, List<String> inSyncDisks) {
+    return inSyncDisks.stream().anyMatch(disk -> !NbdUri.hasNbdScheme(disk))
+        || countSurvivors(diskHosts(disks), diskHosts(inSyncDisks)) > 0;
   }
 
   /**
@@ -44,10 +45,10 @@ record HostShutdownImpactAnalysis(Predicate<String> isLocal) {
             .filter(servers::get)
             .map(HostShutdownImpactAnalysis::serverHost)
             .toList();
-    return remaining(all, serving) > all.size() / 2;
+    return countSurvivors(all, serving) > all.size() / 2;
   }
 
-  private long remaining(List<String> all, List<String> working) {
+  private long countSurvivors(List<String> all, List<String> working) {
     if (all.stream().anyMatch(isLocal)) {
       return working.stream().filter(isLocal.negate()).count();
     }
@@ -67,7 +68,7 @@ record HostShutdownImpactAnalysis(Predicate<String> isLocal) {
         .toList();
   }
 
-  private static boolean hasAddress(String host) {
+  private static boolean isLocalAddress(String host) {
     try {
       for (InetAddress address : InetAddress.getAllByName(host)) {
         if (address.isLoopbackAddress()

@@ -57,34 +57,34 @@ final class MonitorEventStreamer {
   /**
    * Sends events until the listener disconnects.
    *
-   * @param states whether to also report existing problems. Existing problems are reported at the
-   *     start of the stream and whenever an array is assembled
+   * @param includeExisting whether to also report existing problems. Existing problems are reported
+   *     at the start of the stream and whenever an array is assembled
    */
-  NodeRequest.Nothing report(boolean states, ControlServer.Listener listener)
+  NodeRequest.Nothing stream(boolean includeExisting, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     var notified = new CompletableFuture<Void>();
     monitors.put(listener, notified);
     try (EventFeed.Subscription subscription = events.subscribe()) {
       // This heartbeat tells the listener that it will receive all later events.
       listener.heartbeat();
-      if (states) {
-        reportStates(_ -> true, listener);
+      if (includeExisting) {
+        reportExistingProblems(_ -> true, listener);
       }
       Set<String> unfenced = new HashSet<>();
       while (true) {
         NodeEvent event = subscription.next(HEARTBEAT_MILLIS).orElse(null);
         if (event == null) {
           listener.heartbeat();
-          if (states) {
-            reportTakeovers(unfenced, listener);
+          if (includeExisting) {
+            reportBlockedTakeovers(unfenced, listener);
           }
           continue;
         }
         listener.progress(event);
         if (EventKind.NODE_STOPPING.matches(event)) {
           notified.complete(null);
-        } else if (states && EventKind.ARRAY_ASSEMBLED.matches(event)) {
-          reportStates(state -> state.array().equals(event.array()), listener);
+        } else if (includeExisting && EventKind.ARRAY_ASSEMBLED.matches(event)) {
+          reportExistingProblems(state -> state.array().equals(event.array()), listener);
         }
       }
     } finally {
@@ -100,21 +100,21 @@ final class MonitorEventStreamer {
     var all = CompletableFuture.allOf(monitors.values().toArray(CompletableFuture<?>[]::new));
     events.publish(NodeEventFactory.nodeStopping(events.now(), node));
     try {
-      boolean _ = Await.ends(all, NOTICE_TIMEOUT);
+      boolean _ = Await.completesWithin(all, NOTICE_TIMEOUT);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private void reportStates(Predicate<NodeEvent> wanted, ControlServer.Listener listener)
+  private void reportExistingProblems(Predicate<NodeEvent> filter, ControlServer.Listener listener)
       throws IOException {
     Stream<NodeEvent> problems =
         health.current().local().problems().stream().flatMap(problem -> asEvent(problem).stream());
     for (NodeEvent event :
         Stream.concat(problems, arrays.all().stream().flatMap(this::faultyMembers))
-            .filter(wanted)
+            .filter(filter)
             .toList()) {
-      listener.progress(asState(event));
+      listener.progress(markAsExisting(event));
     }
   }
 
@@ -150,7 +150,7 @@ final class MonitorEventStreamer {
    * @param reported the nodes for which a blocked takeover has already been reported to the
    *     listener
    */
-  private void reportTakeovers(Set<String> reported, ControlServer.Listener listener)
+  private void reportBlockedTakeovers(Set<String> reported, ControlServer.Listener listener)
       throws IOException {
     List<Problem> blocked =
         health.current().problems().stream().filter(ProblemCode.TAKEOVER_BLOCKED::matches).toList();
@@ -167,12 +167,13 @@ final class MonitorEventStreamer {
       if (problem.since().plusMillis(limit).isBefore(events.now())
           && reported.add(problem.subject())) {
         listener.progress(
-            asState(NodeEventFactory.problem(events.now(), problem, EventKind.TAKEOVER_WAITING)));
+            markAsExisting(
+                NodeEventFactory.problem(events.now(), problem, EventKind.TAKEOVER_WAITING)));
       }
     }
   }
 
-  private static NodeEvent asState(NodeEvent e) {
+  private static NodeEvent markAsExisting(NodeEvent e) {
     return new NodeEvent(
         e.time(), e.array(), e.event(), e.disk(), e.action(), e.node(), e.message(), true);
   }

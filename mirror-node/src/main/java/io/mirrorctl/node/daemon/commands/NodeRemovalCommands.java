@@ -17,7 +17,7 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
   String eject(NodeRequest.Eject request) throws IOException {
     Optional<String> down = downNode(request.node());
     String ejected = membership.operations().eject(request.node(), request.fenced());
-    if (down.filter(targets.known()::hasHead).isEmpty()) {
+    if (down.filter(targets.registry()::hasHead).isEmpty()) {
       return ejected;
     }
     try {
@@ -33,13 +33,13 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
    * succeeds if {@link #eject} has already removed the node, because scripts run both commands.
    */
   String forget(String head) throws IOException {
-    return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()
+    return downNode(head).filter(name -> !targets.registry().hasHead(name)).isPresent()
         ? "%s has already been removed from the list of iSCSI heads".formatted(head)
         : targets.operations().forget(head);
   }
 
   private Optional<String> downNode(String nameOrNumber) throws IOException {
-    return membership.away().stream()
+    return membership.offlineNodes().stream()
         .filter(node ->
             node.name().equals(nameOrNumber)
                 || Integer.toString(node.number()).equals(nameOrNumber))

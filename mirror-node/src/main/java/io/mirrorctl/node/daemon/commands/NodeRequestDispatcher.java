@@ -51,54 +51,55 @@ import java.util.stream.Stream;
 public final class NodeRequestDispatcher {
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final IscsiFrontEnd iscsi;
-  private final LockAndWaitReportCollector insight;
+  private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
-  private final Supplier<List<Endpoint>> nbd;
-  private final ArrayManagementCommands disks;
-  private final SyncWaitRequestHandler waits;
+  private final Supplier<List<Endpoint>> nbdEndpoints;
+  private final ArrayManagementCommands management;
+  private final SyncWaitRequestHandler syncWaits;
   private final DamageLogCommands damage;
   private final OkToStopCheck stopCheck;
-  private final MonitorEventStreamer monitoring;
+  private final MonitorEventStreamer eventStreamer;
   private final RunningConfig config;
   private final RememberedArrays remembered;
-  private final NodeAddressRegistry directory;
+  private final NodeAddressRegistry addressRegistry;
 
   /**
    * Creates the service.
    *
-   * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
+   * @param nbdEndpoints the NBD endpoints of the node, with the ports that the operating system
+   *     assigned
    */
   public NodeRequestDispatcher(
       NodeConfig config,
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
+      ArrayAutoAssembler autoAssembler,
       IscsiFrontEnd iscsi,
-      LockAndWaitReportCollector insight,
+      LockAndWaitReportCollector waitReports,
       NodeHealthMonitor health,
-      PeerAddedDiskLocator announcements,
+      PeerAddedDiskLocator peerDiskLocator,
       RememberedArrays remembered,
-      NodeAddressRegistry directory,
-      Supplier<List<Endpoint>> nbd,
+      NodeAddressRegistry addressRegistry,
+      Supplier<List<Endpoint>> nbdEndpoints,
       EventFeed events,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
-    this.scans = scans;
+    this.autoAssembler = autoAssembler;
     this.iscsi = iscsi;
-    this.insight = insight;
+    this.waitReports = waitReports;
     this.health = health;
-    this.nbd = nbd;
+    this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
-    this.directory = directory;
-    this.disks = new ArrayManagementCommands(slots, arrays, iscsi, announcements, env);
+    this.addressRegistry = addressRegistry;
+    this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
     this.stopCheck = new OkToStopCheck(arrays, slots, env);
-    this.waits = new SyncWaitRequestHandler(arrays, slots, events, env);
-    this.monitoring = new MonitorEventStreamer(arrays, health, events);
-    this.damage = new DamageLogCommands(config, arrays, waits);
-    this.config = new RunningConfig(config, arrays, scans, iscsi, nbd);
+    this.syncWaits = new SyncWaitRequestHandler(arrays, slots, events, env);
+    this.eventStreamer = new MonitorEventStreamer(arrays, health, events);
+    this.damage = new DamageLogCommands(config, arrays, syncWaits);
+    this.config = new RunningConfig(config, arrays, autoAssembler, iscsi, nbdEndpoints);
   }
 
   /** Executes a request and returns the response. */
@@ -106,25 +107,25 @@ public final class NodeRequestDispatcher {
   public // The cast is safe, because each case returns the response type that its request declares.
   <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    try (var _ = insight.begin(request)) {
-      return (A) answer(request, listener);
+    try (var _ = waitReports.trackCommand(request)) {
+      return (A) dispatch(request, listener);
     }
   }
 
-  private Object answer(NodeRequest<?> request, ControlServer.Listener listener)
+  private Object dispatch(NodeRequest<?> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     return switch (request) {
       case NodeRequest.Assemble r -> {
         RunningArray array = arrays.assemble(r, Optional.empty());
-        arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
+        arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
         yield detail(array);
       }
-      case NodeRequest.Scan _ -> scans.scan();
+      case NodeRequest.Scan _ -> autoAssembler.scan();
       case NodeRequest.Stop r -> {
-        if (!scans.forget(r.array())) {
+        if (!autoAssembler.cancelRetries(r.array())) {
           checkUnused(r.array());
           arrays.stop(r.array());
-          arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
+          arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
         }
         yield new NodeRequest.Nothing();
       }
@@ -137,43 +138,45 @@ public final class NodeRequestDispatcher {
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Autostart _ -> remembered.autostart();
-      case NodeRequest.Discover _ -> directory.topology(remembered.sharedNames());
+      case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
       case NodeRequest.Detail r -> detail(r.array());
       case NodeRequest.Status r ->
           r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();
-      case NodeRequest.Add r -> detail(disks.add(r, listener));
-      case NodeRequest.Confirm r -> detail(disks.confirm(r));
-      case NodeRequest.Fail r -> changed(disks.fail(r));
-      case NodeRequest.Remove r -> changed(disks.remove(r));
-      case NodeRequest.ReAdd r -> detail(disks.reAdd(r, listener));
-      case NodeRequest.Replace r -> detail(disks.replace(r, listener));
-      case NodeRequest.Grow r -> changed(disks.grow(r));
-      case NodeRequest.ChangeBitmap r -> detail(disks.changeBitmap(r));
-      case NodeRequest.ChangeLogicalBlocks r -> detail(disks.changeLogicalBlocks(r));
-      case NodeRequest.ChangeSectorSize r -> detail(disks.changeSectorSize(r));
-      case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
-      case NodeRequest.Scrub r -> waits.scrub(r, listener);
+      case NodeRequest.Add r -> detail(management.add(r, listener));
+      case NodeRequest.Confirm r -> detail(management.confirm(r));
+      case NodeRequest.Fail r -> detailWithoutConfigNotice(management.fail(r));
+      case NodeRequest.Remove r -> detailWithoutConfigNotice(management.remove(r));
+      case NodeRequest.ReAdd r -> detail(management.reAdd(r, listener));
+      case NodeRequest.Replace r -> detail(management.replace(r, listener));
+      case NodeRequest.Grow r -> detailWithoutConfigNotice(management.grow(r));
+      case NodeRequest.ChangeBitmap r -> detail(management.changeBitmap(r));
+      case NodeRequest.ChangeLogicalBlocks r -> detail(management.changeLogicalBlocks(r));
+      case NodeRequest.ChangeSectorSize r -> detail(management.changeSectorSize(r));
+      case NodeRequest.ChangeChecksums r ->
+          detailWithoutConfigNotice(management.changeChecksums(r));
+      case NodeRequest.Scrub r -> syncWaits.scrub(r, listener);
       case NodeRequest.Check r -> damage.check(r, listener);
       case NodeRequest.Damage r -> damage.damage(r);
       case NodeRequest.Sync r -> sync(r);
-      case NodeRequest.Wait r -> detail(waits.await(r, listener));
-      case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
+      case NodeRequest.Wait r -> detail(syncWaits.await(r, listener));
+      case NodeRequest.Monitor r -> eventStreamer.stream(r.states(), listener);
       case NodeRequest.DryRun(NodeRequest.Eject eject) ->
-          new Outcome(DryRunDescriber.eject(membership().members(), membership().away(), eject));
-      case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
+          new Outcome(
+              DryRunDescriber.eject(membership().members(), membership().offlineNodes(), eject));
+      case NodeRequest.DryRun r -> new Outcome(management.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
-          nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
+          nbdEndpoints.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.Problems _ -> health.current();
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoEngineReport.ofProcess();
-      case NodeRequest.Config _ -> config.keys();
+      case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();
-      case NodeRequest.AwayNodes _ -> membership().away();
+      case NodeRequest.AwayNodes _ -> membership().offlineNodes();
       case NodeRequest.OkToStop _ -> stopCheck.run(status());
       case NodeRequest.Fencing _ -> membership().operations().fencing();
       case NodeRequest.Quorum _ -> membership().operations().quorum();
-      case NodeRequest.Locks r -> insight.locks(r.array());
-      case NodeRequest.Why r -> insight.why(r.array());
+      case NodeRequest.Locks r -> waitReports.locks(r.array());
+      case NodeRequest.Why r -> waitReports.blockedOperations(r.array());
       case NodeRequest.Eject r ->
           new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).eject(r));
       case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
@@ -184,7 +187,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
       case NodeRequest.Targets _ -> iscsi.list();
-      case NodeRequest.Heads _ -> iscsi.targets().known().heads(dying());
+      case NodeRequest.Heads _ -> iscsi.targets().registry().heads(pendingDeaths());
       case NodeRequest.Failover _ ->
           new Outcome(iscsi.targets().operations().headOperations().failOver());
       case NodeRequest.Failback _ ->
@@ -199,7 +202,7 @@ public final class NodeRequestDispatcher {
   }
 
   private ArrayDetail detail(String array) throws IOException {
-    Optional<String> missing = scans.reason(array);
+    Optional<String> missing = autoAssembler.notStartedReason(array);
     if (missing.isPresent()) {
       throw ArrayException.failed(
           "%s has not been started yet (assembly is retried until you run stop %s): %s"
@@ -213,28 +216,29 @@ public final class NodeRequestDispatcher {
   }
 
   /** Returns the details of an array after a change that adds no disk. */
-  private ArrayDetail changed(RunningArray array) {
+  private ArrayDetail detailWithoutConfigNotice(RunningArray array) {
     return ArrayStatusReportBuilder.detail(array, slots, Optional.empty());
   }
 
   /** Notifies monitors that the node is stopping on request. */
   public void announceStop() {
-    monitoring.announceStop(slots.self());
+    eventStreamer.announceStop(slots.self());
   }
 
-  private ArraySummary summary(RunningArray array, Optional<SyncState> sync, Health now) {
+  private ArraySummary summary(RunningArray array, Optional<SyncState> sync, Health current) {
     ArraySummary summary = ArrayStatusReportBuilder.summary(array, slots.of(array), sync);
-    return health.outage(array, now).map(summary::unavailable).orElse(summary);
+    return health.outageState(array, current).map(summary::unavailable).orElse(summary);
   }
 
   private List<ArraySummary> status() {
-    Health now = health.current();
+    Health current = health.current();
     return Stream.of(
-            slots.syncs(arrays.all()).entrySet().stream()
-                .filter(array -> arrays.runs(array.getKey().name()))
-                .map(array -> summary(array.getKey(), array.getValue(), now)),
-            arrays.away().stream().map(OfflineArray::summary),
-            scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
+            slots.syncStates(arrays.all()).entrySet().stream()
+                .filter(array -> arrays.isRunning(array.getKey().name()))
+                .map(array -> summary(array.getKey(), array.getValue(), current)),
+            arrays.offlineArrays().stream().map(OfflineArray::summary),
+            autoAssembler.neverStartedArrays().stream()
+                .map(missing -> ArraySummary.waiting(missing.array())))
         .flatMap(all -> all)
         .sorted(Comparator.comparing(ArraySummary::name))
         .toList();
@@ -245,7 +249,7 @@ public final class NodeRequestDispatcher {
    * unwritten data.
    */
   private void checkUnused(String name) throws IOException {
-    if (!arrays.runs(name)) {
+    if (!arrays.isRunning(name)) {
       return;
     }
     RunningArray array = arrays.find(name);
@@ -267,19 +271,19 @@ public final class NodeRequestDispatcher {
    * Returns the node incarnations that are waiting to be declared dead. Each map value describes
    * what must happen before the incarnation is declared dead.
    */
-  private Map<Long, String> dying() throws IOException {
-    Map<Long, String> dying = new HashMap<>();
+  private Map<Long, String> pendingDeaths() throws IOException {
+    Map<Long, String> pending = new HashMap<>();
     if (slots.membership().isPresent()) {
       for (ClusterMembers.Member node : slots.membership().get().members().nodes()) {
-        node.waiting().ifPresent(why -> dying.put(node.incarnation(), why));
+        node.waiting().ifPresent(why -> pending.put(node.incarnation(), why));
       }
     }
-    return dying;
+    return pending;
   }
 
   private String setQuorumOwner(Optional<String> node) throws IOException {
     ClusterAdminOperations operations = membership().operations();
-    return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
+    return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.releaseQuorum();
   }
 
   private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
@@ -296,25 +300,25 @@ public final class NodeRequestDispatcher {
         membership.leave();
       }
     }
-    String done =
+    String template =
         shutdown
             ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits"
                 + " for it; its host can be shut down"
             : "node %s has left cluster %s, and keeps running for its other arrays;"
                 + " restart it to rejoin the cluster";
-    return new Outcome(done.formatted(slots.self(), membership.cluster()));
+    return new Outcome(template.formatted(slots.self(), membership.cluster()));
   }
 
   private ArrayDetail sync(NodeRequest.Sync request) throws IOException {
     RunningArray array = arrays.find(request.array());
     SyncThread sync = array.sync();
     if (request.min().isPresent() || request.max().isPresent()) {
-      SyncSpeed now = sync.speed();
+      SyncSpeed current = sync.speed();
       try {
         sync.speed(
             new SyncSpeed(
-                request.min().orElse(now.minBytesPerSecond()),
-                request.max().orElse(now.maxBytesPerSecond())));
+                request.min().orElse(current.minBytesPerSecond()),
+                request.max().orElse(current.maxBytesPerSecond())));
       } catch (IllegalArgumentException e) {
         throw new CommandException(ExitCode.USAGE, e.getMessage(), e);
       }

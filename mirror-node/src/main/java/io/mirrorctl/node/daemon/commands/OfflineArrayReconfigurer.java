@@ -18,10 +18,9 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * Changes the settings that require an array to be stopped: the bitmap type and
- * the logical block size. The bitmap type determines which nodes may use the array. Clients rely on
- * the logical block size. No other node uses the array during the change, and the array is
- * reassembled afterwards.
+ * Changes the settings that require an array to be stopped: the bitmap type and the logical block
+ * size. The bitmap type determines which nodes may use the array. Clients rely on the logical block
+ * size. No other node uses the array during the change, and the array is reassembled afterwards.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -31,30 +30,30 @@ record OfflineArrayReconfigurer(
   /** Changes the bitmap, and returns the running array after the change. */
   RunningArray change(RunningArray array, NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
-    NextBitmap next = checked(array, request);
+    NextBitmap next = validate(array, request);
     if (hasBitmap(array, next)) {
       return array;
     }
-    RunningArray now = array;
-    if (kind(array) != BitmapKind.NONE) {
-      now = changeBitmap(array, NextBitmap.NONE);
-      checkAlone(now, "bitmap");
-      if (kind(now) != BitmapKind.NONE) {
+    RunningArray current = array;
+    if (bitmapKind(array) != BitmapKind.NONE) {
+      current = changeBitmap(array, NextBitmap.NONE);
+      checkNotInUseElsewhere(current, "bitmap");
+      if (bitmapKind(current) != BitmapKind.NONE) {
         throw ArrayException.refused(
             "another node has started using the array in the meantime; its bitmap is"
                 + " unchanged");
       }
     }
-    return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
+    return next.kind() == BitmapKind.NONE ? current : changeBitmap(array, next);
   }
 
   /** Changes the logical block size, and returns the running array after the change. */
   RunningArray change(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
-    int bytes = checked(array, request);
+    int bytes = validate(array, request);
     return bytes == array.status().logicalBlockBytes()
         ? array
-        : arrays.changeAtStop(
+        : arrays.restartWithChange(
             array.name(),
             "the size of its logical blocks was being changed",
             mirror -> mirror.changeLogicalBlockSizeAtStop(bytes));
@@ -66,8 +65,8 @@ record OfflineArrayReconfigurer(
    */
   RunningArray change(RunningArray array, NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
-    int bytes = checked(array, request);
-    return arrays.changeAtStop(
+    int bytes = validate(array, request);
+    return arrays.restartWithChange(
         array.name(),
         "its sector size was being changed",
         mirror -> mirror.changeSectorSizeAtStop(bytes));
@@ -77,26 +76,25 @@ record OfflineArrayReconfigurer(
    * Describes what {@link #change} would do, and throws an exception if the change would be
    * refused.
    */
-  String wouldChange(RunningArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+  String dryRun(RunningArray array, NodeRequest.ChangeSectorSize request) throws IOException {
     return "%s would have %d-byte sectors (currently %d), and its clients would be disconnected"
-        .formatted(array.name(), checked(array, request), array.mirror().sectorBytes());
+        .formatted(array.name(), validate(array, request), array.mirror().sectorBytes());
   }
 
   /**
    * Describes what {@link #change} would do, and throws an exception if the change would be
    * refused.
    */
-  String wouldChange(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
-      throws IOException {
-    int bytes = checked(array, request);
-    int now = array.status().logicalBlockBytes();
-    return bytes == now
+  String dryRun(RunningArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
+    int bytes = validate(array, request);
+    int current = array.status().logicalBlockBytes();
+    return bytes == current
         ? "%s would stay as it is".formatted(array.name())
         : "%s would have logical blocks of %d bytes instead of %d, and its clients would be disconnected"
-            .formatted(array.name(), bytes, now);
+            .formatted(array.name(), bytes, current);
   }
 
-  private int checked(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
+  private int validate(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
       throws IOException {
     checkBlocksCanChange(array);
     array.mirror().checkLogicalBlockSize(request.bytes());
@@ -107,7 +105,8 @@ record OfflineArrayReconfigurer(
     return request.bytes();
   }
 
-  private int checked(RunningArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+  private int validate(RunningArray array, NodeRequest.ChangeSectorSize request)
+      throws IOException {
     checkBlocksCanChange(array);
     array.mirror().checkSectorSize(request.bytes());
     if (request.bytes() == array.mirror().sectorBytes()) {
@@ -120,8 +119,8 @@ record OfflineArrayReconfigurer(
   }
 
   private void checkBlocksCanChange(RunningArray array) throws IOException {
-    checkAlone(array, "logical blocks");
-    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
+    checkNotInUseElsewhere(array, "logical blocks");
+    if (bitmapKind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
       throw ArrayException.failed( // The array would not be reassembled automatically.
           ("node %s assembled this clustered array with --force; only a node of a"
                   + " cluster can change its logical block size: start the node with --cluster"
@@ -134,25 +133,25 @@ record OfflineArrayReconfigurer(
    * Describes what {@link #change} would do, and throws an exception if the change would be
    * refused.
    */
-  String wouldChange(RunningArray array, NodeRequest.ChangeBitmap request) throws IOException {
-    NextBitmap next = checked(array, request);
+  String dryRun(RunningArray array, NodeRequest.ChangeBitmap request) throws IOException {
+    NextBitmap next = validate(array, request);
     return hasBitmap(array, next)
         ? "%s would stay as it is".formatted(array.name())
         : "%s would have the bitmap %s instead of %s, and its clients would be disconnected"
-            .formatted(array.name(), word(next.kind()), word(kind(array)));
+            .formatted(array.name(), displayName(next.kind()), displayName(bitmapKind(array)));
   }
 
-  private NextBitmap checked(RunningArray array, NodeRequest.ChangeBitmap request)
+  private NextBitmap validate(RunningArray array, NodeRequest.ChangeBitmap request)
       throws IOException {
-    checkAlone(array, "bitmap");
-    NextBitmap next = next(array, request);
+    checkNotInUseElsewhere(array, "bitmap");
+    NextBitmap next = requestedBitmap(array, request);
     if (!hasBitmap(array, next)) {
       checkNoInitiators(array);
       if (next.kind() == BitmapKind.CLUSTERED) {
         arrays.checkShareable(array, request.force());
       }
       array.mirror().checkBitmap(next);
-      if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
+      if (next.kind() == BitmapKind.CLUSTERED || bitmapKind(array) == BitmapKind.CLUSTERED) {
         // Clustered and other arrays store the last attached host in different places, so the
         // record would not survive the change.
         checkNotAttached(array);
@@ -163,48 +162,48 @@ record OfflineArrayReconfigurer(
 
   private RunningArray changeBitmap(RunningArray array, NextBitmap next)
       throws IOException, InterruptedException {
-    return arrays.changeAtStop(
+    return arrays.restartWithChange(
         array.name(), "its bitmap was being changed", mirror -> mirror.changeBitmapAtStop(next));
   }
 
-  private static BitmapKind kind(RunningArray array) {
+  private static BitmapKind bitmapKind(RunningArray array) {
     return array.status().bitmapKind();
   }
 
-  private static String word(BitmapKind kind) {
+  private static String displayName(BitmapKind kind) {
     return kind.name().toLowerCase(Locale.ROOT);
   }
 
   private static boolean hasBitmap(RunningArray array, NextBitmap next) {
-    ArrayStatus now = array.status();
-    return now.bitmapKind() == next.kind()
-        && now.slots() == next.slots()
-        && now.bitmapChunkBytes() == next.chunkBytes();
+    ArrayStatus current = array.status();
+    return current.bitmapKind() == next.kind()
+        && current.slots() == next.slots()
+        && current.bitmapChunkBytes() == next.chunkBytes();
   }
 
-  private void checkAlone(RunningArray array, String what) throws IOException {
-    Optional<RunningArray> look =
+  private void checkNotInUseElsewhere(RunningArray array, String setting) throws IOException {
+    Optional<RunningArray> otherInstance =
         arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
-    if (look.isPresent()) {
+    if (otherInstance.isPresent()) {
       throw ArrayException.refused(
           "the %s of the array cannot be changed while the array is also assembled under the name %s; stop it under that name first"
-              .formatted(what, look.get().name()));
+              .formatted(setting, otherInstance.get().name()));
     }
     String others =
-        slots.ofOthers(array).stream()
+        slots.peerSlots(array).stream()
             .map(slot ->
                 slot.node() + (slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
             .collect(joining(", "));
     if (!others.isEmpty()) {
       throw ArrayException.refused(
           "the %s of the array cannot be changed while other nodes are using the array, and it is in use on %s; stop it there first"
-              .formatted(what, others));
+              .formatted(setting, others));
     }
     if (array.request().coherent()) {
       throw ArrayException.failed(
           "the array was assembled with --coherent; stop it and assemble it without"
               + " that option to change its "
-              + what);
+              + setting);
     }
   }
 
@@ -213,7 +212,7 @@ record OfflineArrayReconfigurer(
    * broken.
    */
   private void checkNoInitiators(RunningArray array) throws IOException {
-    Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
+    Optional<TargetRegistry.LunUsage> lun = iscsi.lunUsage(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
       throw ArrayException.refused(
           "the array must be stopped for this change, but it is %s, and %s may be using it; log out of the target on that host first"
@@ -226,7 +225,7 @@ record OfflineArrayReconfigurer(
    * mapping time.
    */
   private void checkNoLun(RunningArray array) throws IOException {
-    Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
+    Optional<TargetRegistry.LunUsage> lun = iscsi.lunUsage(array.uuid());
     if (lun.isPresent()) {
       throw ArrayException.refused(
           "the array is %s, whose block size cannot change; run mirrorctl target unmap %s %d first, and map it again afterwards"
@@ -245,10 +244,10 @@ record OfflineArrayReconfigurer(
     }
   }
 
-  private NextBitmap next(RunningArray array, NodeRequest.ChangeBitmap request)
+  private NextBitmap requestedBitmap(RunningArray array, NodeRequest.ChangeBitmap request)
       throws ArrayException {
-    ArrayStatus now = array.status();
-    long chunk = request.chunkBytes().orElse(now.bitmapChunkBytes());
+    ArrayStatus current = array.status();
+    long chunk = request.chunkBytes().orElse(current.bitmapChunkBytes());
     return switch (request.kind()) {
       case NONE -> NextBitmap.NONE;
       case INTERNAL -> new NextBitmap(BitmapKind.INTERNAL, 1, "", chunk);
@@ -261,9 +260,12 @@ record OfflineArrayReconfigurer(
                         "node %s belongs to no cluster; start it with --cluster and --zookeeper to share the array"
                             .formatted(slots.self())))
                 .cluster();
-        int usual =
-            now.bitmapKind() == BitmapKind.CLUSTERED ? now.slots() : MemberLayout.DEFAULT_NODES;
-        yield new NextBitmap(BitmapKind.CLUSTERED, request.slots().orElse(usual), cluster, chunk);
+        int defaultSlots =
+            current.bitmapKind() == BitmapKind.CLUSTERED
+                ? current.slots()
+                : MemberLayout.DEFAULT_NODES;
+        yield new NextBitmap(
+            BitmapKind.CLUSTERED, request.slots().orElse(defaultSlots), cluster, chunk);
       }
     };
   }

@@ -57,7 +57,9 @@ final class OkToStopCheck {
     for (ArraySummary summary : summaries) {
       String name = summary.name();
       Optional<RunningArray> array =
-          arrays.all().stream().filter(one -> one.name().equals(name) && !one.isOver()).findFirst();
+          arrays.all().stream()
+              .filter(one -> one.name().equals(name) && !one.isStoppedOrLost())
+              .findFirst();
       if (cluster.isEmpty() || array.filter(one -> one.shared().isEmpty()).isPresent()) {
         notes.add(
             name + " is not shared with other nodes, so it is unavailable while this host is down");
@@ -153,7 +155,7 @@ final class OkToStopCheck {
                       return true;
                     }));
     try {
-      return Await.answer(probe.copy(), Timeouts.PATH_PROBE, "probing " + member.disk());
+      return Await.response(probe.copy(), Timeouts.PATH_PROBE, "probing " + member.disk());
     } catch (IOException e) {
       return false;
     }

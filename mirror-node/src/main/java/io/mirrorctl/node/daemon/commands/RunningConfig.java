@@ -29,23 +29,24 @@ import java.util.function.Supplier;
  *
  * <p>Threading: any thread.
  *
- * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
+ * @param nbdEndpoints the NBD endpoints of the node, with the ports that the operating system
+ *     assigned
  */
 record RunningConfig(
     NodeConfig config,
     RunningArrayRegistry arrays,
-    ArrayAutoAssembler scans,
+    ArrayAutoAssembler autoAssembler,
     IscsiFrontEnd iscsi,
-    Supplier<List<Endpoint>> nbd) {
+    Supplier<List<Endpoint>> nbdEndpoints) {
   private static final String NBD = "nbd";
 
   /** Returns the keys of the configuration file, in order, with their values. */
-  Map<String, Object> keys() {
+  Map<String, Object> toMap() {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", config.name());
     keys.putAll(config.settings());
     if (keys.containsKey(NBD)) {
-      keys.put(NBD, nbd.get().stream().map(Endpoint::toString).toList());
+      keys.put(NBD, nbdEndpoints.get().stream().map(Endpoint::toString).toList());
     }
     Set<String> disks = new LinkedHashSet<>();
     config.scan().disks().stream().map(RunningConfig::persistentPattern).forEach(disks::add);
@@ -75,34 +76,39 @@ record RunningConfig(
    * Returns the arrays to list in the configuration. The list contains the running arrays, the
    * offline arrays that will be reassembled, and the arrays that the node is waiting to start.
    *
-   * @param places the patterns that the node uses to scan for disks. This method adds any missing
+   * @param patterns the patterns that the node uses to scan for disks. This method adds any missing
    *     patterns to the set
    */
-  private List<WantedArray> wanted(Set<String> places) {
+  private List<WantedArray> wanted(Set<String> patterns) {
     List<WantedArray> all = new ArrayList<>();
     for (RunningArray array : arrays.all()) {
       // In a configuration file, a UUID identifies only one array.
       if (arrays.find(array.uuid()).count() > 1) {
         List<String> disks =
-            array.usedDisks().stream().map(PersistentDeviceNameResolver.HOST::best).toList();
+            array.nonFaultyDisks().stream()
+                .map(PersistentDeviceNameResolver.HOST::preferredName)
+                .toList();
         all.add(wanted(array.request(), disks, Optional.empty()));
       } else {
-        addMissingPatterns(array.usedDisks(), places);
+        addMissingPatterns(array.nonFaultyDisks(), patterns);
         all.add(wanted(array.request(), List.of(), Optional.of(array.uuid())));
       }
     }
-    for (OfflineArray gone : arrays.away()) {
-      ReassemblyParameters back = gone.reassembly();
-      addMissingPatterns(back.request().disks(), places);
-      all.add(wanted(back.request(), List.of(), Optional.of(back.array())));
+    for (OfflineArray offline : arrays.offlineArrays()) {
+      ReassemblyParameters parameters = offline.reassembly();
+      addMissingPatterns(parameters.request().disks(), patterns);
+      all.add(wanted(parameters.request(), List.of(), Optional.of(parameters.array())));
     }
-    scans.missing().forEach(missing -> configured(missing.array()).ifPresent(all::add));
+    autoAssembler
+        .neverStartedArrays()
+        .forEach(missing -> configured(missing.array()).ifPresent(all::add));
     return all;
   }
 
   /**
    * Returns the configuration entry for an array. The {@code run} setting, which allows a start
-   * with missing disks, is copied from the existing configuration. A single degraded start by an operator must not become a permanent setting.
+   * with missing disks, is copied from the existing configuration. A single degraded start by an
+   * operator must not become a permanent setting.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
@@ -119,12 +125,12 @@ record RunningConfig(
    * Adds patterns that will match these disks after the next boot, unless the existing patterns
    * already cover them.
    */
-  private static void addMissingPatterns(List<String> disks, Set<String> places) {
-    List<String> covered = DiskSearchPatterns.expand(List.copyOf(places));
+  private static void addMissingPatterns(List<String> disks, Set<String> patterns) {
+    List<String> covered = DiskSearchPatterns.expand(List.copyOf(patterns));
     disks.stream()
         .filter(disk -> !DiskSearchPatterns.isAmong(disk, covered))
         .map(PersistentDeviceNameResolver.HOST::pattern)
-        .forEach(places::add);
+        .forEach(patterns::add);
   }
 
   private static Map<String, Object> entry(WantedArray array) {

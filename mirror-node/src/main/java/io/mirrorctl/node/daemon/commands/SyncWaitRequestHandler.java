@@ -25,25 +25,26 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The handler for requests that wait until a resync, rebuild or check has finished. It reports progress during the wait.
+ * The handler for requests that wait until a resync, rebuild or check has finished. It reports
+ * progress during the wait.
  *
  * <p>Threading: any thread.
  */
 record SyncWaitRequestHandler(
     RunningArrayRegistry arrays, SlotOwnerLookup slots, EventFeed events, Env env) {
   /** The interval at which the node reports progress to the client and checks for completion. */
-  private static final long TICK_MILLIS = 200;
+  private static final long POLL_INTERVAL_MILLIS = 200;
 
   /** Compares all members. The check is cancelled if the request ends early. */
   ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = arrays.find(request.array());
     Scrubbing.Correction correction = correction(request);
-    return follow(array, array.sync().scrub(correction), correction, listener);
+    return awaitScrub(array, array.sync().scrub(correction), correction, listener);
   }
 
   /** Waits for a check or repair, and cancels it if the client disconnects. */
-  ScrubResult follow(
+  ScrubResult awaitScrub(
       RunningArray array,
       CompletableFuture<ScrubReport> result,
       Scrubbing.Correction correction,
@@ -72,17 +73,18 @@ record SyncWaitRequestHandler(
       throws IOException, InterruptedException {
     while (true) {
       try {
-        return result.get(TICK_MILLIS, TimeUnit.MILLISECONDS);
+        return result.get(POLL_INTERVAL_MILLIS, TimeUnit.MILLISECONDS);
       } catch (TimeoutException _) {
-        tick(array, listener);
+        reportProgress(array, listener);
       } catch (ExecutionException e) {
         throw new IOException(e.getCause().getMessage(), e.getCause());
       }
     }
   }
 
-  private void tick(RunningArray array, ControlServer.Listener listener) throws IOException {
-    var state = slots.sync(array);
+  private void reportProgress(RunningArray array, ControlServer.Listener listener)
+      throws IOException {
+    var state = slots.syncState(array);
     if (state.isPresent()) {
       listener.progress(state.get());
     } else {
@@ -94,14 +96,14 @@ record SyncWaitRequestHandler(
   RunningArray await(NodeRequest.Wait request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = arrays.find(request.array());
-    long end =
+    long deadline =
         request.timeoutMillis().isPresent()
             ? env.millis() + request.timeoutMillis().getAsLong()
             : Long.MAX_VALUE;
     try (EventFeed.Subscription changes = events.subscribe()) {
       while (!hasReachedStably(array, request.until())) {
-        long left = end - env.millis();
-        if (left <= 0) {
+        long remainingMillis = deadline - env.millis();
+        if (remainingMillis <= 0) {
           throw new IOException(
               "%s is not %s after %d ms"
                   .formatted(
@@ -113,8 +115,8 @@ record SyncWaitRequestHandler(
                       },
                       request.timeoutMillis().orElse(0)));
         }
-        tick(array, listener);
-        changes.next(Math.min(TICK_MILLIS, left));
+        reportProgress(array, listener);
+        changes.next(Math.min(POLL_INTERVAL_MILLIS, remainingMillis));
       }
     }
     return array;
@@ -133,7 +135,7 @@ record SyncWaitRequestHandler(
     if (array.shared().filter(ClusterArray::isInUseElsewhere).isEmpty()) {
       return true;
     }
-    env.sleep(Duration.ofMillis(TICK_MILLIS));
+    env.sleep(Duration.ofMillis(POLL_INTERVAL_MILLIS));
     return hasReached(array, until);
   }
 
@@ -146,7 +148,7 @@ record SyncWaitRequestHandler(
     if (until == NodeRequest.Wait.Until.IDLE || !idle) {
       return idle;
     }
-    if (until == NodeRequest.Wait.Until.CHECKSUMS && isCovered(array, status)) {
+    if (until == NodeRequest.Wait.Until.CHECKSUMS && hasCompleteChecksums(array, status)) {
       return true;
     }
     if (status.degraded()) {
@@ -156,7 +158,8 @@ record SyncWaitRequestHandler(
     return until == NodeRequest.Wait.Until.IN_SYNC;
   }
 
-  private static boolean isCovered(RunningArray array, ArrayStatus status) throws ArrayException {
+  private static boolean hasCompleteChecksums(RunningArray array, ArrayStatus status)
+      throws ArrayException {
     Checksums checksums = array.mirror().checksums();
     if (!checksums.isEnabled()) {
       throw ArrayException.failed(
@@ -175,7 +178,7 @@ record SyncWaitRequestHandler(
 
   private static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
     long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
-    boolean mends =
+    boolean repairs =
         correction instanceof Scrubbing.Correction.Mend
             || correction instanceof Scrubbing.Correction.FromReader;
     return new ScrubResult(
@@ -186,7 +189,7 @@ record SyncWaitRequestHandler(
         report.mismatches().stream().map(SyncWaitRequestHandler::range).toList(),
         report.checksumErrorSectors() * SectorRange.SECTOR_BYTES,
         proven,
-        mends ? proven : 0);
+        repairs ? proven : 0);
   }
 
   private static ScrubResult.Range range(Mismatch mismatch) {

@@ -25,14 +25,15 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
    * The prefix of the error reply to a request that this release does not support. The first
    * release uses the same prefix.
    */
-  static final String UNKNOWN = "this is no request that a node of this release knows";
+  static final String UNKNOWN_REQUEST_PREFIX =
+      "this is no request that a node of this release knows";
 
   private static final System.Logger LOG = System.getLogger(ControlConnection.class.getName());
 
   /**
    * How long the node waits for a client to send its request, or to accept one line of the reply.
    */
-  private static final long STALL_SECONDS = 30;
+  private static final long STALL_TIMEOUT_SECONDS = 30;
 
   private static final byte[] HEARTBEAT = {'\n'};
 
@@ -47,10 +48,10 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   /** Thrown when the client has disconnected or has stopped reading. */
-  private static final class ClientGone extends IOException {
+  private static final class ClientDisconnectedException extends IOException {
     private static final long serialVersionUID = 1L;
 
-    ClientGone(IOException cause) {
+    ClientDisconnectedException(IOException cause) {
       super("the client disconnected: " + cause.getMessage(), cause);
     }
   }
@@ -58,22 +59,22 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   @Override
   public void run() {
     try (client) {
-      answer();
-    } catch (ClientGone e) {
+      handleRequest();
+    } catch (ClientDisconnectedException e) {
       LOG.log(Level.DEBUG, "control socket: {0}", e.getMessage());
     } catch (IOException e) {
       LOG.log(Level.INFO, "control socket: {0}", e.getMessage());
     }
   }
 
-  private void answer() throws IOException {
+  private void handleRequest() throws IOException {
     NodeReply reply;
     try {
-      Object done = service.serve(readRequest(), this);
-      reply = new NodeReply.Done(ControlSocketJsonSettings.MAPPER.valueToTree(done));
+      Object response = service.serve(readRequest(), this);
+      reply = new NodeReply.Done(ControlSocketJsonSettings.MAPPER.valueToTree(response));
     } catch (JacksonException e) {
       reply = new NodeReply.Failed(badRequest(e), ExitCode.USAGE.code());
-    } catch (ClientGone e) {
+    } catch (ClientDisconnectedException e) {
       throw e;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -92,7 +93,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
     Throwable cause = Throwables.getRootCause(e);
     return cause instanceof IllegalArgumentException || cause instanceof NullPointerException
         ? String.valueOf(cause.getMessage())
-        : UNKNOWN + ": " + e.getOriginalMessage();
+        : UNKNOWN_REQUEST_PREFIX + ": " + e.getOriginalMessage();
   }
 
   private NodeRequest<?> readRequest() throws IOException {
@@ -106,7 +107,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   private String readLine() throws IOException {
     ByteBuffer line = ByteBuffer.allocate(ControlSocketJsonSettings.MAX_REQUEST_BYTES);
-    ScheduledFuture<?> guard = startStallTimer();
+    ScheduledFuture<?> stallTimer = startStallTimer();
     try {
       int end = -1;
       while (end < 0) {
@@ -123,7 +124,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
       }
       return new String(line.array(), 0, end, UTF_8);
     } finally {
-      guard.cancel(false);
+      stallTimer.cancel(false);
     }
   }
 
@@ -152,22 +153,22 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
             (ControlSocketJsonSettings.MAPPER.writeValueAsString(reply) + "\n").getBytes(UTF_8)));
   }
 
-  private void write(ByteBuffer bytes) throws ClientGone {
-    ScheduledFuture<?> guard = startStallTimer();
+  private void write(ByteBuffer bytes) throws ClientDisconnectedException {
+    ScheduledFuture<?> stallTimer = startStallTimer();
     try {
       while (bytes.hasRemaining()) {
         client.write(bytes);
       }
     } catch (IOException e) {
-      throw new ClientGone(e);
+      throw new ClientDisconnectedException(e);
     } finally {
-      guard.cancel(false);
+      stallTimer.cancel(false);
     }
   }
 
   /** Starts a timer that closes the connection if the client takes too long. */
   private ScheduledFuture<?> startStallTimer() {
-    return env.timer().schedule(this::close, STALL_SECONDS, TimeUnit.SECONDS);
+    return env.timer().schedule(this::close, STALL_TIMEOUT_SECONDS, TimeUnit.SECONDS);
   }
 
   void close() {

@@ -19,7 +19,8 @@ public final class ControlServer implements Closeable {
   private static final int MAX_CLIENTS = 128;
 
   /**
-   * How many connections beyond {@link #MAX_CLIENTS} are accepted only to be sent an error. Any further clients are disconnected without a reply.
+   * How many connections beyond {@link #MAX_CLIENTS} are accepted only to be sent an error. Any
+   * further clients are disconnected without a reply.
    */
   private static final int MAX_REJECTED_CLIENTS = 16;
 

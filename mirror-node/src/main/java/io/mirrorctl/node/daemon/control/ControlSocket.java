@@ -97,9 +97,9 @@ public final class ControlSocket implements Closeable {
    * socket of the systemd service. The fallback is needed because root's login session and the
    * service use different runtime directories.
    */
-  static Path defaultClientPath(Path own, Map<String, String> environment, boolean root) {
+  static Path defaultClientPath(Path userPath, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));
-    return !root || named || hasListener(own) ? own : SERVICE_PATH;
+    return !root || named || hasListener(userPath) ? userPath : SERVICE_PATH;
   }
 
   private static boolean isRoot() {
@@ -111,7 +111,7 @@ public final class ControlSocket implements Closeable {
    */
   public static ControlSocket open(Path path) throws IOException {
     checkLength(path);
-    Optional<LockFile> taken;
+    Optional<LockFile> acquired;
     try {
       Files.createDirectories(
           path.getParent(),
@@ -119,8 +119,8 @@ public final class ControlSocket implements Closeable {
       if (hasListener(path)) {
         throw inUse(path);
       }
-      taken =
-          LockFile.take(
+      acquired =
+          LockFile.tryAcquire(
               path,
               PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
     } catch (FileSystemException e) {
@@ -130,7 +130,7 @@ public final class ControlSocket implements Closeable {
               .formatted(path, CommandFailure.of(e).text()),
           e);
     }
-    LockFile lock = taken.orElseThrow(() -> inUse(path));
+    LockFile lock = acquired.orElseThrow(() -> inUse(path));
     try {
       removeStale(path);
       return new ControlSocket(path, lock, bind(path));
@@ -197,7 +197,7 @@ public final class ControlSocket implements Closeable {
   }
 
   /** Accepts clients until {@link #stopListening} is called. */
-  void acceptAll(Env env, ListeningSocket.Admission admission) {
+  void acceptAll(Env env, ListeningSocket.ConnectionHandler admission) {
     listener.acceptAll("control socket", env, admission);
   }
 

@@ -43,10 +43,10 @@ public final class NodeClient {
   }
 
   /** Thrown when the node exits or closes the connection in the middle of a request. */
-  public static final class NodeEnded extends IOException {
+  public static final class NodeDisconnectedException extends IOException {
     private static final long serialVersionUID = 1L;
 
-    NodeEnded(Path socket) {
+    NodeDisconnectedException(Path socket) {
       super(
           ("the node at %s exited or closed the connection before it replied; check its"
                   + " log for the reason, and to see whether the command took effect")
@@ -57,25 +57,25 @@ public final class NodeClient {
   /** A receiver of a request's progress reports. */
   @FunctionalInterface
   public interface Progress<P> {
-    void heard(P progress) throws IOException, InterruptedException;
+    void onProgress(P progress) throws IOException, InterruptedException;
   }
 
   /**
    * Sends a request to the node and returns the response.
    *
    * @throws CommandException if no node responds, or if the node reports an error
-   * @throws NodeEnded if the connection ends before the response arrives
+   * @throws NodeDisconnectedException if the connection ends before the response arrives
    */
-  public <A> A ask(NodeRequest<A> request) throws IOException, InterruptedException {
-    return ask(request, JsonNode.class, _ -> {});
+  public <A> A call(NodeRequest<A> request) throws IOException, InterruptedException {
+    return call(request, JsonNode.class, _ -> {});
   }
 
-  /** Sends a request like {@link #ask(NodeRequest)}, and reports its progress. */
-  public <P, A> A ask(NodeRequest<A> asked, Class<P> progressType, Progress<P> progress)
+  /** Sends a request like {@link #call(NodeRequest)}, and reports its progress. */
+  public <P, A> A call(NodeRequest<A> nodeRequest, Class<P> progressType, Progress<P> progress)
       throws IOException, InterruptedException {
     checkExists();
     // Encode the request before connecting, because the node waits only briefly for a request.
-    byte[] request = line(asked);
+    byte[] request = encode(nodeRequest);
     try (SocketChannel channel = connect()) {
       send(channel, request);
       var lines =
@@ -86,11 +86,13 @@ public final class NodeClient {
         }
         switch (ControlSocketJsonSettings.MAPPER.readValue(line, NodeReply.class)) {
           case NodeReply.Progress p ->
-              progress.heard(ControlSocketJsonSettings.MAPPER.treeToValue(p.value(), progressType));
+              progress.onProgress(
+                  ControlSocketJsonSettings.MAPPER.treeToValue(p.value(), progressType));
           case NodeReply.Done done -> {
-            return ControlSocketJsonSettings.MAPPER.treeToValue(done.value(), answerTo(asked));
+            return ControlSocketJsonSettings.MAPPER.treeToValue(
+                done.value(), responseType(nodeRequest));
           }
-          case NodeReply.Failed failed -> throw failed(failed);
+          case NodeReply.Failed failed -> throw toException(failed);
         }
       }
     } catch (JacksonException e) {
@@ -99,30 +101,31 @@ public final class NodeClient {
               .formatted(socket, e.getOriginalMessage()),
           e);
     } catch (SocketException e) { // The node closed the connection with part of the request unread.
-      throw ended(e);
+      throw disconnected(e);
     }
-    throw new NodeEnded(socket);
+    throw new NodeDisconnectedException(socket);
   }
 
   /** Returns the status of the node's arrays. */
   public List<ArraySummary> status() throws IOException, InterruptedException {
     try {
-      return ask(new NodeRequest.Status(true));
+      return call(new NodeRequest.Status(true));
     } catch (CommandException e) {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
-      return ask(new NodeRequest.Status()); // The node runs the first release.
+      return call(new NodeRequest.Status()); // The node runs the first release.
     }
   }
 
-  private static JavaType answerTo(NodeRequest<?> request) {
+  private static JavaType responseType(NodeRequest<?> request) {
     return ControlSocketJsonSettings.MAPPER.constructType(request.getClass())
         .findTypeParameters(NodeRequest.class)[0];
   }
 
   /**
-   * Throws an exception if the control socket does not exist. Checking first lets a command fail quickly, because encoding the request takes a third of its run time.
+   * Throws an exception if the control socket does not exist. Checking first lets a command fail
+   * quickly, because encoding the request takes a third of its run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);
@@ -148,7 +151,7 @@ public final class NodeClient {
         cause);
   }
 
-  private static byte[] line(NodeRequest<?> request) throws CommandException {
+  private static byte[] encode(NodeRequest<?> request) throws CommandException {
     byte[] line =
         (ControlSocketJsonSettings.MAPPER.writeValueAsString(request) + "\n").getBytes(UTF_8);
     if (line.length > ControlSocketJsonSettings.MAX_REQUEST_BYTES) {
@@ -157,24 +160,24 @@ public final class NodeClient {
     return line;
   }
 
-  private void send(SocketChannel channel, byte[] line) throws NodeEnded {
+  private void send(SocketChannel channel, byte[] line) throws NodeDisconnectedException {
     ByteBuffer bytes = ByteBuffer.wrap(line);
     try {
       while (bytes.hasRemaining()) {
         channel.write(bytes);
       }
     } catch (IOException e) {
-      throw ended(e);
+      throw disconnected(e);
     }
   }
 
-  private NodeEnded ended(IOException cause) {
-    var ended = new NodeEnded(socket);
-    ended.initCause(cause);
-    return ended;
+  private NodeDisconnectedException disconnected(IOException cause) {
+    var failure = new NodeDisconnectedException(socket);
+    failure.initCause(cause);
+    return failure;
   }
 
-  private CommandException failed(NodeReply.Failed failed) {
+  private CommandException toException(NodeReply.Failed failed) {
     ExitCode code =
         Arrays.stream(ExitCode.values())
             .filter(c -> c.code() == failed.exit())
@@ -182,7 +185,7 @@ public final class NodeClient {
             .orElse(ExitCode.FAILED);
     return new CommandException(
         code,
-        failed.message().startsWith(ControlConnection.UNKNOWN)
+        failed.message().startsWith(ControlConnection.UNKNOWN_REQUEST_PREFIX)
             ? "the node at %s runs an older release, which does not support this request; restart the node with the current release"
                 .formatted(socket)
             : failed.message());

@@ -19,41 +19,39 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * Chooses the disks from which an array is started, and performs every check that can reject them. Disk names only tell the selector where to search. Names
- * are unreliable, because they can change from boot to boot and the configuration may not list
- * replacement disks. The superblocks and the node's own records determine which disks are chosen.
- * The selector neither opens nor changes any disk, and gets all its information from one {@link
- * DiskCatalog.Survey}.
+ * Chooses the disks from which an array is started, and performs every check that can reject them.
+ * Disk names only tell the selector where to search. Names are unreliable, because they can change
+ * from boot to boot and the configuration may not list replacement disks. The superblocks and the
+ * node's own records determine which disks are chosen. The selector neither opens nor changes any
+ * disk, and gets all its information from one {@link DiskCatalog.Survey}.
  *
  * <p>The role and state of each selected disk are determined later, during assembly. The assembly
  * rereads the disks at a point when no other node can change them.
  */
 public final class AssemblyDiskSelector {
   /** The prefix of a notice about a disk that is excluded when the array starts. */
-  public static final String LEFT_OUT = "left out: ";
+  public static final String EXCLUDED_PREFIX = "left out: ";
 
   private final NodeRequest.Assemble request;
   private final String name;
-  private final DiskCatalog.Survey look;
+  private final DiskCatalog.Survey survey;
 
-  /**
-   * The requested disks that are members of any array.
-   */
+  /** The requested disks that are members of any array. */
   private final ScannedDiskSet named;
 
   private final List<String> notices = new ArrayList<>();
 
   /** The named disks that do not belong to the array or cannot be read. */
-  private final List<ProbeResult> others = new ArrayList<>();
+  private final List<ProbeResult> rejected = new ArrayList<>();
 
   private ScannedDiskSet members = ScannedDiskSet.NONE;
   private List<String> disks;
 
-  private AssemblyDiskSelector(NodeRequest.Assemble request, DiskCatalog.Survey look) {
+  private AssemblyDiskSelector(NodeRequest.Assemble request, DiskCatalog.Survey survey) {
     this.request = request;
     this.name = request.array();
-    this.look = look;
-    this.named = ScannedDiskSet.among(look.named());
+    this.survey = survey;
+    this.named = ScannedDiskSet.fromProbes(survey.named());
     this.disks = request.disks();
   }
 
@@ -61,19 +59,19 @@ public final class AssemblyDiskSelector {
    * Selects the disks. Problems with a selected disk are reported later, when the disk is opened
    * and read.
    *
-   * @param wanted the UUID of the array, if it is known
+   * @param expectedUuid the UUID of the array, if it is known
    * @throws ArrayException if the disks belong to another array, or if missing disks require an
    *     operator's decision
    */
   static AssemblyDiskSelector of(
-      NodeRequest.Assemble request, Optional<UUID> wanted, DiskCatalog.Survey look)
+      NodeRequest.Assemble request, Optional<UUID> expectedUuid, DiskCatalog.Survey survey)
       throws ArrayException {
-    var decision = new AssemblyDiskSelector(request, look);
-    Optional<UUID> array = wanted.isPresent() ? wanted : decision.findArray();
+    var decision = new AssemblyDiskSelector(request, survey);
+    Optional<UUID> array = expectedUuid.isPresent() ? expectedUuid : decision.findArray();
     if (array.isPresent()) {
-      decision.findMembers(array.get(), wanted.isPresent());
+      decision.findMembers(array.get(), expectedUuid.isPresent());
     } else if (decision.named.isEmpty()) {
-      decision.refuseMissing(look.named(), ScannedDiskSet.NONE, false);
+      decision.refuseMissing(survey.named(), ScannedDiskSet.NONE, false);
     }
     return decision;
   }
@@ -113,51 +111,53 @@ public final class AssemblyDiskSelector {
    * is also empty if the disks contain several arrays and none has the requested name.
    */
   private Optional<UUID> findArray() throws ArrayException {
-    List<UUID> called = named.arraysNamed(name);
-    if (called.size() > 1) {
+    List<UUID> sameName = named.arraysNamed(name);
+    if (sameName.size() > 1) {
       return Optional.empty();
     }
     Optional<UUID> before =
-        look.last(name).map(LastKnownDisks.Last::array).filter(named.arrays()::contains);
-    if (before.isPresent() && (called.isEmpty() || called.contains(before.get()))) {
+        survey.last(name).map(LastKnownDisks.ArrayDisks::array).filter(named.arrays()::contains);
+    if (before.isPresent() && (sameName.isEmpty() || sameName.contains(before.get()))) {
       return before;
     }
-    Optional<UUID> moved = moved();
+    Optional<UUID> moved = findMovedArray();
     if (moved.isPresent() || named.isEmpty()) {
-      return moved.map(this::noteMoved);
+      return moved.map(this::addMovedNotice);
     }
-    if (!called.isEmpty()) {
-      return Optional.of(called.getFirst());
+    if (!sameName.isEmpty()) {
+      return Optional.of(sameName.getFirst());
     }
-    Optional<String> claim = Optional.empty();
+    Optional<String> conflict = Optional.empty();
     if (named.arrays().size() == 1) {
-      FoundMember only = named.first();
-      claim = nameConflict(only);
-      if (claim.isEmpty()) {
-        refuseIfRequestedNameExists(only);
+      FoundMember candidate = named.first();
+      conflict = nameConflict(candidate);
+      if (conflict.isEmpty()) {
+        refuseIfRequestedNameExists(candidate);
         notices.add(
             "its superblocks record the name %s, but it is assembled as %s"
-                .formatted(only.arrayName(), name));
-        return Optional.of(only.array());
+                .formatted(candidate.arrayName(), name));
+        return Optional.of(candidate.array());
       }
     }
-    List<UUID> elsewhere = look.known().arraysNamed(name);
+    List<UUID> elsewhere = survey.knownMembers().arraysNamed(name);
     if (elsewhere.size() == 1) {
-      return Optional.of(noteMoved(elsewhere.getFirst()));
+      return Optional.of(addMovedNotice(elsewhere.getFirst()));
     }
-    if (claim.isPresent()) {
-      throw otherArray(claim.get());
+    if (conflict.isPresent()) {
+      throw wrongArrayError(conflict.get());
     }
     return Optional.empty();
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. It looks up which array this node last ran under the requested name and from the requested disk names. If that array's disks
-   * now have other names, the result is the array's UUID.
+   * Detects whether the disks of the requested array have been renamed. It looks up which array
+   * this node last ran under the requested name and from the requested disk names. If that array's
+   * disks now have other names, the result is the array's UUID.
    */
-  private Optional<UUID> moved() throws ArrayException {
-    Optional<LastKnownDisks.Last> last =
-        look.last(name)
+  private Optional<UUID> findMovedArray() throws ArrayException {
+    Optional<LastKnownDisks.ArrayDisks> last =
+        survey
+            .last(name)
             .filter(before ->
                 request.disks().stream()
                     .filter(disk ->
@@ -175,15 +175,16 @@ public final class AssemblyDiskSelector {
                 && !last.get()
                     .disks()
                     .contains(PersistentDeviceNameResolver.HOST.currentName(found.disk()));
-    if (look.known().stream().anyMatch(hasMoved)
-        || look.host().stream().anyMatch(hasMoved)
+    if (survey.knownMembers().stream().anyMatch(hasMoved)
+        || survey.hostMembers().stream().anyMatch(hasMoved)
         || isStillIntended(array)) {
       return Optional.of(array);
     }
-    ScannedDiskSet strays = look.beside().filter(hasMoved);
-    if (!strays.isEmpty() && !named.isEmpty()) {
-      throw otherArray(
-          "the array that was named %s on this node is now on %s".formatted(name, strays.text()));
+    ScannedDiskSet unlisted = survey.siblingMembers().filter(hasMoved);
+    if (!unlisted.isEmpty() && !named.isEmpty()) {
+      throw wrongArrayError(
+          "the array that was named %s on this node is now on %s"
+              .formatted(name, unlisted.joinedNames()));
     }
     return Optional.empty();
   }
@@ -193,20 +194,22 @@ public final class AssemblyDiskSelector {
    * taken the array's name.
    */
   private boolean isStillIntended(UUID array) {
-    ScannedDiskSet there = visibleMembers(array);
+    ScannedDiskSet visible = visibleMembers(array);
     return !named.arrays().contains(array)
-        && (there.isComplete() || (!there.isEmpty() && named.arraysNamed(name).isEmpty()));
+        && (visible.isComplete() || (!visible.isEmpty() && named.arraysNamed(name).isEmpty()));
   }
 
   private ScannedDiskSet visibleMembers(UUID array) {
-    return ScannedDiskSet.merged(array, look.known(), look.host());
+    return ScannedDiskSet.merged(array, survey.knownMembers(), survey.hostMembers());
   }
 
-  private UUID noteMoved(UUID array) {
+  private UUID addMovedNotice(UUID array) {
     notices.add(
         "the disk names have been swapped: %s%s is on %s"
             .formatted(
-                named.isEmpty() ? "" : owners() + ", and ", name, visibleMembers(array).text()));
+                named.isEmpty() ? "" : describeOwners() + ", and ",
+                name,
+                visibleMembers(array).joinedNames()));
     return array;
   }
 
@@ -214,30 +217,31 @@ public final class AssemblyDiskSelector {
    * Returns the reason why this node must not run the given disk's array under the requested name.
    * Returns empty if the name is acceptable.
    */
-  private Optional<String> nameConflict(FoundMember only) {
-    boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
-    List<String> noted = look.noted(only.array());
+  private Optional<String> nameConflict(FoundMember candidate) {
+    boolean isNewName = survey.startup().of(name).isEmpty() && survey.last(name).isEmpty();
+    List<String> recordedDisks = survey.recordedDisks(candidate.array());
     if (isNewName
         && (isInspection(request)
             || request.disks().stream()
-                .allMatch(disk -> DiskSearchPatterns.isAmong(disk, noted)))) {
+                .allMatch(disk -> DiskSearchPatterns.isAmong(disk, recordedDisks)))) {
       return Optional.empty(); // No client expects other data under that name.
     }
-    for (StartupAssemblyList.Entry entry : look.startup().all()) {
+    for (StartupAssemblyList.Entry entry : survey.startup().all()) {
       if (entry.name().equals(name)) {
         continue;
       }
-      if (entry.uuid().filter(only.array()::equals).isPresent()) {
+      if (entry.uuid().filter(candidate.array()::equals).isPresent()) {
         return Optional.of("that array is configured as %s on this node".formatted(entry.name()));
       }
-      if (entry.name().equals(only.arrayName()) && !hasAnother(entry, only.array())) {
+      if (entry.name().equals(candidate.arrayName())
+          && !refersToOtherArray(entry, candidate.array())) {
         return Optional.of(
             "that array is also configured on this node, from %s: the disk names have been swapped"
                 .formatted(String.join(" and ", entry.disks())));
       }
     }
-    return Optional.of(only.arrayName())
-        .filter(look::isRenamed)
+    return Optional.of(candidate.arrayName())
+        .filter(survey::isRenamed)
         .map("this node has another array in use as %s"::formatted);
   }
 
@@ -245,9 +249,9 @@ public final class AssemblyDiskSelector {
    * Returns whether an entry in the list of startup arrays refers to a different array that has the
    * same name.
    */
-  private boolean hasAnother(StartupAssemblyList.Entry entry, UUID array) {
+  private boolean refersToOtherArray(StartupAssemblyList.Entry entry, UUID array) {
     List<UUID> own =
-        look.at(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
+        survey.membersOf(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
     return entry.uuid().isPresent() || (!own.isEmpty() && !own.contains(array));
   }
 
@@ -259,51 +263,55 @@ public final class AssemblyDiskSelector {
    * an array with the requested name. Second, the node has never run this array under the name in
    * its superblocks.
    */
-  private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
-    if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
+  private void refuseIfRequestedNameExists(FoundMember candidate) throws ArrayException {
+    if (survey.last(name).isPresent()
+        && lastKnown(candidate.arrayName(), candidate.array()).isEmpty()) {
       return;
     }
-    String full = only.superblock().setName();
+    String full = candidate.superblock().setName();
     // The prefix identifies the same host or cluster.
-    String wanted = full.substring(0, full.indexOf(':') + 1) + name;
-    Set<String> namesakes =
+    String requestedSetName = full.substring(0, full.indexOf(':') + 1) + name;
+    Set<String> conflictingDisks =
         new TreeSet<>(
-            look.known()
-                .plus(look.beside())
-                .filter(found -> found.superblock().setName().equals(wanted))
+            survey
+                .knownMembers()
+                .plus(survey.siblingMembers())
+                .filter(found -> found.superblock().setName().equals(requestedSetName))
                 .names());
-    if (!namesakes.isEmpty()) {
-      throw otherArray("%s is on %s".formatted(name, String.join(" and ", namesakes)));
+    if (!conflictingDisks.isEmpty()) {
+      throw wrongArrayError("%s is on %s".formatted(name, String.join(" and ", conflictingDisks)));
     }
   }
 
-  private ArrayException otherArray(String why) {
+  private ArrayException wrongArrayError(String why) {
     return ArrayException.refused(
         "%s, and %s; specify the disks of %s by their current names, or identify the array by its uuid in the configuration file"
-            .formatted(owners(), why, name));
+            .formatted(describeOwners(), why, name));
   }
 
   /** Describes the arrays to which the named disks belong. */
-  private String owners() {
+  private String describeOwners() {
     return named.arrays().stream()
         .map(named::ofArray)
         .map(own ->
             "%s to array %s (%s)"
                 .formatted(
-                    belong(own), own.first().arrayName(), MdUuid.format(own.first().array())))
+                    belongsPhrase(own),
+                    own.first().arrayName(),
+                    MdUuid.format(own.first().array())))
         .collect(joining(", "));
   }
 
-  private static String belong(ScannedDiskSet disks) {
-    return disks.text() + (disks.list().size() == 1 ? " belongs" : " belong");
+  private static String belongsPhrase(ScannedDiskSet disks) {
+    return disks.joinedNames() + (disks.list().size() == 1 ? " belongs" : " belong");
   }
 
   /**
    * Looks up this node's record of an array by name and UUID. Returns empty if this node has not
    * recorded the array under the given name.
    */
-  private Optional<LastKnownDisks.Last> last(String called, UUID array) {
-    return look.last(called).filter(last -> last.array().equals(array));
+  private Optional<LastKnownDisks.ArrayDisks> lastKnown(String arrayName, UUID array) {
+    return survey.last(arrayName).filter(last -> last.array().equals(array));
   }
 
   // Step 2: find the members of the array.
@@ -311,46 +319,49 @@ public final class AssemblyDiskSelector {
   /**
    * Finds the members of the array.
    *
-   * @param isWanted true if a scan found the disks of the request; false if the operator named
+   * @param foundByUuid true if a scan found the disks of the request; false if the operator named
    *     exactly these disks
    */
-  private void findMembers(UUID array, boolean isWanted) throws ArrayException {
+  private void findMembers(UUID array, boolean foundByUuid) throws ArrayException {
     members = named.ofArray(array);
-    look.named().stream()
-        .filter(sight -> sight.member().filter(members.list()::contains).isEmpty())
-        .forEach(others::add);
-    if (isWanted) {
-      excludeCopies(look.noted(array));
+    survey.named().stream()
+        .filter(probe -> probe.member().filter(members.list()::contains).isEmpty())
+        .forEach(rejected::add);
+    if (foundByUuid) {
+      excludeCopies(survey.recordedDisks(array));
     }
     boolean isOutdated =
-        !others.isEmpty()
+        !rejected.isEmpty()
             || members.stream()
-                .anyMatch(member -> !members.wants(member) || members.isStale(member));
+                .anyMatch(member -> !members.isStillNeeded(member) || members.isStale(member));
     // If the named disks are up to date, a request that names one of two disks means only that
     // disk.
-    boolean joins = isWanted || members.isEmpty() || (isOutdated && !isInspection(request));
-    ScannedDiskSet joined =
-        joins && !members.isComplete() ? unnamedMembers(array, isWanted) : ScannedDiskSet.NONE;
-    join(joined);
+    boolean includeUnnamed =
+        foundByUuid || members.isEmpty() || (isOutdated && !isInspection(request));
+    ScannedDiskSet additional =
+        includeUnnamed && !members.isComplete()
+            ? unnamedMembers(array, foundByUuid)
+            : ScannedDiskSet.NONE;
+    addMembers(additional);
     if (members.isEmpty()) {
-      refuseMissing(look.named(), named, false);
+      refuseMissing(survey.named(), named, false);
     }
     boolean mayBeStale =
         !members.isComplete() && !isInspection(request) && !(request.run() && request.force());
     if (mayBeStale) {
       refuseFailedMembers(array);
     }
-    boolean areReplaced = members.isComplete() && others.size() <= joined.list().size();
+    boolean areReplaced = members.isComplete() && rejected.size() <= additional.list().size();
     if (!request.run() && !areReplaced) {
-      refuseMissing(others, members, isOutdated);
+      refuseMissing(rejected, members, isOutdated);
     }
     if (mayBeStale) {
       refuseStaleMembers(array);
     }
-    others.forEach(other -> notices.add(LEFT_OUT + other.whyNot()));
+    rejected.forEach(other -> notices.add(EXCLUDED_PREFIX + other.whyNot()));
     if (!members.hasAllRoles() && !isInspection(request)) {
-      look.unusable(array).stream()
-          .map(LEFT_OUT::concat)
+      survey.exclusionReasons(array).stream()
+          .map(EXCLUDED_PREFIX::concat)
           .filter(notice -> !notices.contains(notice))
           .forEach(notices::add);
     }
@@ -363,25 +374,25 @@ public final class AssemblyDiskSelector {
    * excluded too, because assembly would overwrite it. To use an outdated disk anyway, the operator
    * must name it explicitly.
    */
-  private void excludeCopies(List<String> noted) {
+  private void excludeCopies(List<String> recordedDisks) {
     ScannedDiskSet all = members;
     for (FoundMember found : all.list()) {
-      ScannedDiskSet originals = all.twinsOf(found).originals(noted);
+      ScannedDiskSet originals = all.withSameDeviceUuid(found).originals(recordedDisks);
       if (!originals.list().contains(found)) {
         members = members.filter(one -> !one.equals(found));
         notices.add(
-            "%s is a copy of %s, and is not used".formatted(found.disk(), originals.text()));
+            "%s is a copy of %s, and is not used".formatted(found.disk(), originals.joinedNames()));
       }
     }
-    ScannedDiskSet older = members.olderStates(noted);
-    String typed = members.names().stream().map(ShellQuoter::of).collect(joining(" "));
+    ScannedDiskSet older = members.rolledBackDisks(recordedDisks);
+    String arguments = members.names().stream().map(ShellQuoter::quote).collect(joining(" "));
     for (String disk : older.names()) {
-      others.add(
+      rejected.add(
           new ProbeResult.Excluded(
               ("%s is an outdated member or a copy of one; to keep it, add another disk"
                       + " instead. This command rebuilds it, and its current contents are lost:"
                       + " mirrorctl assemble %s %s")
-                  .formatted(disk, name, typed)));
+                  .formatted(disk, name, arguments)));
     }
     members = members.minus(older);
   }
@@ -393,16 +404,19 @@ public final class AssemblyDiskSelector {
    * different disk after a reboot. If the node already knows the array, the search extends to all
    * disks of the host.
    */
-  private ScannedDiskSet unnamedMembers(UUID array, boolean isWanted) {
-    ScannedDiskSet known = look.known().ofArray(array);
-    ScannedDiskSet byKernel = known.filter(FoundMember::hasKernelAssignedName);
+  private ScannedDiskSet unnamedMembers(UUID array, boolean foundByUuid) {
+    ScannedDiskSet known = survey.knownMembers().ofArray(array);
+    ScannedDiskSet kernelNamed = known.filter(FoundMember::hasKernelAssignedName);
     ScannedDiskSet all = members;
     while (!all.isComplete()) {
-      ScannedDiskSet more = all.missedAmong(known.minus(byKernel)).minus(all);
+      ScannedDiskSet more = all.missingMembersIn(known.minus(kernelNamed)).minus(all);
       if (more.isEmpty()) {
-        List<String> noted = look.noted(array);
-        ScannedDiskSet host = isWanted || !noted.isEmpty() ? look.host() : ScannedDiskSet.NONE;
-        return all.plus(all.provenAmong(ScannedDiskSet.merged(array, byKernel, host), noted))
+        List<String> recordedDisks = survey.recordedDisks(array);
+        ScannedDiskSet host =
+            foundByUuid || !recordedDisks.isEmpty() ? survey.hostMembers() : ScannedDiskSet.NONE;
+        return all.plus(
+                all.verifiedMembersIn(
+                    ScannedDiskSet.merged(array, kernelNamed, host), recordedDisks))
             .minus(members);
       }
       all = all.plus(more);
@@ -410,17 +424,17 @@ public final class AssemblyDiskSelector {
     return all.minus(members);
   }
 
-  private void join(ScannedDiskSet joined) {
-    for (String disk : joined.names()) {
-      int place = request.disks().indexOf(disk);
-      if (place >= 0) { // The disk has come online since it was probed.
-        others.remove(look.named().get(place));
+  private void addMembers(ScannedDiskSet additional) {
+    for (String disk : additional.names()) {
+      int index = request.disks().indexOf(disk);
+      if (index >= 0) { // The disk has come online since it was probed.
+        rejected.remove(survey.named().get(index));
       } else if (!members.isEmpty()) {
         // If no members were named, an earlier notice has already listed all disks of the array.
         notices.add("%s is also a member, according to its superblock".formatted(disk));
       }
     }
-    members = members.plus(joined);
+    members = members.plus(additional);
   }
 
   // Step 3: check whether the array may start from these disks.
@@ -429,10 +443,12 @@ public final class AssemblyDiskSelector {
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
    * disk. A disk that failed on this node may nevertheless be up to date, if other nodes kept the
-   * array running on that disk alone. In that case, its superblock shows it as the only member and lists no other disk as missing.
+   * array running on that disk alone. In that case, its superblock shows it as the only member and
+   * lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
-    Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
+    Optional<LastKnownDisks.ArrayDisks> last =
+        lastKnown(name, array).filter(entry -> !entry.holders().isEmpty());
     if (last.isPresent()
         && members.stream().map(FoundMember::device).noneMatch(last.get().holders()::contains)) {
       refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
@@ -441,7 +457,8 @@ public final class AssemblyDiskSelector {
                       + " array was running on %s; start the array with one of those disks. If all of"
                       + " them are permanently lost, use --run --force; all writes that the stale"
                       + " disk missed are then lost")
-                  .formatted(members.text(), String.join(" and ", last.get().shown())))
+                  .formatted(
+                      members.joinedNames(), String.join(" and ", last.get().displayNames())))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
@@ -451,12 +468,14 @@ public final class AssemblyDiskSelector {
    * disk shows that the array continued without it.
    */
   private void refuseStaleMembers(UUID array) throws ArrayException {
-    ScannedDiskSet all = ScannedDiskSet.merged(array, look.known(), look.host(), look.beside());
+    ScannedDiskSet all =
+        ScannedDiskSet.merged(
+            array, survey.knownMembers(), survey.hostMembers(), survey.siblingMembers());
     ScannedDiskSet current = all.filter(all::hasRole);
-    if (!current.isEmpty() && members.stream().noneMatch(all::wants)) {
+    if (!current.isEmpty() && members.stream().noneMatch(all::isStillNeeded)) {
       throw ArrayException.refused(
           "the array kept running without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
-              .formatted(members.text(), name, current.asCommandArguments()));
+              .formatted(members.joinedNames(), name, current.asCommandArguments()));
     }
   }
 
@@ -467,59 +486,64 @@ public final class AssemblyDiskSelector {
    *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
-  private void refuseMissing(List<ProbeResult> unfit, ScannedDiskSet atHand, boolean isOutdated)
+  private void refuseMissing(
+      List<ProbeResult> unusable, ScannedDiskSet available, boolean isOutdated)
       throws ArrayException {
-    String whyNot = unfit.stream().map(ProbeResult::whyNot).collect(joining("; "));
-    ScannedDiskSet strays =
-        !atHand.isEmpty() && (isOutdated || atHand.missesAddedDisks())
-            ? atHand.missedAmong(look.beside().ofArray(atHand.first().array()))
+    String reasons = unusable.stream().map(ProbeResult::whyNot).collect(joining("; "));
+    ScannedDiskSet unlisted =
+        !available.isEmpty() && (isOutdated || available.lacksAddedDisks())
+            ? available.missingMembersIn(survey.siblingMembers().ofArray(available.first().array()))
             : ScannedDiskSet.NONE;
-    if (!strays.isEmpty()) {
-      ScannedDiskSet all = atHand.plus(strays);
+    if (!unlisted.isEmpty()) {
+      ScannedDiskSet all = available.plus(unlisted);
       throw ArrayException.failed(
           "%s to the array according to the superblocks, though not named%s; start %s"
               .formatted(
-                  belong(strays),
-                  unfit.isEmpty() ? "" : " (" + whyNot + ")",
-                  howToStart(all.filter(all::wants))));
+                  belongsPhrase(unlisted),
+                  unusable.isEmpty() ? "" : " (" + reasons + ")",
+                  howToStart(all.filter(all::isStillNeeded))));
     }
-    if (!unfit.isEmpty()) {
-      throw ArrayException.failed(whyNot + "; " + advice(atHand));
+    if (!unusable.isEmpty()) {
+      throw ArrayException.failed(reasons + "; " + advice(available));
     }
   }
 
   private String howToStart(ScannedDiskSet from) {
-    return look.startup()
+    return survey
+            .startup()
             .of(name)
             .filter(entry -> entry.typed() && entry.disks().equals(request.disks()))
             .isPresent()
-        ? "the node with " + StartupAssemblyList.option(name, from.names())
+        ? "the node with " + StartupAssemblyList.assembleOption(name, from.names())
         : "the array with all its disks: mirrorctl assemble %s %s"
             .formatted(name, from.asCommandArguments());
   }
 
-  private String advice(ScannedDiskSet atHand) {
-    if (atHand.isEmpty()) {
+  private String advice(ScannedDiskSet available) {
+    if (available.isEmpty()) {
       return "check that these are the intended disks, and that the node may read them";
     }
-    if (atHand.isComplete()) {
+    if (available.isComplete()) {
       return "omit that disk: the array starts without it";
     }
-    Optional<LastKnownDisks.Last> last = last(name, atHand.first().array());
+    Optional<LastKnownDisks.ArrayDisks> last = lastKnown(name, available.first().array());
     String unnamed =
         last.stream()
-            .flatMap(of -> of.shown().stream())
+            .flatMap(entry -> entry.displayNames().stream())
             .filter(disk ->
                 !request.disks().contains(disk)
-                    && !DiskSearchPatterns.isAmong(disk, atHand.names()))
+                    && !DiskSearchPatterns.isAmong(disk, available.names()))
             .collect(joining(" and "));
     if (!unnamed.isEmpty()) {
       return "when the array last ran on this node, it included %s, which cannot be found now; specify the disk by its current name"
           .formatted(unnamed);
     }
-    return (last.isEmpty() && atHand.missesAddedDisks()
+    return (last.isEmpty() && available.lacksAddedDisks()
             ? "the array expects a disk that was added later (number %s): if that is a different disk, specify it instead; "
-                .formatted(atHand.absent().stream().map(String::valueOf).collect(joining(", ")))
+                .formatted(
+                    available.missingDevNumbers().stream()
+                        .map(String::valueOf)
+                        .collect(joining(", ")))
             : "")
         + "reconnect the missing disk if possible. Otherwise, --run starts the array"
         + " without it, and data that only that disk holds is lost";
@@ -530,15 +554,16 @@ public final class AssemblyDiskSelector {
    * disks. In that case, another process has the newer disk open and may have started the array on
    * it.
    *
-   * @param own the disk's superblock, read after the other disks were opened
+   * @param superblock the disk's superblock, read after the other disks were opened
    */
-  public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)
+  public static void refuseNewer(
+      IOException openFailure, Optional<Superblock> superblock, List<Superblock> opened)
       throws ArrayException {
     long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
-    if (own.isPresent() && own.get().events() > events) {
+    if (superblock.isPresent() && superblock.get().events() > events) {
       throw ArrayException.refused(
           "%s; that disk is newer than the other disks, because the array kept running on it without them"
-              .formatted(why.getMessage()));
+              .formatted(openFailure.getMessage()));
     }
   }
 }

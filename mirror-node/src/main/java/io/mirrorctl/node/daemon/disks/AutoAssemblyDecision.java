@@ -54,38 +54,38 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   public record ScanningNode(Optional<String> cluster, String host) {}
 
   /** Returns the decisions for the configured arrays, in their order. */
-  public static List<AutoAssemblyDecision> configured(
-      Collection<WantedArray> wanted, MemberDiskScanner.Result look, Map<String, UUID> running) {
-    List<AutoAssemblyDecision> choices = new ArrayList<>();
+  public static List<AutoAssemblyDecision> forConfiguredArrays(
+      Collection<WantedArray> wanted, MemberDiskScanner.Result scan, Map<String, UUID> running) {
+    List<AutoAssemblyDecision> decisions = new ArrayList<>();
     for (WantedArray array : wanted) {
       boolean runs =
           running.containsKey(array.name())
               || array.uuid().filter(running::containsValue).isPresent();
       Optional<UUID> uuid = array.uuid().or(() -> Optional.ofNullable(running.get(array.name())));
-      choices.add(
+      decisions.add(
           new AutoAssemblyDecision(
-              array.name(), uuid, runs ? new Verdict.Running() : start(array, look)));
+              array.name(), uuid, runs ? new Verdict.Running() : start(array, scan)));
     }
-    return choices;
+    return decisions;
   }
 
-  private static Verdict start(WantedArray array, MemberDiskScanner.Result look) {
+  private static Verdict start(WantedArray array, MemberDiskScanner.Result scan) {
     if (array.uuid().isEmpty()) {
       return start(array, array.disks());
     }
-    List<String> members = new ScannedDiskSet(look.members()).ofArray(array.uuid().get()).names();
+    List<String> members = new ScannedDiskSet(scan.members()).ofArray(array.uuid().get()).names();
     return members.isEmpty()
         ? new Verdict.Missing(
             "%s is a member of %s%s"
                 .formatted(
-                    look.looked() == 0
+                    scan.probedCount() == 0
                         ? "no block device of this host"
                         : "none of the %d scanned disks, and no block device of this host,"
-                            .formatted(look.looked()),
+                            .formatted(scan.probedCount()),
                     MdUuid.format(array.uuid().get()),
-                    look.leftOut().isEmpty()
+                    scan.exclusions().isEmpty()
                         ? ""
-                        : "; left out: " + String.join("; ", look.leftOut())))
+                        : "; left out: " + String.join("; ", scan.exclusions())))
         : start(array, members);
   }
 
@@ -101,21 +101,21 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
    * Returns a decision for each array that has at least one disk in the scan result, in the order
    * of the disks.
    */
-  public static List<AutoAssemblyDecision> found(
-      MemberDiskScanner.Result look, Map<String, UUID> running, ScanningNode looker) {
-    var all = new ScannedDiskSet(look.members());
+  public static List<AutoAssemblyDecision> forDiscoveredArrays(
+      MemberDiskScanner.Result scan, Map<String, UUID> running, ScanningNode node) {
+    var all = new ScannedDiskSet(scan.members());
     Map<UUID, String> names = new HashMap<>();
     running.forEach((name, uuid) -> names.put(uuid, name));
-    List<AutoAssemblyDecision> choices =
+    List<AutoAssemblyDecision> decisions =
         all.arrays().stream()
             .map(uuid ->
                 names.containsKey(uuid)
                     ? new AutoAssemblyDecision(
                         names.get(uuid), Optional.of(uuid), new Verdict.Running())
-                    : of(all.ofArray(uuid), looker))
+                    : of(all.ofArray(uuid), node))
             .toList();
-    return choices.stream()
-        .map(choice -> choice.rejectIfNameIsAmbiguous(choices, running))
+    return decisions.stream()
+        .map(decision -> decision.rejectIfNameIsAmbiguous(decisions, running))
         .toList();
   }
 
@@ -123,14 +123,14 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
    * Returns the decision for one array. The freshest superblock is authoritative, regardless of
    * which disk was found first.
    */
-  private static AutoAssemblyDecision of(ScannedDiskSet members, ScanningNode looker) {
+  private static AutoAssemblyDecision of(ScannedDiskSet members, ScanningNode node) {
     MemberDiskScanner.FoundMember freshest =
         Collections.max(
             members.list(), Comparator.comparingLong(found -> found.superblock().events()));
     return new AutoAssemblyDecision(
         freshest.arrayName(),
         Optional.of(freshest.array()),
-        verdict(freshest, members.names(), looker));
+        verdict(freshest, members.names(), node));
   }
 
   /**
@@ -161,27 +161,27 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
                         + " uuid in the configuration file")
                     .formatted(
                         String.join(", ", others),
-                        command(
+                        assembleCommand(
                             running.containsKey(name) ? "OTHER-NAME" : name, request.disks()))));
   }
 
-  private static String command(String name, List<String> disks) {
+  private static String assembleCommand(String name, List<String> disks) {
     return "mirrorctl assemble %s %s"
         .formatted(
             name,
             disks.stream()
-                .map(PersistentDeviceNameResolver.HOST::best)
-                .map(ShellQuoter::of)
+                .map(PersistentDeviceNameResolver.HOST::preferredName)
+                .map(ShellQuoter::quote)
                 .collect(joining(" ")));
   }
 
   private static Verdict verdict(
-      MemberDiskScanner.FoundMember freshest, List<String> disks, ScanningNode looker) {
+      MemberDiskScanner.FoundMember freshest, List<String> disks, ScanningNode node) {
     String name = freshest.arrayName();
     Optional<Verdict> foreign =
         freshest.kind() == BitmapKind.CLUSTERED
-            ? otherCluster(freshest, looker)
-            : otherHost(freshest, disks, looker);
+            ? rejectIfOtherCluster(freshest, node)
+            : rejectIfOtherHost(freshest, disks, node);
     if (foreign.isPresent()) {
       return foreign.get();
     }
@@ -193,29 +193,29 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
     return new Verdict.Start(NodeRequest.Assemble.of(name, disks));
   }
 
-  private static Optional<Verdict> otherCluster(
-      MemberDiskScanner.FoundMember member, ScanningNode looker) {
+  private static Optional<Verdict> rejectIfOtherCluster(
+      MemberDiskScanner.FoundMember member, ScanningNode node) {
     String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
-    if (looker.cluster().isEmpty()) {
+    if (node.cluster().isEmpty()) {
       return foreign(
           "the array belongs to %s, but this node is not in a cluster".formatted(cluster));
     }
-    return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
+    return member.cluster().isEmpty() || member.cluster().equals(node.cluster().get())
         ? Optional.empty()
         : foreign(
             "the array belongs to %s, but this node belongs to cluster %s"
-                .formatted(cluster, looker.cluster().get()));
+                .formatted(cluster, node.cluster().get()));
   }
 
   /**
    * Rejects an array that was created on another host. If another host shares the disks, it may be
    * using the array without leaving any sign on them.
    */
-  private static Optional<Verdict> otherHost(
-      MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode looker) {
+  private static Optional<Verdict> rejectIfOtherHost(
+      MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode node) {
     String full = member.superblock().setName();
     String host = full.substring(0, Math.max(0, full.indexOf(':')));
-    if (HostName.matches(host, looker.host())) {
+    if (HostName.matches(host, node.host())) {
       return Optional.empty();
     }
     String name = member.arrayName();
@@ -226,7 +226,7 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
                 host.isEmpty()
                     ? "its superblocks do not record on which host it was created"
                     : "it was created on host " + host,
-                command(ArrayNameValidator.isValid(name) ? name : "NAME", disks)));
+                assembleCommand(ArrayNameValidator.isValid(name) ? name : "NAME", disks)));
   }
 
   private static Optional<Verdict> foreign(String reason) {

@@ -22,27 +22,27 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
- * @param devices lists the block devices of the host
+ * @param hostDevices lists the block devices of the host
  */
 public record DiskCatalog(
-    MemberDiskScanner search,
+    MemberDiskScanner scanner,
     StartupAssemblyList startup,
-    LastKnownDisks last,
-    Supplier<List<String>> devices) {
+    LastKnownDisks lastKnownDisks,
+    Supplier<List<String>> hostDevices) {
 
   /**
    * Probes the disks and selects those from which an array is started.
    *
-   * @param wanted the UUID of the array, if it is known
+   * @param expectedUuid the UUID of the array, if it is known
    * @param renamed the arrays that the node runs under a name that differs from the one in their
    *     superblocks
    * @throws ArrayException as described for {@link AssemblyDiskSelector#of}
    */
-  public AssemblyDiskSelector decide(
-      NodeRequest.Assemble request, Optional<UUID> wanted, Set<String> renamed)
+  public AssemblyDiskSelector selectDisks(
+      NodeRequest.Assemble request, Optional<UUID> expectedUuid, Set<String> renamed)
       throws ArrayException {
     try {
-      return AssemblyDiskSelector.of(request, wanted, survey(request, renamed));
+      return AssemblyDiskSelector.of(request, expectedUuid, survey(request, renamed));
     } catch (ArrayException e) {
       throw e.about(request.array());
     }
@@ -57,38 +57,41 @@ public record DiskCatalog(
    * host's block devices.
    */
   public MemberDiskScanner.Result scan(List<UUID> wanted) {
-    MemberDiskScanner.Result configured = search.probe();
-    List<UUID> unseen = wanted.stream().filter(array -> !configured.has(array)).toList();
-    ScannedDiskSet host = unseen.isEmpty() ? ScannedDiskSet.NONE : members(devices.get());
+    MemberDiskScanner.Result configured = scanner.probe();
+    List<UUID> notFound =
+        wanted.stream().filter(array -> !configured.containsArray(array)).toList();
+    ScannedDiskSet host = notFound.isEmpty() ? ScannedDiskSet.NONE : members(hostDevices.get());
     return configured.with(
-        unseen.stream()
+        notFound.stream()
             .flatMap(array ->
-                ScannedDiskSet.NONE.provenAmong(host.ofArray(array), last.disksOf(array)).stream())
+                ScannedDiskSet.NONE
+                    .verifiedMembersIn(host.ofArray(array), lastKnownDisks.disksOf(array))
+                    .stream())
             .toList());
   }
 
   private ScannedDiskSet members(List<String> disks) {
-    return ScannedDiskSet.among(search.probe(disks));
+    return ScannedDiskSet.fromProbes(scanner.probe(disks));
   }
 
   /**
-   * The probe results from which the disks for one assemble request are selected. The disks named in the request are read
-   * immediately. Other sets of disks are read only when the selection first needs them, and at most
-   * once. Lazy reading ensures that a complete array is not delayed by another array's unresponsive
-   * disk.
+   * The probe results from which the disks for one assemble request are selected. The disks named
+   * in the request are read immediately. Other sets of disks are read only when the selection first
+   * needs them, and at most once. Lazy reading ensures that a complete array is not delayed by
+   * another array's unresponsive disk.
    */
   final class Survey {
     private final List<String> names;
     private final Set<String> renamed;
     private final ImmutableList<ProbeResult> named;
     private final Supplier<Map<String, ProbeResult>> known = memoize(this::readKnown);
-    private final Supplier<ScannedDiskSet> host = memoize(() -> members(devices.get()));
-    private final Supplier<ScannedDiskSet> beside = memoize(this::readBeside);
+    private final Supplier<ScannedDiskSet> host = memoize(() -> members(hostDevices.get()));
+    private final Supplier<ScannedDiskSet> siblings = memoize(this::readSiblings);
 
     private Survey(List<String> names, Set<String> renamed) {
       this.names = names;
       this.renamed = renamed;
-      this.named = search.probeNamed(names);
+      this.named = scanner.probeNamed(names);
     }
 
     /** Returns the disks of the request, in order. */
@@ -97,22 +100,22 @@ public record DiskCatalog(
     }
 
     /** Returns the members on all disks that the node was configured with or has used. */
-    ScannedDiskSet known() {
-      return ScannedDiskSet.among(known.get().values());
+    ScannedDiskSet knownMembers() {
+      return ScannedDiskSet.fromProbes(known.get().values());
     }
 
     /** Returns the members on all block devices of the host. */
-    ScannedDiskSet host() {
+    ScannedDiskSet hostMembers() {
       return host.get();
     }
 
     /** Returns the members found on other disks in the same directories as the named disks. */
-    ScannedDiskSet beside() {
-      return beside.get();
+    ScannedDiskSet siblingMembers() {
+      return siblings.get();
     }
 
     /** Returns the members found on the disks that the given startup entry lists. */
-    ScannedDiskSet at(StartupAssemblyList.Entry entry) {
+    ScannedDiskSet membersOf(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }
 
@@ -121,12 +124,13 @@ public record DiskCatalog(
      * the disks that the array had when it last ran on this node. If none of those disks is found
      * to be unusable, the method checks the disks that the node is configured to scan.
      */
-    List<String> unusable(UUID array) {
-      List<String> had = unusable(PersistentDeviceNameResolver.HOST.persistent(noted(array)));
-      return had.isEmpty() ? unusable(search.disks()) : had;
+    List<String> exclusionReasons(UUID array) {
+      List<String> reasons =
+          exclusionReasons(PersistentDeviceNameResolver.HOST.persistent(recordedDisks(array)));
+      return reasons.isEmpty() ? exclusionReasons(scanner.disks()) : reasons;
     }
 
-    private List<String> unusable(List<String> disks) {
+    private List<String> exclusionReasons(List<String> disks) {
       return known.get().entrySet().stream()
           .filter(seen -> DiskSearchPatterns.isAmong(seen.getKey(), disks))
           .map(Map.Entry::getValue)
@@ -136,13 +140,13 @@ public record DiskCatalog(
     }
 
     /** Returns the record of the array that last ran on this node under the given name. */
-    Optional<LastKnownDisks.Last> last(String name) {
-      return last.of(name);
+    Optional<LastKnownDisks.ArrayDisks> last(String name) {
+      return lastKnownDisks.of(name);
     }
 
     /** Returns the names of the disks that an array had when it last ran on this node. */
-    List<String> noted(UUID array) {
-      return last.disksOf(array);
+    List<String> recordedDisks(UUID array) {
+      return lastKnownDisks.disksOf(array);
     }
 
     StartupAssemblyList startup() {
@@ -160,15 +164,15 @@ public record DiskCatalog(
     private Map<String, ProbeResult> readKnown() {
       List<String> disks =
           DiskSearchPatterns.distinct(
-              Stream.of(startup.disks(), last.all(), search.disks())
+              Stream.of(startup.disks(), lastKnownDisks.allDisks(), scanner.disks())
                   .flatMap(List::stream)
                   .toList());
       Map<String, ProbeResult> seen = new LinkedHashMap<>();
-      Streams.forEachPair(disks.stream(), search.probe(disks).stream(), seen::put);
+      Streams.forEachPair(disks.stream(), scanner.probe(disks).stream(), seen::put);
       return seen;
     }
 
-    private ScannedDiskSet readBeside() {
+    private ScannedDiskSet readSiblings() {
       return members(
           DiskSearchPatterns.distinct(
               names.stream().flatMap(disk -> DiskSearchPatterns.siblings(disk).stream()).toList()));

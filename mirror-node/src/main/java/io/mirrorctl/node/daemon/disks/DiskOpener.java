@@ -32,8 +32,8 @@ public final class DiskOpener {
   private static final String HOST = HostName.local();
 
   /**
-   * The largest minimum request size that a disk may have, because the superblock and
-   * each bitmap page must be writable individually.
+   * The largest minimum request size that a disk may have, because the superblock and each bitmap
+   * page must be writable individually.
    */
   private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
@@ -41,7 +41,7 @@ public final class DiskOpener {
   public static final DiskOpener DEFAULT = new DiskOpener(NbdClientTls.DEFAULT);
 
   private final NbdClientTls tls;
-  private final String user;
+  private final String clientDescription;
 
   /**
    * Creates an instance with the default user description.
@@ -56,12 +56,14 @@ public final class DiskOpener {
    * Creates an instance.
    *
    * @param tls the TLS settings for disks at {@code nbds://} URLs
-   * @param user a description of the program that opens the disks. When a disk server refuses
-   *     another client because the disk is in use, the server shows this description to that client
+   * @param clientDescription a description of the program that opens the disks. When a disk server
+   *     refuses another client because the disk is in use, the server shows this description to
+   *     that client
    */
-  public DiskOpener(NbdClientTls tls, String user) {
+  public DiskOpener(NbdClientTls tls, String clientDescription) {
     this.tls = tls;
-    this.user = "%s (process %d on %s)".formatted(user, ProcessHandle.current().pid(), HOST);
+    this.clientDescription =
+        "%s (process %d on %s)".formatted(clientDescription, ProcessHandle.current().pid(), HOST);
   }
 
   /**
@@ -71,17 +73,17 @@ public final class DiskOpener {
    *
    * @throws IllegalArgumentException if the text is not a valid disk name
    */
-  public static String name(String typed) {
-    if (typed.isBlank()) {
+  public static String canonicalName(String input) {
+    if (input.isBlank()) {
       throw new IllegalArgumentException("the name of a disk is empty");
     }
-    if (NbdUri.hasNbdScheme(typed)) {
-      return NbdUri.parse(typed).toString();
+    if (NbdUri.hasNbdScheme(input)) {
+      return NbdUri.parse(input).toString();
     }
     try {
-      return Path.of(typed).toAbsolutePath().normalize().toString();
+      return Path.of(input).toAbsolutePath().normalize().toString();
     } catch (InvalidPathException e) {
-      throw new IllegalArgumentException("\"%s\" is not a valid path".formatted(typed), e);
+      throw new IllegalArgumentException("\"%s\" is not a valid path".formatted(input), e);
     }
   }
 
@@ -90,7 +92,7 @@ public final class DiskOpener {
    * it is a file, a block device or the export of a mirrorctl disk server. Third-party NBD servers
    * let any client write.
    *
-   * @param disk the name as {@link #name} returns it
+   * @param disk the name as {@link #canonicalName} returns it
    */
   public BlockDevice open(String disk, DeviceAccess access) throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {
@@ -108,18 +110,18 @@ public final class DiskOpener {
   public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
       throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {
-      return connect(disk, config().sharedBy(self));
+      return connect(disk, config().withNode(self));
     }
     return FileDevice.open(path(disk), access);
   }
 
   /**
-   * Opens a member of a clustered array that uses storage fencing. The disk must support
-   * persistent reservations or be exported by a disk server.
+   * Opens a member of a clustered array that uses storage fencing. The disk must support persistent
+   * reservations or be exported by a disk server.
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {
-      NbdDevice device = connect(disk, config().sharedBy(self));
+      NbdDevice device = connect(disk, config().withNode(self));
       if (!device.supportsFencing()) {
         device.close();
         throw new CommandException(
@@ -142,18 +144,19 @@ public final class DiskOpener {
   }
 
   /** Returns the superblock of a disk, if the disk can be opened and has one. */
-  public Optional<Superblock> superblock(String disk) {
+  public Optional<Superblock> readSuperblock(String disk) {
     try (BlockDevice device = open(disk, new DeviceAccess.ReadOnly())) {
-      return superblock(device);
+      return readSuperblock(device);
     } catch (IOException e) {
       return Optional.empty();
     }
   }
 
   /** Returns the superblock of an open disk, if it has one. */
-  public static Optional<Superblock> superblock(BlockDevice device) throws IOException {
-    return MemberMetadata.read(device).superblock() instanceof SuperblockReadResult.Valid(var own)
-        ? Optional.of(own)
+  public static Optional<Superblock> readSuperblock(BlockDevice device) throws IOException {
+    return MemberMetadata.read(device).superblock()
+            instanceof SuperblockReadResult.Valid(var superblock)
+        ? Optional.of(superblock)
         : Optional.empty();
   }
 
@@ -174,7 +177,7 @@ public final class DiskOpener {
   }
 
   private NbdClientConfig config() {
-    return NbdClientConfig.DEFAULT.withTls(tls).as(user);
+    return NbdClientConfig.DEFAULT.withTls(tls).withUser(clientDescription);
   }
 
   private static NbdDevice connect(String disk, NbdClientConfig config) throws IOException {

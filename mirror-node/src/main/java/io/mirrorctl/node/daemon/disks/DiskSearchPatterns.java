@@ -32,10 +32,8 @@ public final class DiskSearchPatterns {
   /** Matches the characters that must be escaped in a path component that contains wildcards. */
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
 
-  /**
-   * The mask that extracts the file type from {@code st_mode}. It is {@code S_IFMT} in C.
-   */
-  private static final int TYPE = 0xF000;
+  /** The mask that extracts the file type from {@code st_mode}. It is {@code S_IFMT} in C. */
+  private static final int FILE_TYPE_MASK = 0xF000;
 
   private static final int BLOCK_DEVICE = 0x6000;
 
@@ -82,7 +80,7 @@ public final class DiskSearchPatterns {
       }
       for (Path path : paths(pattern)) {
         if (isDisk(path)) {
-          disks.putIfAbsent(real(path), path.toString());
+          disks.putIfAbsent(realPath(path), path.toString());
         }
       }
     }
@@ -146,21 +144,21 @@ public final class DiskSearchPatterns {
   }
 
   private static Object identity(String disk) {
-    return NbdUri.hasNbdScheme(disk) ? disk : real(Path.of(disk));
+    return NbdUri.hasNbdScheme(disk) ? disk : realPath(Path.of(disk));
   }
 
   private static List<Path> paths(String pattern) {
     List<Path> found = List.of(Path.of("/"));
     for (Path name : Path.of(pattern).normalize()) {
-      List<Path> deeper = new ArrayList<>();
+      List<Path> children = new ArrayList<>();
       for (Path directory : found) {
         if (WILDCARD.matcher(name.toString()).find()) {
-          deeper.addAll(matching(directory, name.toString()));
+          children.addAll(matching(directory, name.toString()));
         } else {
-          deeper.add(directory.resolve(name));
+          children.add(directory.resolve(name));
         }
       }
-      found = deeper;
+      found = children;
     }
     return found;
   }
@@ -191,13 +189,13 @@ public final class DiskSearchPatterns {
   private static boolean isDisk(Path path) {
     try {
       int mode = (Integer) Files.getAttribute(path, "unix:mode");
-      return Files.isRegularFile(path) || (mode & TYPE) == BLOCK_DEVICE;
+      return Files.isRegularFile(path) || (mode & FILE_TYPE_MASK) == BLOCK_DEVICE;
     } catch (IOException | UncheckedIOException e) {
       return false;
     }
   }
 
-  private static Path real(Path path) {
+  private static Path realPath(Path path) {
     try {
       return path.toRealPath();
     } catch (IOException e) {

@@ -44,7 +44,7 @@ public final class LastKnownDisks {
   private final Optional<Path> file;
 
   /** The arrays by name, with the most recently changed array last. */
-  private final Map<String, Last> arrays = new LinkedHashMap<>();
+  private final Map<String, ArrayDisks> arrays = new LinkedHashMap<>();
 
   /** The hosts that last had the arrays attached, by array UUID. */
   private final Map<UUID, ExclusiveClientAttachLock.Claim> claims = new ConcurrentHashMap<>();
@@ -57,9 +57,9 @@ public final class LastKnownDisks {
    * @param holders the device UUIDs of the disks that held all data; empty if an earlier version
    *     wrote the entry
    */
-  public record Last(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
+  public record ArrayDisks(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
     /** Returns the disks for display, under names that survive a reboot if there are any. */
-    List<String> shown() {
+    List<String> displayNames() {
       return PersistentDeviceNameResolver.HOST.persistent(disks);
     }
   }
@@ -95,7 +95,7 @@ public final class LastKnownDisks {
               .arrays()) {
         arrays.put(
             entry.name(),
-            new Last(
+            new ArrayDisks(
                 MdUuid.parse(entry.uuid()),
                 ImmutableList.copyOf(entry.disks()),
                 entry.holders() == null
@@ -117,12 +117,12 @@ public final class LastKnownDisks {
   }
 
   /** Returns the array that had the given name. */
-  public synchronized Optional<Last> of(String name) {
+  public synchronized Optional<ArrayDisks> of(String name) {
     return Optional.ofNullable(arrays.get(name));
   }
 
   /** Returns all disks that any of the arrays had. */
-  synchronized List<String> all() {
+  synchronized List<String> allDisks() {
     return arrays.values().stream().flatMap(last -> last.disks().stream()).distinct().toList();
   }
 
@@ -139,12 +139,12 @@ public final class LastKnownDisks {
    * Records the current disks of an array. If the disks have changed, this method blocks while it
    * writes the file.
    */
-  public synchronized void keep(String name, Last now) {
-    if (now.equals(arrays.get(name))) {
+  public synchronized void record(String name, ArrayDisks current) {
+    if (current.equals(arrays.get(name))) {
       return;
     }
     arrays.remove(name);
-    arrays.put(name, now);
+    arrays.put(name, current);
     if (arrays.size() > MAX_ARRAYS) {
       arrays.remove(arrays.keySet().iterator().next());
     }
@@ -160,17 +160,17 @@ public final class LastKnownDisks {
    * Replaces the in-memory record of which host has an array attached. Call this method when the
    * old record is no longer valid. The caller must {@linkplain #save save} the change.
    */
-  public void replace(UUID array, ExclusiveClientAttachLock.Claim now) {
-    claims.put(array, now);
+  public void setClaim(UUID array, ExclusiveClientAttachLock.Claim current) {
+    claims.put(array, current);
   }
 
   /**
    * Records which host has an array attached now. This method blocks, and returns false if the file
    * cannot be written.
    */
-  public synchronized boolean claimed(UUID array, ExclusiveClientAttachLock.Claim now) {
+  public synchronized boolean persistClaim(UUID array, ExclusiveClientAttachLock.Claim current) {
     ExclusiveClientAttachLock.Claim before = claim(array);
-    claims.put(array, now);
+    claims.put(array, current);
     boolean saved = save();
     if (!saved) {
       claims.put(array, before);

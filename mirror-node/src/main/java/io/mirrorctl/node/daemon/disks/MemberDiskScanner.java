@@ -42,14 +42,12 @@ import java.util.stream.Stream;
 public final class MemberDiskScanner {
   private static final System.Logger LOG = System.getLogger(MemberDiskScanner.class.getName());
 
-  /**
-   * The timeout for probing a disk, which equals the default disk timeout of an array.
-   */
+  /** The timeout for probing a disk, which equals the default disk timeout of an array. */
   private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
 
   private final ImmutableList<String> patterns;
   private final OpenDiskSet.Opener opener;
-  private final Duration longest;
+  private final Duration probeTimeout;
   private final Env env;
   private volatile List<String> remembered = List.of();
 
@@ -73,12 +71,13 @@ public final class MemberDiskScanner {
    * Creates a scanner with the given timeout.
    *
    * @param opener opens the disks for reading
-   * @param longest the timeout for probing one disk
+   * @param probeTimeout the timeout for probing one disk
    */
-  MemberDiskScanner(List<String> patterns, OpenDiskSet.Opener opener, Duration longest, Env env) {
+  MemberDiskScanner(
+      List<String> patterns, OpenDiskSet.Opener opener, Duration probeTimeout, Env env) {
     this.patterns = patterns.stream().map(DiskSearchPatterns::check).collect(toImmutableList());
     this.opener = opener;
-    this.longest = longest;
+    this.probeTimeout = probeTimeout;
     this.env = env;
   }
 
@@ -143,22 +142,22 @@ public final class MemberDiskScanner {
   /**
    * The result of a scan.
    *
-   * @param looked the number of disks that were probed
-   * @param leftOut the excluded disks, each with the reason; a disk is excluded if it cannot be
+   * @param probedCount the number of disks that were probed
+   * @param exclusions the excluded disks, each with the reason; a disk is excluded if it cannot be
    *     read, or if it is a former member that may have been reused
    */
   public record Result(
-      int looked, ImmutableList<FoundMember> members, ImmutableList<String> leftOut) {
-    boolean has(UUID array) {
+      int probedCount, ImmutableList<FoundMember> members, ImmutableList<String> exclusions) {
+    boolean containsArray(UUID array) {
       return members.stream().anyMatch(found -> found.array().equals(array));
     }
 
     /** Returns a copy that includes members that were found elsewhere. */
     Result with(List<FoundMember> more) {
       return new Result(
-          looked + more.size(),
+          probedCount + more.size(),
           ImmutableList.<FoundMember>builder().addAll(members).addAll(more).build(),
-          leftOut);
+          exclusions);
     }
   }
 
@@ -170,8 +169,8 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns a message that names the disk and explains why it is not a member of the
-     * requested array.
+     * Returns a message that names the disk and explains why it is not a member of the requested
+     * array.
      */
     String whyNot();
 
@@ -240,11 +239,11 @@ public final class MemberDiskScanner {
   /** Probes all disks. */
   Result probe() {
     List<String> names = disks();
-    List<ProbeResult> sights = probe(names);
+    List<ProbeResult> probes = probe(names);
     return new Result(
         names.size(),
-        ScannedDiskSet.among(sights).list(),
-        sights.stream()
+        ScannedDiskSet.fromProbes(probes).list(),
+        probes.stream()
             .filter(ProbeResult.Excluded.class::isInstance)
             .map(ProbeResult::whyNot)
             .collect(toImmutableList()));
@@ -280,7 +279,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Probes disks that were explicitly named as members. Unlike a scan, this does not exclude a disk that appears to have been reused for other data.
+   * Probes disks that were explicitly named as members. Unlike a scan, this does not exclude a disk
+   * that appears to have been reused for other data.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
     return probe(names, false);
@@ -294,45 +294,47 @@ public final class MemberDiskScanner {
   /**
    * Probes the given disks concurrently.
    *
-   * @param judged whether to check for other content on the disks, in addition to their superblocks
+   * @param checkForReuse whether to check for other content on the disks, in addition to their
+   *     superblocks
    */
-  private ImmutableList<ProbeResult> probe(List<String> names, boolean judged) {
-    List<CompletableFuture<ProbeResult>> sights =
-        names.stream().map(disk -> startProbe(disk, judged)).toList();
-    return sights.stream().map(CompletableFuture::join).collect(toImmutableList());
+  private ImmutableList<ProbeResult> probe(List<String> names, boolean checkForReuse) {
+    List<CompletableFuture<ProbeResult>> probes =
+        names.stream().map(disk -> startProbe(disk, checkForReuse)).toList();
+    return probes.stream().map(CompletableFuture::join).collect(toImmutableList());
   }
 
   /**
    * Starts probing a disk. An unresponsive disk must delay neither the other disks nor the node.
    */
-  private CompletableFuture<ProbeResult> startProbe(String disk, boolean judged) {
-    var silence = new ProbeResult.Excluded(disk + ": it does not answer");
+  private CompletableFuture<ProbeResult> startProbe(String disk, boolean checkForReuse) {
+    var timedOut = new ProbeResult.Excluded(disk + ": it does not answer");
     if (unresponsive.contains(disk)) {
-      return CompletableFuture.completedFuture(silence);
+      return CompletableFuture.completedFuture(timedOut);
     }
-    CompletableFuture<ProbeResult> sight =
-        CompletableFuture.supplyAsync(() -> probeDisk(disk, judged), env.ioOrHere());
-    return sight
+    CompletableFuture<ProbeResult> probe =
+        CompletableFuture.supplyAsync(() -> probeDisk(disk, checkForReuse), env.ioOrHere());
+    return probe
         .copy()
-        .completeOnTimeout(silence, longest.toMillis(), TimeUnit.MILLISECONDS)
-        .whenComplete((seen, _) -> {
-          if (silence.equals(seen)) {
+        .completeOnTimeout(timedOut, probeTimeout.toMillis(), TimeUnit.MILLISECONDS)
+        .whenComplete((result, _) -> {
+          if (timedOut.equals(result)) {
             unresponsive.add(disk);
-            BackgroundTasks.onCompletion(sight, (_, _) -> unresponsive.remove(disk));
+            BackgroundTasks.onCompletion(probe, (_, _) -> unresponsive.remove(disk));
           }
         });
   }
 
-  private ProbeResult probeDisk(String disk, boolean judged) {
+  private ProbeResult probeDisk(String disk, boolean checkForReuse) {
     try (BlockDevice device = opener.open(disk)) {
       MemberMetadata metadata = MemberMetadata.read(device);
-      Optional<String> owner = judged ? DiskReuseDetector.find(device, metadata) : Optional.empty();
-      if (owner.isPresent()) {
+      Optional<String> otherContent =
+          checkForReuse ? DiskReuseDetector.find(device, metadata) : Optional.empty();
+      if (otherContent.isPresent()) {
         return new ProbeResult.Excluded(
             "%s: it has %s, which may be newer than its md superblock; %s"
                 .formatted(
                     disk,
-                    owner.get(),
+                    otherContent.get(),
                     "use another disk to keep that data. Otherwise, assemble NAME DISK... --force"
                         + " uses this disk as a member, and that data is lost"));
       }

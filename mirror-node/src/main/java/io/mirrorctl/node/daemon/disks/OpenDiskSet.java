@@ -29,7 +29,7 @@ public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeab
    * Opens the disks.
    *
    * @param opener opens each disk
-   * @param disks the names as {@link DiskOpener#name} returns them
+   * @param disks the names as {@link DiskOpener#canonicalName} returns them
    */
   public static OpenDiskSet open(DiskOpener opener, List<String> disks, DeviceAccess access)
       throws IOException {
@@ -54,7 +54,8 @@ public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeab
    * Opens disks that are to be overwritten, for exclusive use. A disk that is in use is refused to
    * protect its data.
    */
-  public static OpenDiskSet toOverwrite(DiskOpener opener, List<String> disks) throws IOException {
+  public static OpenDiskSet openForOverwrite(DiskOpener opener, List<String> disks)
+      throws IOException {
     try {
       return open(opener, disks, new DeviceAccess.Exclusive());
     } catch (DeviceException e) {
@@ -69,11 +70,11 @@ public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeab
    * Closes a disk after a failure. A failure to close is added to the original failure as a
    * suppressed exception.
    */
-  public static void closeAfter(Closeable device, Throwable why) {
+  public static void closeAfterFailure(Closeable device, Throwable failure) {
     try {
       device.close();
-    } catch (IOException also) {
-      why.addSuppressed(also);
+    } catch (IOException closeFailure) {
+      failure.addSuppressed(closeFailure);
     }
   }
 

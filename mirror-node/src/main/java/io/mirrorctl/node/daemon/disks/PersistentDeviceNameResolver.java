@@ -39,7 +39,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
       Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
 
   /** Matches names that identify the disk itself, rather than its path or model. */
-  private static final Pattern WORLD_WIDE =
+  private static final Pattern WORLD_WIDE_NAME =
       Pattern.compile("(wwn|nvme-eui|nvme-uuid|dm-uuid)[-.].*");
 
   private static final Pattern LETTERED = Pattern.compile("(xvd|[hsv]d)[a-z]+\\d*");
@@ -67,7 +67,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
    * {@code by-id}, and the result is empty if no such link exists.
    */
   Optional<String> persistent(String disk) {
-    return isKernelAssigned(disk) ? link(Path.of(disk)) : Optional.of(disk);
+    return isKernelAssigned(disk) ? findByIdLink(Path.of(disk)) : Optional.of(disk);
   }
 
   /**
@@ -75,12 +75,12 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
    * all names are kernel-assigned, returns the list unchanged.
    */
   List<String> persistent(List<String> disks) {
-    List<String> lasting = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();
-    return lasting.isEmpty() ? disks : lasting;
+    List<String> persistentNames = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();
+    return persistentNames.isEmpty() ? disks : persistentNames;
   }
 
   /** Returns the persistent name, or the given name if there is none. */
-  public String best(String disk) {
+  public String preferredName(String disk) {
     return persistent(disk).orElse(disk);
   }
 
@@ -99,7 +99,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
    * Returns the block devices of this host, except empty devices and devices on which others are
    * stacked.
    */
-  public List<String> all() {
+  public List<String> blockDevices() {
     return list(sys).stream()
         .filter(device -> !UNSUITABLE.matcher(name(device)).matches() && !isEmpty(device))
         .map(device -> dev.resolve(name(device)))
@@ -139,21 +139,21 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   public String pattern(String disk) {
     return persistent(disk)
         .map(DiskSearchPatterns::literal)
-        .orElseGet(() -> dev.resolve(kind(disk)) + "*");
+        .orElseGet(() -> dev.resolve(namePrefix(disk)) + "*");
   }
 
-  private static String kind(String disk) {
+  private static String namePrefix(String disk) {
     String name = Path.of(disk).getFileName().toString();
     Matcher lettered = LETTERED.matcher(name);
     Matcher numbered = NUMBERED.matcher(name);
     return lettered.matches() ? lettered.group(1) : numbered.matches() ? numbered.group(1) : name;
   }
 
-  private Optional<String> link(Path device) {
+  private Optional<String> findByIdLink(Path device) {
     return list(dev.resolve("disk/by-id")).stream()
         .filter(link -> !CONTENT_DERIVED.matcher(name(link)).matches())
         .filter(link -> target(link).equals(device))
-        .min(Comparator.comparing(link -> !WORLD_WIDE.matcher(name(link)).matches()))
+        .min(Comparator.comparing(link -> !WORLD_WIDE_NAME.matcher(name(link)).matches()))
         .map(Path::toString);
   }
 

@@ -21,7 +21,8 @@ import java.util.UUID;
  * now missing.
  *
  * @param array the array's UUID
- * @param spares the spares for which the reassembly waits, although the superblocks do not require them
+ * @param spares the spares for which the reassembly waits, although the superblocks do not require
+ *     them
  */
 public record ReassemblyParameters(
     NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
@@ -36,32 +37,35 @@ public record ReassemblyParameters(
 
   /**
    * Returns a request to reassemble the array from the disks that are currently readable and still
-   * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not require it. This method blocks.
+   * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not
+   * require it. This method blocks.
    *
    * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
    *     disk cannot be read
    */
-  public NodeRequest.Assemble now(MemberDiskScanner search) throws IOException {
-    Map<UUID, String> there = new LinkedHashMap<>();
-    List<String> missed = new ArrayList<>();
-    Iterator<MemberDiskScanner.ProbeResult> sights = search.probeNamed(request.disks()).iterator();
+  public NodeRequest.Assemble resolveRequest(MemberDiskScanner scanner) throws IOException {
+    Map<UUID, String> present = new LinkedHashMap<>();
+    List<String> unreadable = new ArrayList<>();
+    Iterator<MemberDiskScanner.ProbeResult> probes = scanner.probeNamed(request.disks()).iterator();
     for (String disk : request.disks()) {
-      switch (sights.next()) {
+      switch (probes.next()) {
         case MemberDiskScanner.ProbeResult.Excluded(String why) when spares.contains(disk) ->
             throw new IOException(why);
-        case MemberDiskScanner.ProbeResult.Excluded(String why) -> missed.add(why);
+        case MemberDiskScanner.ProbeResult.Excluded(String why) -> unreadable.add(why);
         case MemberDiskScanner.ProbeResult.Member(var found, boolean hasCorruptLog)
             when found.array().equals(array) && !hasCorruptLog ->
-            there.putIfAbsent(found.device(), disk);
+            present.putIfAbsent(found.device(), disk);
         default -> {} // The disk is no longer a member of this array.
       }
     }
-    List<String> disks = List.copyOf(there.values());
-    try (OpenDiskSet open = search.open(disks)) {
+    List<String> disks = List.copyOf(present.values());
+    try (OpenDiskSet open = scanner.open(disks)) {
       // Check for missing disks now, before this node joins the array and disturbs the other nodes.
       SharedArrayProperties.checkComplete(open.devices());
     } catch (ArrayException e) {
-      throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
+      throw unreadable.isEmpty()
+          ? e.about(request.array())
+          : new IOException(unreadable.getFirst(), e);
     }
     return NodeRequest.Assemble.of(request.array(), disks).withCoherent(request.coherent());
   }

@@ -35,18 +35,18 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /** Returns the scanned disks that are members of some array. */
-  static ScannedDiskSet among(Collection<ProbeResult> sights) {
-    return of(sights.stream().flatMap(sight -> sight.member().stream()));
+  static ScannedDiskSet fromProbes(Collection<ProbeResult> probes) {
+    return of(probes.stream().flatMap(probe -> probe.member().stream()));
   }
 
   /**
    * Returns the members of one array from several sets, without duplicates and sorted by their
    * kernel names.
    */
-  static ScannedDiskSet merged(UUID array, ScannedDiskSet... places) {
+  static ScannedDiskSet merged(UUID array, ScannedDiskSet... sets) {
     Map<String, FoundMember> disks = new TreeMap<>();
-    Stream.of(places)
-        .flatMap(place -> place.ofArray(array).stream())
+    Stream.of(sets)
+        .flatMap(set -> set.ofArray(array).stream())
         .forEach(member ->
             disks.putIfAbsent(
                 PersistentDeviceNameResolver.HOST.currentName(member.disk()), member));
@@ -99,7 +99,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /** Returns the names of the disks for use in a sentence. */
-  String text() {
+  String joinedNames() {
     return String.join(" and ", names());
   }
 
@@ -109,8 +109,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   String asCommandArguments() {
     return stream()
         .map(FoundMember::disk)
-        .map(PersistentDeviceNameResolver.HOST::best)
-        .map(ShellQuoter::of)
+        .map(PersistentDeviceNameResolver.HOST::preferredName)
+        .map(ShellQuoter::quote)
         .collect(joining(" "));
   }
 
@@ -125,49 +125,51 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * Returns the device numbers of the members that are missing from this set, according to the most
    * recent superblock.
    */
-  Set<Integer> absent() {
-    Set<Integer> absent = new TreeSet<>();
+  Set<Integer> missingDevNumbers() {
+    Set<Integer> missing = new TreeSet<>();
     freshest()
         .ifPresent(freshest -> {
           for (int role = 0; role < freshest.raidDisks(); role++) {
-            freshest.holders(role).forEach(absent::add);
+            freshest.holders(role).forEach(missing::add);
           }
           stream()
               .map(FoundMember::superblock)
-              .filter(own -> own.keepsUpWith(freshest))
-              .forEach(own -> absent.remove(own.devNumber()));
+              .filter(superblock -> superblock.keepsUpWith(freshest))
+              .forEach(superblock -> missing.remove(superblock.devNumber()));
         });
-    return absent;
+    return missing;
   }
 
   /** Returns whether this set contains every disk that the array expects. */
   boolean isComplete() {
-    return freshest().isPresent() && absent().isEmpty();
+    return freshest().isPresent() && missingDevNumbers().isEmpty();
   }
 
   /** Returns whether this set contains a member for every role. */
   boolean hasAllRoles() {
     return isComplete()
         && freshest()
-            .filter(of ->
-                IntStream.range(0, of.raidDisks())
-                    .allMatch(role -> of.holders(role).findAny().isPresent()))
+            .filter(newest ->
+                IntStream.range(0, newest.raidDisks())
+                    .allMatch(role -> newest.holders(role).findAny().isPresent()))
             .isPresent();
   }
 
   /** Returns whether a disk that was added after the array's creation is expected but absent. */
-  boolean missesAddedDisks() {
-    return absent().stream().anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
+  boolean lacksAddedDisks() {
+    return missingDevNumbers().stream()
+        .anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
   }
 
   /**
    * Returns whether the array still needs the given disk. A disk that has been replaced is no
    * longer needed.
    */
-  boolean wants(FoundMember found) {
-    Superblock own = found.superblock();
+  boolean isStillNeeded(FoundMember found) {
+    Superblock superblock = found.superblock();
     return freshest()
-        .filter(of -> own.isActive() && of.roleOf(own.devNumber()) >= of.raidDisks())
+        .filter(newest ->
+            superblock.isActive() && newest.roleOf(superblock.devNumber()) >= newest.raidDisks())
         .isEmpty();
   }
 
@@ -176,15 +178,17 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * stale disk's device number may now belong to another disk.
    */
   boolean isStale(FoundMember found) {
-    Superblock own = found.superblock();
-    return freshest().filter(of -> own.isActive() && !own.keepsUpWith(of)).isPresent();
+    Superblock superblock = found.superblock();
+    return freshest()
+        .filter(newest -> superblock.isActive() && !superblock.keepsUpWith(newest))
+        .isPresent();
   }
 
   /** Returns whether a disk has a role in the array's current configuration. */
   boolean hasRole(FoundMember found) {
     return freshest().isPresent()
         && found.superblock().isActive()
-        && wants(found)
+        && isStillNeeded(found)
         && !isStale(found);
   }
 
@@ -192,13 +196,13 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * Returns the disks in {@code others} that are members of the array but are missing from this
    * set. A disk is omitted if several copies of it exist.
    */
-  ScannedDiskSet missedAmong(ScannedDiskSet others) {
+  ScannedDiskSet missingMembersIn(ScannedDiskSet others) {
     Optional<Superblock> freshest = freshest();
-    Set<Integer> absent = absent();
+    Set<Integer> missing = missingDevNumbers();
     return others
         .filter(found ->
             freshest.isEmpty()
-                || (absent.contains(found.superblock().devNumber())
+                || (missing.contains(found.superblock().devNumber())
                     && found.superblock().keepsUpWith(freshest.get())))
         .filter(others::isUnique);
   }
@@ -209,12 +213,12 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * Returns all disks that have the same device UUID as the given disk. The result includes the
    * member itself, its copies, and the individual paths of a multipath device.
    */
-  ScannedDiskSet twinsOf(FoundMember found) {
+  ScannedDiskSet withSameDeviceUuid(FoundMember found) {
     return filter(one -> one.device().equals(found.device()));
   }
 
   private boolean isUnique(FoundMember found) {
-    return twinsOf(found).list.size() == 1;
+    return withSameDeviceUuid(found).list.size() == 1;
   }
 
   /**
@@ -222,13 +226,14 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * told from its copies, the result contains several disks. The newest superblock does not
    * identify the original, because a copy looks newer once it has been used, for example in a test.
    *
-   * @param noted the names of the array's disks when it was last in use on this node
+   * @param recordedDisks the names of the array's disks when it was last in use on this node
    */
-  ScannedDiskSet originals(List<String> noted) {
-    ScannedDiskSet whole =
-        filter(twin -> !PersistentDeviceNameResolver.HOST.hasHolders(twin.disk()));
-    ScannedDiskSet known = whole.filter(twin -> hasPersistentName(twin, noted));
-    return known.list.size() == 1 ? known : whole.isEmpty() ? this : whole;
+  ScannedDiskSet originals(List<String> recordedDisks) {
+    ScannedDiskSet topLevel =
+        filter(candidate -> !PersistentDeviceNameResolver.HOST.hasHolders(candidate.disk()));
+    ScannedDiskSet known =
+        topLevel.filter(candidate -> hasPersistentName(candidate, recordedDisks));
+    return known.list.size() == 1 ? known : topLevel.isEmpty() ? this : topLevel;
   }
 
   /**
@@ -237,10 +242,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * no longer present. Disks with an outdated superblock are not returned, because the assembly
    * itself detects them.
    *
-   * @param noted see {@link #originals}
+   * @param recordedDisks see {@link #originals}
    */
-  ScannedDiskSet olderStates(List<String> noted) {
-    return filter(one -> one.hasKernelAssignedName() && !hasPersistentName(one, noted))
+  ScannedDiskSet rolledBackDisks(List<String> recordedDisks) {
+    return filter(one -> one.hasKernelAssignedName() && !hasPersistentName(one, recordedDisks))
         .filter(one ->
             stream()
                 .anyMatch(other ->
@@ -251,9 +256,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * Returns whether the disk is recorded under a name that refers to the same disk after every
    * reboot.
    */
-  private static boolean hasPersistentName(FoundMember found, List<String> noted) {
+  private static boolean hasPersistentName(FoundMember found, List<String> recordedDisks) {
     return found.isAt(
-        noted.stream()
+        recordedDisks.stream()
             .filter(name -> !PersistentDeviceNameResolver.HOST.isKernelAssigned(name))
             .toList());
   }
@@ -266,34 +271,36 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * disks are missing and each has a clone on this host.
    *
    * @param host the array's disks among the block devices of the host
-   * @param noted see {@link #originals}
+   * @param recordedDisks see {@link #originals}
    */
-  ScannedDiskSet provenAmong(ScannedDiskSet host, List<String> noted) {
+  ScannedDiskSet verifiedMembersIn(ScannedDiskSet host, List<String> recordedDisks) {
     ScannedDiskSet others =
         host.filter(found ->
             !PersistentDeviceNameResolver.HOST.hasHolders(found.disk()) && !found.isAt(names()));
     ScannedDiskSet all = plus(others);
     // If any disk of the array had a link in /dev/disk, accept only disks that are found through
     // the recorded links.
-    List<String> links = noted.stream().filter(PersistentDeviceNameResolver.HOST::isLink).toList();
+    List<String> links =
+        recordedDisks.stream().filter(PersistentDeviceNameResolver.HOST::isLink).toList();
     ScannedDiskSet proven =
         others
             .filter(all::isUnique)
             .filter(found -> links.isEmpty() || found.isAt(links))
             .filter(found -> all.stream().noneMatch(found::isOlderThan));
-    return plus(proven).includesServedDisk(noted) ? NONE : proven;
+    return plus(proven).includesServedDisk(recordedDisks) ? NONE : proven;
   }
 
   /**
-   * Returns whether the scan found more local disks than the array had when it last ran. If so, the extra disk is normally exported by a disk server on this host, and that server has not started yet. If the node opened that disk directly, the disk server could no longer open
-   * it.
+   * Returns whether the scan found more local disks than the array had when it last ran. If so, the
+   * extra disk is normally exported by a disk server on this host, and that server has not started
+   * yet. If the node opened that disk directly, the disk server could no longer open it.
    */
-  private boolean includesServedDisk(List<String> noted) {
-    long served = noted.stream().filter(NbdUri::hasNbdScheme).count();
+  private boolean includesServedDisk(List<String> recordedDisks) {
+    long served = recordedDisks.stream().filter(NbdUri::hasNbdScheme).count();
     long local = names().stream().filter(disk -> !NbdUri.hasNbdScheme(disk)).count();
     return served > 0
         && local > 0
-        && (served == noted.size()
+        && (served == recordedDisks.size()
             || local > Math.max(1, first().superblock().raidDisks() - served));
   }
 }

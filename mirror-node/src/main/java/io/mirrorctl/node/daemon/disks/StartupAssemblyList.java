@@ -31,9 +31,9 @@ public final class StartupAssemblyList {
    */
   record Entry(String name, List<String> disks, Optional<UUID> uuid, boolean typed) {}
 
-  public StartupAssemblyList(List<NodeRequest.Assemble> typed, ScanConfig config) {
+  public StartupAssemblyList(List<NodeRequest.Assemble> fromCommandLine, ScanConfig config) {
     var all = ImmutableList.<Entry>builder();
-    typed.forEach(
+    fromCommandLine.forEach(
         array -> all.add(new Entry(array.array(), array.disks(), Optional.empty(), true)));
     config
         .arrays()
@@ -60,31 +60,32 @@ public final class StartupAssemblyList {
    * array. The message says how to change the configuration. The result is empty if no change is
    * needed.
    */
-  public Optional<String> gap(String name, UUID array, Collection<String> disks) {
+  public Optional<String> configurationGap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);
     if (entry.isEmpty()) {
       return Optional.empty();
     }
     List<String> covered =
         entry.get().uuid().isPresent() ? DiskSearchPatterns.expand(patterns) : entry.get().disks();
-    List<String> missed =
+    List<String> uncovered =
         disks.stream().filter(disk -> !DiskSearchPatterns.isAmong(disk, covered)).toList();
-    return missed.isEmpty()
+    return uncovered.isEmpty()
         ? Optional.empty()
         : Optional.of(
             "the configuration of this node does not cover %s, which the array now uses; %s"
                 .formatted(
-                    String.join(" and ", missed), remedy(entry.get(), array, disks, missed)));
+                    String.join(" and ", uncovered), remedy(entry.get(), array, disks, uncovered)));
   }
 
   private static String remedy(
-      Entry entry, UUID array, Collection<String> disks, List<String> missed) {
-    List<String> names = disks.stream().map(PersistentDeviceNameResolver.HOST::best).toList();
+      Entry entry, UUID array, Collection<String> disks, List<String> uncovered) {
+    List<String> names =
+        disks.stream().map(PersistentDeviceNameResolver.HOST::preferredName).toList();
     if (entry.typed()) {
-      return "start it with " + option(entry.name(), names);
+      return "start it with " + assembleOption(entry.name(), names);
     }
     if (entry.uuid().isPresent()) {
-      return "add the following under disks: in its configuration file: " + patterns(missed);
+      return "add the following under disks: in its configuration file: " + patterns(uncovered);
     }
     return names.stream().noneMatch(PersistentDeviceNameResolver.HOST::isKernelAssigned)
         ? "%s needs this line below arrays: in its configuration file: disks: %s"
@@ -98,9 +99,9 @@ public final class StartupAssemblyList {
     return yaml(disks.stream().map(PersistentDeviceNameResolver.HOST::pattern).distinct().toList());
   }
 
-  static String option(String name, Collection<String> disks) {
+  static String assembleOption(String name, Collection<String> disks) {
     return "--assemble "
-        + ShellQuoter.of(
+        + ShellQuoter.quote(
             name
                 + "="
                 + disks.stream()

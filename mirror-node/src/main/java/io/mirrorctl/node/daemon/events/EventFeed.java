@@ -41,25 +41,25 @@ public final class EventFeed implements AutoCloseable {
   private final List<Subscription> subscriptions = new CopyOnWriteArrayList<>();
 
   /** The most recent events, with the newest last. Guarded by itself. */
-  private final Deque<NodeEvent> last = new ArrayDeque<>();
+  private final Deque<NodeEvent> history = new ArrayDeque<>();
 
   public EventFeed(InstantSource clock) {
     this.clock = clock;
   }
 
   public void publish(NodeEvent event) {
-    synchronized (last) {
-      if (last.size() == MAX_HISTORY) {
-        last.removeFirst();
+    synchronized (history) {
+      if (history.size() == MAX_HISTORY) {
+        history.removeFirst();
       }
-      last.addLast(event);
+      history.addLast(event);
     }
     subscriptions.forEach(subscription -> subscription.offer(event));
   }
 
   /** Publishes an event, and also writes it to the log of the component that reports it. */
   public void publish(NodeEvent event, System.Logger log, Level level) {
-    System.Logger target = level == Level.INFO && isMilestone(event) ? INCIDENTS : log;
+    System.Logger target = level == Level.INFO && belongsInIncidentLog(event) ? INCIDENTS : log;
     target.log(level, "{0}: {1}", event.event(), event.sentence());
     publish(event);
   }
@@ -68,16 +68,16 @@ public final class EventFeed implements AutoCloseable {
    * Returns whether an event belongs in the incident log. Pauses of I/O are excluded, because every
    * membership change pauses I/O briefly, and a long pause is logged as a problem.
    */
-  private static boolean isMilestone(NodeEvent event) {
+  private static boolean belongsInIncidentLog(NodeEvent event) {
     return event.severity() != Severity.DEBUG
         && !EventKind.IO_HELD.matches(event)
         && !EventKind.IO_RESUMED.matches(event);
   }
 
   /** Returns the most recent events, newest first. */
-  public List<NodeEvent> last() {
-    synchronized (last) {
-      return List.copyOf(last.reversed());
+  public List<NodeEvent> recentEvents() {
+    synchronized (history) {
+      return List.copyOf(history.reversed());
     }
   }
 
@@ -100,7 +100,7 @@ public final class EventFeed implements AutoCloseable {
    */
   public Subscription listen(Consumer<NodeEvent> listener, Executor io) {
     Subscription subscription = subscribe();
-    io.execute(() -> subscription.pass(listener));
+    io.execute(() -> subscription.deliver(listener));
     return subscription;
   }
 
@@ -112,34 +112,33 @@ public final class EventFeed implements AutoCloseable {
 
   /** A subscription, which receives the events from its creation until it is closed. */
   public final class Subscription implements Closeable {
-    private final BlockingQueue<NodeEvent> waiting = new ArrayBlockingQueue<>(MAX_QUEUED);
-    private final AtomicLong lost = new AtomicLong();
+    private final BlockingQueue<NodeEvent> queue = new ArrayBlockingQueue<>(MAX_QUEUED);
+    private final AtomicLong droppedCount = new AtomicLong();
     private volatile boolean closed;
 
     private void offer(NodeEvent event) {
-      if (!waiting.offer(event)) {
-        lost.incrementAndGet();
+      if (!queue.offer(event)) {
+        droppedCount.incrementAndGet();
       }
     }
 
     /** Returns the next event, waiting for at most the given time. */
     public Optional<NodeEvent> next(long millis) throws InterruptedException {
-      NodeEvent event = waiting.poll();
-      if (event == null && lost.get() > 0) {
-        return Optional.of(NodeEvent.lost(clock.instant(), lost.getAndSet(0)));
+      NodeEvent event = queue.poll();
+      if (event == null && droppedCount.get() > 0) {
+        return Optional.of(NodeEvent.lost(clock.instant(), droppedCount.getAndSet(0)));
       }
-      return Optional.ofNullable(
-          event != null ? event : waiting.poll(millis, TimeUnit.MILLISECONDS));
+      return Optional.ofNullable(event != null ? event : queue.poll(millis, TimeUnit.MILLISECONDS));
     }
 
-    private void pass(Consumer<NodeEvent> listener) {
+    private void deliver(Consumer<NodeEvent> listener) {
       try {
         while (true) {
-          boolean ends = closed;
-          Optional<NodeEvent> event = next(ends ? 0 : POLL_MILLIS);
+          boolean draining = closed;
+          Optional<NodeEvent> event = next(draining ? 0 : POLL_MILLIS);
           if (event.isPresent()) {
-            pass(event.get(), listener);
-          } else if (ends) {
+            deliver(event.get(), listener);
+          } else if (draining) {
             return;
           }
         }
@@ -148,7 +147,7 @@ public final class EventFeed implements AutoCloseable {
       }
     }
 
-    private static void pass(NodeEvent event, Consumer<NodeEvent> listener) {
+    private static void deliver(NodeEvent event, Consumer<NodeEvent> listener) {
       try {
         listener.accept(event);
       } catch (RuntimeException | Error e) {

@@ -24,7 +24,7 @@ public final class NodeEventFactory {
    * The fields that all events share. The array name is empty if the event concerns the node
    * itself.
    */
-  private record At(Instant time, String array) {
+  private record EventContext(Instant time, String array) {
     NodeEvent plain(EventKind kind, String message) {
       return event(kind, null, null, null, message);
     }
@@ -59,72 +59,75 @@ public final class NodeEventFactory {
   }
 
   public static NodeEvent of(Instant time, String array, ArrayEvent event) {
-    var at = new At(time, array);
+    var context = new EventContext(time, array);
     return switch (event) {
       case ArrayEvent.MemberFailed e -> memberFailed(time, array, e.disk(), e.cause());
-      case ArrayEvent.MemberAdded e -> at.disk(EventKind.MEMBER_ADDED, e.disk(), "was added");
-      case ArrayEvent.MemberRemoved e -> at.disk(EventKind.MEMBER_REMOVED, e.disk(), "was removed");
+      case ArrayEvent.MemberAdded e -> context.disk(EventKind.MEMBER_ADDED, e.disk(), "was added");
+      case ArrayEvent.MemberRemoved e ->
+          context.disk(EventKind.MEMBER_REMOVED, e.disk(), "was removed");
       case ArrayEvent.RecoveryStarted e ->
-          at.disk(
+          context.disk(
               EventKind.RECOVERY_STARTED,
               e.disk(),
               e.byBitmap() ? "is being rebuilt from the bitmap" : "is being rebuilt completely");
-      case ArrayEvent.MemberInSync e -> at.disk(EventKind.MEMBER_IN_SYNC, e.disk(), "is in sync");
+      case ArrayEvent.MemberInSync e ->
+          context.disk(EventKind.MEMBER_IN_SYNC, e.disk(), "is in sync");
       case ArrayEvent.ReadErrorCorrected e ->
-          at.disk(
+          context.disk(
               EventKind.READ_ERROR_CORRECTED,
               e.disk(),
               "sectors %s rewritten from another member, error %d".formatted(e.range(), e.count()));
       case ArrayEvent.BadBlocksLogged e ->
-          at.disk(
+          context.disk(
               EventKind.BAD_BLOCKS,
               e.disk(),
               e.sectors() == 0
                   ? "no longer has bad blocks"
                   : "has %d sectors in its bad-block log".formatted(e.sectors()));
       case ArrayEvent.ReadFailed e ->
-          at.disk(
+          context.disk(
               EventKind.READ_FAILED,
               e.disk(),
               "sectors %s cannot be read: %s".formatted(e.range(), e.cause()));
       case ArrayEvent.WriteFailed e ->
-          at.plain(
+          context.plain(
               EventKind.WRITE_FAILED,
               "sectors %s cannot be written: %s".formatted(e.range(), e.cause()));
       case ArrayEvent.UnflushedWritesLost e ->
-          at.disk(
+          context.disk(
               EventKind.UNFLUSHED_WRITES_LOST,
               e.disk(),
               "reconnected and may have lost unflushed writes");
       case ArrayEvent.OtherDisk e ->
-          at.disk(
+          context.disk(
               EventKind.OTHER_DISK,
               e.disk(),
               "is not used: another disk responds at its address, with " + e.found());
       case ArrayEvent.WrongDataCorrected e ->
-          at.disk(
+          context.disk(
               EventKind.WRONG_DATA_CORRECTED,
               e.disk(),
               "held wrong data in sectors %s; they were rewritten from another disk"
                   .formatted(e.range()));
       case ArrayEvent.WrongData e ->
-          at.plain(
+          context.plain(
               EventKind.WRONG_DATA,
               "sectors %s differ between the disks, and none matches its checksum"
                   .formatted(e.range()));
       case ArrayEvent.ChecksumMismatch e ->
-          at.plain(
+          context.plain(
               EventKind.CHECKSUM_MISMATCH,
               "sectors %s do not match their checksum, and no disk has other data"
                   .formatted(e.range()));
-      case ArrayEvent.ChecksumsVoid e -> at.plain(EventKind.CHECKSUMS_VOID, e.reason());
-      case ArrayEvent.SyncStarted e -> at.sync(EventKind.SYNC_STARTED, e.action(), "started");
-      case ArrayEvent.SyncFinished e -> at.sync(EventKind.SYNC_FINISHED, e.action(), e.outcome());
+      case ArrayEvent.ChecksumsVoid e -> context.plain(EventKind.CHECKSUMS_VOID, e.reason());
+      case ArrayEvent.SyncStarted e -> context.sync(EventKind.SYNC_STARTED, e.action(), "started");
+      case ArrayEvent.SyncFinished e ->
+          context.sync(EventKind.SYNC_FINISHED, e.action(), e.outcome());
       case ArrayEvent.SuperblocksWritten e ->
-          at.plain(EventKind.SUPERBLOCKS_WRITTEN, "has event count " + e.events());
+          context.plain(EventKind.SUPERBLOCKS_WRITTEN, "has event count " + e.events());
       case ArrayEvent.Overruled e ->
-          at.plain(EventKind.OVERRULED, "is no longer usable on this node: " + e.reason());
-      case ArrayEvent.Stopped _ -> at.plain(EventKind.ARRAY_STOPPED, "stopped");
+          context.plain(EventKind.OVERRULED, "is no longer usable on this node: " + e.reason());
+      case ArrayEvent.Stopped _ -> context.plain(EventKind.ARRAY_STOPPED, "stopped");
     };
   }
 
@@ -140,64 +143,65 @@ public final class NodeEventFactory {
   }
 
   public static NodeEvent assembled(Instant time, String array) {
-    return new At(time, array).plain(EventKind.ARRAY_ASSEMBLED, "assembled");
+    return new EventContext(time, array).plain(EventKind.ARRAY_ASSEMBLED, "assembled");
   }
 
   public static NodeEvent memberFailed(Instant time, String array, String disk, String cause) {
-    return new At(time, array).disk(EventKind.MEMBER_FAILED, disk, "failed: " + cause);
+    return new EventContext(time, array).disk(EventKind.MEMBER_FAILED, disk, "failed: " + cause);
   }
 
   public static NodeEvent memberAtRisk(Instant time, String array, String disk, String message) {
-    return new At(time, array).disk(EventKind.MEMBER_AT_RISK, disk, message);
+    return new EventContext(time, array).disk(EventKind.MEMBER_AT_RISK, disk, message);
   }
 
   public static NodeEvent pathLost(
       Instant time, String array, Optional<String> disk, Optional<String> node, String message) {
-    return new At(time, array)
+    return new EventContext(time, array)
         .event(EventKind.PATH_LOST, disk.orElse(null), null, node.orElse(null), message);
   }
 
   public static NodeEvent notConfigured(Instant time, String array, String message) {
-    return new At(time, array).plain(EventKind.NOT_CONFIGURED, message);
+    return new EventContext(time, array).plain(EventKind.NOT_CONFIGURED, message);
   }
 
   public static NodeEvent diskAnnounced(Instant time, String array, String disk, UUID device) {
     String message = "is being added by another node; its device UUID is " + MdUuid.format(device);
-    return new At(time, array).disk(EventKind.DISK_ANNOUNCED, disk, message);
+    return new EventContext(time, array).disk(EventKind.DISK_ANNOUNCED, disk, message);
   }
 
   public static NodeEvent loginRefused(Instant time, String initiator, String message) {
-    return new At(time, "").plain(EventKind.LOGIN_REFUSED, initiator + " " + message);
+    return new EventContext(time, "").plain(EventKind.LOGIN_REFUSED, initiator + " " + message);
   }
 
   public static NodeEvent sessionLost(Instant time, String initiator, String message) {
-    return new At(time, "").plain(EventKind.SESSION_LOST, initiator + " " + message);
+    return new EventContext(time, "").plain(EventKind.SESSION_LOST, initiator + " " + message);
   }
 
   public static NodeEvent masterChanged(Instant time, String array, String node) {
-    return new At(time, array).node(EventKind.MASTER_CHANGED, node, "is now the master of its LUN");
+    return new EventContext(time, array)
+        .node(EventKind.MASTER_CHANGED, node, "is now the master of its LUN");
   }
 
   public static NodeEvent onePath(Instant time, String node) {
     String message =
         "listens on every address, so hosts may find only one path; start it with an"
             + " address of its own in --iscsi";
-    return new At(time, "").node(EventKind.ONE_PATH, node, message);
+    return new EventContext(time, "").node(EventKind.ONE_PATH, node, message);
   }
 
   public static NodeEvent interlinkDown(Instant time, String node, String reason) {
-    return new At(time, "")
+    return new EventContext(time, "")
         .node(EventKind.INTERLINK_DOWN, node, "is not connected over the interlink: " + reason);
   }
 
   public static NodeEvent interlinkUp(Instant time, String node) {
-    return new At(time, "")
+    return new EventContext(time, "")
         .node(EventKind.INTERLINK_UP, node, "is connected over the interlink again");
   }
 
   /** Returns the event for the start of a problem. */
   public static NodeEvent problem(Instant time, Problem problem) {
-    return new At(time, problem.array())
+    return new EventContext(time, problem.array())
         .plain(
             problem.severity() == Severity.CRITICAL
                 ? EventKind.PROBLEM_CRITICAL
@@ -212,7 +216,7 @@ public final class NodeEventFactory {
   public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
     boolean aboutNode = problem.array().isEmpty();
     boolean aboutDisk = !aboutNode && !problem.subject().equals(problem.array());
-    return new At(time, problem.array())
+    return new EventContext(time, problem.array())
         .event(
             kind,
             aboutDisk ? problem.subject() : null,
@@ -223,7 +227,7 @@ public final class NodeEventFactory {
 
   /** Returns the event that reports that a problem has been resolved. */
   public static NodeEvent problemResolved(Instant time, Problem problem) {
-    return new At(time, problem.array())
+    return new EventContext(time, problem.array())
         .plain(
             EventKind.PROBLEM_RESOLVED,
             "[%s] The problem with %s ended after %d s."
@@ -234,11 +238,11 @@ public final class NodeEventFactory {
   }
 
   public static NodeEvent nodeStopping(Instant time, String node) {
-    return new At(time, "").node(EventKind.NODE_STOPPING, node, "is shutting down");
+    return new EventContext(time, "").node(EventKind.NODE_STOPPING, node, "is shutting down");
   }
 
   /** Returns an event that {@code mirrorctl monitor} itself generates about the monitored node. */
   public static NodeEvent ofMonitor(Instant time, EventKind kind, String message) {
-    return new At(time, "").plain(kind, message);
+    return new EventContext(time, "").plain(kind, message);
   }
 }

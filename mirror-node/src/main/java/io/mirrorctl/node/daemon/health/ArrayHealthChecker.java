@@ -17,16 +17,16 @@ import java.util.stream.Stream;
  * Finds the problems of one running array: its redundancy, and the errors and stalls that its
  * clients experience.
  *
- * <p>Threading: one thread at a time calls {@link #find}, which never blocks.
+ * <p>Threading: one thread at a time calls {@link #findProblems}, which never blocks.
  */
 final class ArrayHealthChecker {
   /** A request that has waited this long counts as stalled. */
-  static final long STALL_MILLIS = 5_000;
+  static final long STALL_THRESHOLD_MILLIS = 5_000;
 
   private final RunningArray array;
   private final String name;
   private final MemberDiskHealthCheck members;
-  private volatile Optional<String> overruled = Optional.empty();
+  private volatile Optional<String> overruledReason = Optional.empty();
 
   ArrayHealthChecker(RunningArray array, MemberDiskHealthCheck members) {
     this.array = array;
@@ -36,10 +36,10 @@ final class ArrayHealthChecker {
 
   void onEvent(ArrayEvent event) {
     if (event instanceof ArrayEvent.Overruled(String reason)) {
-      overruled = Optional.of(reason);
+      overruledReason = Optional.of(reason);
     } else if (event instanceof ArrayEvent.SyncFinished finished
         && finished.action().equals("repair")) {
-      array.clients().failures().forgetReads();
+      array.clientDevice().failures().clearReadFailures();
     }
   }
 
@@ -52,15 +52,15 @@ final class ArrayHealthChecker {
    *
    * @param clusterDelay why the cluster may be delaying I/O to shared arrays
    */
-  void find(Optional<String> clusterDelay, Consumer<HealthFinding> out) {
-    if (overruled.isPresent()) {
+  void findProblems(Optional<String> clusterDelay, Consumer<HealthFinding> out) {
+    if (overruledReason.isPresent()) {
       out.accept(
           finding(
               ProblemCode.ARRAY_OVERRULED,
-              "Every request to %s fails: %s".formatted(name, overruled.get())));
+              "Every request to %s fails: %s".formatted(name, overruledReason.get())));
       return;
     }
-    if (array.isOver()) {
+    if (array.isStoppedOrLost()) {
       out.accept(
           finding(
               ProblemCode.PATH_LOST,
@@ -68,13 +68,13 @@ final class ArrayHealthChecker {
       return;
     }
     ArrayStatus status = array.status();
-    RedundancyHealthCheck.find(array, status, out);
-    members.find(status, out);
+    RedundancyHealthCheck.findProblems(array, status, out);
+    members.findProblems(status, out);
     findDamage(out);
     array
-        .clients()
+        .clientDevice()
         .failures()
-        .unresolved()
+        .unresolvedCause()
         .ifPresent(cause ->
             out.accept(
                 finding(
@@ -87,8 +87,8 @@ final class ArrayHealthChecker {
               "%s cannot be written, because the storage under every member is full"
                   .formatted(name)));
     }
-    long waited = array.clients().inFlight().oldestMillis();
-    if (waited >= STALL_MILLIS) {
+    long waited = array.clientDevice().inFlight().oldestMillis();
+    if (waited >= STALL_THRESHOLD_MILLIS) {
       out.accept(
           finding(
                   ProblemCode.IO_STALLED,

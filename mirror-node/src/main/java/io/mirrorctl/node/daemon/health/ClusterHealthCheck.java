@@ -15,17 +15,17 @@ import java.util.stream.Stream;
  * Finds the problems of the cluster: this node's membership, ZooKeeper and the other nodes.
  *
  * @param self the name of this node
- * @param away the nodes that are not members now
+ * @param offlineNodes the nodes that are not members now
  * @param hasSharedArrays whether any data on this node depends on the cluster
  */
 record ClusterHealthCheck(
-    String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
+    String self, ClusterSnapshot cluster, List<OfflineNode> offlineNodes, boolean hasSharedArrays) {
   /**
-   * Returns a copy of the new snapshot that still lists the nodes that are being removed from the cluster. While a
-   * regroup (a membership change) pauses I/O, the unresponsive nodes from the previous snapshot are
-   * kept in the result. Otherwise a dead node would be missing from reports during the regroup. The
-   * node is removed from the view when the regroup starts, but is recorded as lost only when the
-   * regroup ends.
+   * Returns a copy of the new snapshot that still lists the nodes that are being removed from the
+   * cluster. While a regroup (a membership change) pauses I/O, the unresponsive nodes from the
+   * previous snapshot are kept in the result. Otherwise a dead node would be missing from reports
+   * during the regroup. The node is removed from the view when the regroup starts, but is recorded
+   * as lost only when the regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -33,7 +33,7 @@ record ClusterHealthCheck(
     }
     Stream<ClusterSnapshot.Peer> departing =
         before.stream()
-            .flatMap(look -> look.peers().stream())
+            .flatMap(snapshot -> snapshot.peers().stream())
             .filter(peer ->
                 peer.isSilent()
                     && now.peers().stream().noneMatch(other -> other.number() == peer.number()))
@@ -56,14 +56,15 @@ record ClusterHealthCheck(
         now.view());
   }
 
-  void find(long wallMillis, Consumer<HealthFinding> out) {
-    cluster.out().map(this::halted).ifPresent(out);
-    cluster.lease().filter(_ -> !isConnected()).map(this::disconnected).ifPresent(out);
-    unresponsivePeers().map(this::takeover).forEach(out);
+  void findProblems(long wallMillis, Consumer<HealthFinding> out) {
+    cluster.out().map(this::haltedFinding).ifPresent(out);
+    cluster.lease().filter(_ -> !isConnected()).map(this::disconnectedFinding).ifPresent(out);
+    unresponsivePeers().map(this::takeoverFinding).forEach(out);
     cluster
         .hold()
         .filter(hold ->
-            hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayHealthChecker.STALL_MILLIS)
+            hold.cause() == HoldCause.REGROUP
+                && hold.millis() >= ArrayHealthChecker.STALL_THRESHOLD_MILLIS)
         .map(hold ->
             new HealthFinding(
                     ProblemCode.IO_STALLED,
@@ -71,10 +72,10 @@ record ClusterHealthCheck(
                     self,
                     "Node %s has paused I/O to shared arrays until the nodes agree on a membership change"
                         .formatted(self))
-                .severity(impact())
+                .severity(outageSeverity())
                 .age(hold.millis()))
         .ifPresent(out);
-    for (OfflineNode node : away) {
+    for (OfflineNode node : offlineNodes) {
       if (node.lost()
           && !node.name().equals(self)
           && cluster.peers().stream().noneMatch(peer -> peer.number() == node.number())) {
@@ -100,7 +101,7 @@ record ClusterHealthCheck(
   }
 
   /** Returns why the cluster may be delaying I/O to shared arrays. */
-  Optional<String> delay() {
+  Optional<String> ioDelayReason() {
     if (!isConnected()) {
       return Optional.of("ZooKeeper has not renewed the lease of node " + self);
     }
@@ -111,7 +112,7 @@ record ClusterHealthCheck(
   }
 
   /** Returns a sentence for each node whose problems are unknown or outdated. */
-  List<String> staleness(Set<Long> reporting) {
+  List<String> stalenessNotes(Set<Long> reporting) {
     if (!isConnected()) {
       return List.of(
           "Node %s has no contact with its cluster, so the information about other nodes may be outdated."
@@ -135,7 +136,7 @@ record ClusterHealthCheck(
    * renew its lease cannot see the renewals of its peers either.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
-    boolean informed =
+    boolean leaseIsFresh =
         isConnected()
             && cluster
                 .lease()
@@ -144,16 +145,16 @@ record ClusterHealthCheck(
     return cluster.peers().stream()
         .filter(peer ->
             peer.waiting().isPresent()
-                || (informed
+                || (leaseIsFresh
                     && peer.isSilent()
-                    && peer.silentMillis() >= ArrayHealthChecker.STALL_MILLIS));
+                    && peer.silentMillis() >= ArrayHealthChecker.STALL_THRESHOLD_MILLIS));
   }
 
-  private Severity impact() {
+  private Severity outageSeverity() {
     return hasSharedArrays ? Severity.CRITICAL : Severity.WARNING;
   }
 
-  private HealthFinding halted(ClusterSnapshot.Out out) {
+  private HealthFinding haltedFinding(ClusterSnapshot.Absence out) {
     HealthFinding finding =
         new HealthFinding(
                 ProblemCode.NODE_HALTED,
@@ -162,16 +163,16 @@ record ClusterHealthCheck(
                 "Node %s is out of cluster %s and cannot serve shared arrays: %s"
                     .formatted(self, cluster.cluster(), out.reason()))
             .age(out.millis());
-    return out.returns()
+    return out.rejoining()
         ? finding
-            .severity(impact())
+            .severity(outageSeverity())
             .advice(
                 "Make sure that it can reach its disks and ZooKeeper at %s. It then rejoins automatically."
                     .formatted(cluster.zookeeper()))
         : finding.severity(Severity.INFO).advice("Restart the node to rejoin the cluster.");
   }
 
-  private HealthFinding disconnected(ClusterSnapshot.LeaseStatus lease) {
+  private HealthFinding disconnectedFinding(ClusterSnapshot.LeaseStatus lease) {
     String fault =
         "ZooKeeper at %s does not respond to node %s".formatted(cluster.zookeeper(), self);
     return lease.leftMillis() > 0
@@ -182,10 +183,10 @@ record ClusterHealthCheck(
             fault + ". Shared arrays keep running until its lease expires")
         : new HealthFinding(
                 ProblemCode.LEASE_EXPIRED, "", self, fault + ", so I/O to shared arrays is paused")
-            .severity(impact());
+            .severity(outageSeverity());
   }
 
-  private HealthFinding takeover(ClusterSnapshot.Peer peer) {
+  private HealthFinding takeoverFinding(ClusterSnapshot.Peer peer) {
     String name = peer.name();
     HealthFinding finding =
         peer.needsFencing()
@@ -204,6 +205,6 @@ record ClusterHealthCheck(
                 "",
                 name,
                 "Node %s does not respond, and its clients wait for the takeover".formatted(name));
-    return finding.severity(impact()).age(peer.silentMillis());
+    return finding.severity(outageSeverity()).age(peer.silentMillis());
   }
 }

@@ -35,8 +35,8 @@ import tools.jackson.databind.json.JsonMapper;
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */
 final class ClusterHealthExchange {
-  private static final String HOME = "/health";
-  private static final String WHAT = "exchanging health reports";
+  private static final String ROOT_PATH = "/health";
+  private static final String OPERATION = "exchanging health reports";
   private static final int MAX_BYTES = 256 << 10;
 
   /**
@@ -76,8 +76,8 @@ final class ClusterHealthExchange {
    *
    * @param reports their reports, by incarnation
    */
-  record Others(Map<Long, NodeReport> reports, List<OfflineNode> away) {
-    static final Others NONE = new Others(Map.of(), List.of());
+  record PeerReports(Map<Long, NodeReport> reports, List<OfflineNode> away) {
+    static final PeerReports NONE = new PeerReports(Map.of(), List.of());
 
     /**
      * Merges the problems of the other nodes with this node's problems. A problem that several
@@ -85,7 +85,7 @@ final class ClusterHealthExchange {
      */
     List<Problem> mergeWith(NodeReport own) {
       Map<List<String>, Problem> all = new LinkedHashMap<>();
-      own.problems().forEach(problem -> all.put(identity(problem, own), problem));
+      own.problems().forEach(problem -> all.put(mergeKey(problem, own), problem));
       for (NodeReport report : reports.values()) {
         for (Problem problem : report.problems()) {
           boolean observedHere =
@@ -99,7 +99,7 @@ final class ClusterHealthExchange {
                 case CLUSTER -> true;
               };
           if (!observedHere) {
-            all.merge(identity(problem, report), problem, Others::combine);
+            all.merge(mergeKey(problem, report), problem, PeerReports::combine);
           }
         }
       }
@@ -110,7 +110,7 @@ final class ClusterHealthExchange {
      * Returns the key by which equal problems are merged. Local arrays of different nodes get
      * different keys, even if they have the same name.
      */
-    private static List<String> identity(Problem problem, NodeReport report) {
+    private static List<String> mergeKey(Problem problem, NodeReport report) {
       boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());
       return List.of(
           problem.code(),
@@ -137,68 +137,69 @@ final class ClusterHealthExchange {
   private final ClusterMembership membership;
   private final AtomicLong changes = new AtomicLong();
   private long changesRead;
-  private @Nullable Incarnation watching;
+  private @Nullable Incarnation watchingIncarnation;
   private @Nullable NodeReport published;
-  private Others others = Others.NONE;
+  private PeerReports peerReports = PeerReports.NONE;
 
   ClusterHealthExchange(ClusterMembership membership) {
     this.membership = membership;
   }
 
   /** Publishes this node's report, and returns the reports of the other nodes. */
-  Others exchange(NodeReport own) throws IOException {
+  PeerReports exchange(NodeReport own) throws IOException {
     ClusterNode node = membership.node();
     Store store = node.membership().store();
-    if (!node.self().equals(watching)) {
+    if (!node.self().equals(watchingIncarnation)) {
       watch(node, store);
     }
     if (!own.equals(published)) {
-      publish(store, HOME + "/" + node.self().number(), own);
+      publish(store, ROOT_PATH + "/" + node.self().number(), own);
     }
     long seen = changes.get();
     if (seen != changesRead) {
-      others = new Others(read(store, node.self().number()), membership.away());
+      peerReports = new PeerReports(read(store, node.self().number()), membership.offlineNodes());
       changesRead = seen;
     }
-    return others;
+    return peerReports;
   }
 
   private void watch(ClusterNode node, Store store) throws IOException {
     // The commit is refused if another node has created the entry.
     var _ =
-        Await.answer(
+        Await.response(
             store.commit(
-                List.of(new StoreOp.Create(HOME, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
-            WHAT);
-    for (String path : List.of(HOME, OfflineNode.STORE_PATH)) {
+                List.of(new StoreOp.Create(ROOT_PATH, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
+            OPERATION);
+    for (String path : List.of(ROOT_PATH, OfflineNode.STORE_PATH)) {
       var _ =
-          Await.answer(store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), WHAT);
+          Await.response(
+              store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), OPERATION);
     }
     store.onSession(_ -> changes.incrementAndGet());
     node.membership().onViewChange(changes::incrementAndGet);
     changes.incrementAndGet();
     published = null;
-    watching = node.self();
+    watchingIncarnation = node.self();
   }
 
   private void publish(Store store, String path, NodeReport report) throws IOException {
     published = null; // The outcome is unknown if the connection breaks.
-    Optional<StoreEntry> entry = Await.answer(store.read(path), WHAT);
+    Optional<StoreEntry> entry = Await.response(store.read(path), OPERATION);
     StoreOp write =
         entry.isPresent()
             ? new StoreOp.Put(path, report.encode(), entry.get().version())
             : new StoreOp.Create(path, report.encode(), StoreOp.Lifetime.EPHEMERAL);
-    if (Await.answer(store.commit(List.of(write)), WHAT) instanceof CommitResult.Committed) {
+    if (Await.response(store.commit(List.of(write)), OPERATION) instanceof CommitResult.Committed) {
       published = report;
     }
   }
 
   private static Map<Long, NodeReport> read(Store store, long self) throws IOException {
     Map<Long, NodeReport> reports = new TreeMap<>();
-    for (String name : Await.answer(store.children(HOME), WHAT)) {
+    for (String name : Await.response(store.children(ROOT_PATH), OPERATION)) {
       Long incarnation = Longs.tryParse(name);
       if (incarnation != null && incarnation != self) {
-        Await.answer(store.read(HOME + "/" + name), WHAT)
+        Await.response(store.read(ROOT_PATH + "/" + name), OPERATION)
             .map(StoreEntry::data)
             .flatMap(NodeReport::decode)
             .ifPresent(report -> reports.put(incarnation, report));

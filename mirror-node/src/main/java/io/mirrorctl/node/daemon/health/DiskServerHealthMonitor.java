@@ -22,7 +22,7 @@ import java.util.stream.Stream;
 public final class DiskServerHealthMonitor implements AutoCloseable {
   private final String name;
   private final Env env;
-  private final DiskPathCheckCache path;
+  private final DiskPathCheckCache pathCheck;
   private final AsyncProbeResultCache<HostResourceStatus> resources;
   private final HealthProblemTracker tracker;
   private final List<Future<?>> timers;
@@ -31,7 +31,7 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
   public DiskServerHealthMonitor(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
     this.name = disk.name();
     this.env = env;
-    this.path = new DiskPathCheckCache(disk);
+    this.pathCheck = new DiskPathCheckCache(disk);
     List<Path> directories = Stream.ofNullable(stateFile.toAbsolutePath().getParent()).toList();
     List<Path> certificates =
         Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
@@ -45,31 +45,33 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
     this.tracker = new HealthProblemTracker(name, _ -> {}, env);
     var cycle =
         new AsyncProbeResultCache<Boolean>(
-            "the health of the disk server", true, Duration.ZERO, this::cycle, env);
+            "the health of the disk server", true, Duration.ZERO, this::runCheckCycle, env);
     this.timers =
         List.of(
-            env.repeat("check the path of the disk", DiskPathCheckCache.INTERVAL, path::poll),
+            env.repeat(
+                "check the path of the disk", DiskPathCheckCache.POLL_INTERVAL, pathCheck::poll),
             env.repeat(
                 "check the health of the disk server",
-                DiskPathCheckCache.INTERVAL,
+                DiskPathCheckCache.POLL_INTERVAL,
                 cycle::refresh));
   }
 
-  private boolean cycle() {
+  private boolean runCheckCycle() {
     resources.refresh();
     var _ = current();
-    tracker.announce();
+    tracker.flushAnnouncements();
     return true;
   }
 
   /** Returns the current problems. */
   public Health current() {
-    return new Health(name, tracker.update(this::find), List.of());
+    return new Health(name, tracker.update(this::collectFindings), List.of());
   }
 
-  private List<HealthFinding> find() {
+  private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>();
-    path.fault()
+    pathCheck
+        .fault()
         .ifPresent(fault ->
             found.add(
                 new HealthFinding(
@@ -80,7 +82,7 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
                     .advice(
                         "Keep this server running. On a node, mirrorctl status shows how to save the data.")));
     resources.overdue().ifPresent(found::add);
-    DiskSpaceAndCertExpiryCheck.find(
+    DiskSpaceAndCertExpiryCheck.findProblems(
         List.of(
             new DiskSpaceAndCertExpiryCheck.Source(
                 "", name, "this disk server", resources.latest())),
@@ -91,7 +93,7 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
 
   /** Returns why the disk would not survive a restart, or empty if no reason is known. */
   public Optional<String> pathFault() {
-    return path.fault();
+    return pathCheck.fault();
   }
 
   /** Returns the report that this server sends to nodes. */

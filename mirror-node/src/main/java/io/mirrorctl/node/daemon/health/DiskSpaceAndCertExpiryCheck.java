@@ -28,7 +28,7 @@ final class DiskSpaceAndCertExpiryCheck {
 
   private DiskSpaceAndCertExpiryCheck() {}
 
-  static void find(List<Source> sources, Instant now, Consumer<HealthFinding> out) {
+  static void findProblems(List<Source> sources, Instant now, Consumer<HealthFinding> out) {
     // Members in the same file system compete for its free space.
     Map<Long, Long> demand = new HashMap<>();
     sources.stream()
@@ -44,19 +44,19 @@ final class DiskSpaceAndCertExpiryCheck {
               "The file system that holds %s has %s free, but its sparse members can grow by %s"
                   .formatted(
                       source.subject(),
-                      ByteSize.text(space.freeBytes()),
-                      ByteSize.text(demand.getOrDefault(space.fileSystem(), 0L))))
+                      ByteSize.format(space.freeBytes()),
+                      ByteSize.format(demand.getOrDefault(space.fileSystem(), 0L))))
           .ifPresent(message -> out.accept(source.finding(ProblemCode.MEMBER_SPACE_LOW, message)));
       host.state()
           .filter(state -> state.freeBytes() < MIN_STATE_BYTES)
           .map(state ->
               "The state directory %s of %s has only %s free"
-                  .formatted(state.path(), source.owner(), ByteSize.text(state.freeBytes())))
+                  .formatted(state.path(), source.owner(), ByteSize.format(state.freeBytes())))
           .ifPresent(message -> out.accept(source.finding(ProblemCode.STATE_SPACE_LOW, message)));
       host.certificate()
           .ifPresent(certificate -> {
-            Instant end = Instant.ofEpochMilli(certificate.notAfterMillis());
-            if (end.isBefore(now.plus(RENEWAL_PERIOD))) {
+            Instant expiry = Instant.ofEpochMilli(certificate.notAfterMillis());
+            if (expiry.isBefore(now.plus(RENEWAL_PERIOD))) {
               out.accept(
                   source.finding(
                       ProblemCode.CERTIFICATE_EXPIRING,
@@ -64,8 +64,8 @@ final class DiskSpaceAndCertExpiryCheck {
                           .formatted(
                               certificate.file(),
                               source.owner(),
-                              end.isBefore(now) ? "expired" : "expires",
-                              end)));
+                              expiry.isBefore(now) ? "expired" : "expires",
+                              expiry)));
             }
           });
     }

@@ -44,7 +44,7 @@ final class HealthFinding {
   @CanIgnoreReturnValue
   HealthFinding command(String template, String... arguments) {
     command =
-        Optional.of(template.formatted(Arrays.stream(arguments).map(ShellQuoter::of).toArray()));
+        Optional.of(template.formatted(Arrays.stream(arguments).map(ShellQuoter::quote).toArray()));
     return this;
   }
 

@@ -21,11 +21,12 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Tracks each problem from its start to its end. It records start times and escalates planned work that takes too long. It also logs the start and end of each
- * problem, and publishes both as events.
+ * Tracks each problem from its start to its end. It records start times and escalates planned work
+ * that takes too long. It also logs the start and end of each problem, and publishes both as
+ * events.
  *
- * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding
- * the lock.
+ * <p>Threading: any thread. Writing to the log can block, so {@link #flushAnnouncements} logs
+ * without holding the lock.
  */
 final class HealthProblemTracker {
   /**
@@ -41,7 +42,7 @@ final class HealthProblemTracker {
   private final String node;
   private final Consumer<NodeEvent> events;
   private final Env env;
-  private final Map<HealthFinding.Key, Incident> open = new LinkedHashMap<>();
+  private final Map<HealthFinding.Key, Incident> openIncidents = new LinkedHashMap<>();
   private final List<Runnable> announcements = new ArrayList<>();
 
   private static final class Incident {
@@ -69,18 +70,19 @@ final class HealthProblemTracker {
    *     lock, so that an older result cannot replace a newer one
    */
   synchronized List<Problem> update(Supplier<List<HealthFinding>> checks) {
-    Map<HealthFinding.Key, Incident> ended = new LinkedHashMap<>(open);
+    Map<HealthFinding.Key, Incident> ended = new LinkedHashMap<>(openIncidents);
     List<HealthFinding> findings =
         checks.get().stream().sorted(Comparator.comparing(one -> one.key().code())).toList();
-    open.clear();
+    openIncidents.clear();
     for (HealthFinding finding : findings) {
-      open.computeIfAbsent(finding.key(), key -> advance(finding, ended.remove(key)));
+      openIncidents.computeIfAbsent(
+          finding.key(), key -> updateIncident(finding, ended.remove(key)));
     }
     ended.values().forEach(this::resolve);
-    return open.values().stream().map(incident -> incident.problem).toList();
+    return openIncidents.values().stream().map(incident -> incident.problem).toList();
   }
 
-  private Incident advance(HealthFinding finding, @Nullable Incident incident) {
+  private Incident updateIncident(HealthFinding finding, @Nullable Incident incident) {
     long now = env.millis();
     if (incident == null) {
       Instant since =
@@ -144,7 +146,7 @@ final class HealthProblemTracker {
   /**
    * Writes the log lines and publishes the events that are due. One thread at a time may call this.
    */
-  void announce() {
+  void flushAnnouncements() {
     List<Runnable> due;
     synchronized (this) {
       due = List.copyOf(announcements);

@@ -14,14 +14,15 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A snapshot of the iSCSI targets and their paths, from which {@link #find} derives their problems.
+ * A snapshot of the iSCSI targets and their paths, from which {@link #findProblems} derives their
+ * problems.
  *
  * @param link this node's interlink, if it has one
  */
 record IscsiHealthCheck(
     List<TargetStatus> targets,
     List<TargetRegistry.HeadPath> paths,
-    List<String> withoutAddress,
+    List<String> headsWithoutAddress,
     Optional<IscsiHeadsStatus.Link> link) {
   static final IscsiHealthCheck NONE =
       new IscsiHealthCheck(List.of(), List.of(), List.of(), Optional.empty());
@@ -31,11 +32,12 @@ record IscsiHealthCheck(
     if (targets.isEmpty()) {
       return NONE;
     }
-    TargetRegistry known = iscsi.targets().known();
-    return new IscsiHealthCheck(targets, known.paths(), known.headsWithoutAddress(), known.link());
+    TargetRegistry registry = iscsi.targets().registry();
+    return new IscsiHealthCheck(
+        targets, registry.paths(), registry.headsWithoutAddress(), registry.link());
   }
 
-  void find(String self, List<OfflineNode> away, Consumer<HealthFinding> out) {
+  void findProblems(String self, List<OfflineNode> offlineNodes, Consumer<HealthFinding> out) {
     for (TargetStatus target : targets) {
       if (target.heads().contains(self)) {
         target.luns().stream()
@@ -62,13 +64,14 @@ record IscsiHealthCheck(
                     path.node(),
                     "The iSCSI path through node %s is down".formatted(path.node()))
                 .planned(
-                    away.stream().noneMatch(node -> node.lost() && node.name().equals(path.node())))
+                    offlineNodes.stream()
+                        .noneMatch(node -> node.lost() && node.name().equals(path.node())))
                 .advice(
                     "Start the node. If it will not return, run this on a node that serves iSCSI:")
                 .command("mirrorctl ha forget %s", path.node()));
       }
     }
-    withoutAddress.forEach(node ->
+    headsWithoutAddress.forEach(node ->
         out.accept(
             new HealthFinding(
                 ProblemCode.ISCSI_PATH_HIDDEN,
@@ -76,7 +79,7 @@ record IscsiHealthCheck(
                 node,
                 "Node %s listens on all addresses, so initiators may discover only one path"
                     .formatted(node))));
-    link.filter(now -> now.state().equals("down"))
+    link.filter(status -> status.state().equals("down"))
         .ifPresent(down ->
             down.node()
                 .ifPresent(node ->
@@ -90,7 +93,7 @@ record IscsiHealthCheck(
   }
 
   private static HealthFinding unavailable(TargetStatus target, TargetStatus.Lun lun) {
-    Function<String, HealthFinding> because =
+    Function<String, HealthFinding> findingFor =
         reason ->
             new HealthFinding(
                 ProblemCode.LUN_UNAVAILABLE,
@@ -100,16 +103,16 @@ record IscsiHealthCheck(
                     .formatted(lun.lun(), target.iqn(), reason));
     return switch (lun.state()) {
       case "lost" ->
-          because
+          findingFor
               .apply("ZooKeeper has lost its reservations")
               .advice("Stop the initiators that rely on reservations, and then run:")
               .command("mirrorctl ha renew %s", lun.array());
       case "foreign" ->
-          because
+          findingFor
               .apply("its disks are labelled as the LUN of another node")
               .advice(
                   "Unmap the LUN. Map it again with --moved if the disks were moved here, or with --copy if they are a copy.");
-      default -> because.apply("its array is not running").severity(Severity.WARNING);
+      default -> findingFor.apply("its array is not running").severity(Severity.WARNING);
     };
   }
 }

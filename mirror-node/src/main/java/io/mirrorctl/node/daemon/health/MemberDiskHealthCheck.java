@@ -24,8 +24,8 @@ import java.util.stream.Stream;
  * <p>Threading: one thread at a time. No method blocks.
  */
 final class MemberDiskHealthCheck {
-  private static final Duration ERROR_MEMORY = Duration.ofHours(1);
-  private static final long SLOW_MILLIS = 1_000;
+  private static final Duration ERROR_WINDOW = Duration.ofHours(1);
+  private static final long SLOW_THRESHOLD_MILLIS = 1_000;
 
   private final RunningArray array;
   private final Function<String, Optional<MeteredDisk>> openDisks;
@@ -33,7 +33,9 @@ final class MemberDiskHealthCheck {
   private final Map<MeteredDisk, AsyncProbeResultCache<Inspection>> probes = new LinkedHashMap<>();
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
-  /** The result of the disk checks that run in the background because their system calls can block. */
+  /**
+   * The result of the disk checks that run in the background because their system calls can block.
+   */
   private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
   private record ErrorCount(long count, long changedMillis) {}
@@ -45,16 +47,16 @@ final class MemberDiskHealthCheck {
     this.env = env;
   }
 
-  void find(ArrayStatus status, Consumer<HealthFinding> out) {
+  void findProblems(ArrayStatus status, Consumer<HealthFinding> out) {
     refreshProbes(status);
     boolean hasWorkingCopy =
         status.members().stream()
             .anyMatch(member ->
                 member.state() instanceof MemberState.InSync
-                    && fault(member, SLOW_MILLIS).isEmpty());
+                    && fault(member, SLOW_THRESHOLD_MILLIS).isEmpty());
     for (ArrayStatus.MemberStatus member : status.members()) {
       if (!(member.state() instanceof MemberState.Faulty)) {
-        fault(member, ArrayHealthChecker.STALL_MILLIS)
+        fault(member, ArrayHealthChecker.STALL_THRESHOLD_MILLIS)
             .ifPresent(fault -> out.accept(unresponsive(member, fault, hasWorkingCopy)));
         findErrors(member, out);
       }
@@ -75,11 +77,15 @@ final class MemberDiskHealthCheck {
   /** Returns the disks that may be delaying client requests. */
   Stream<String> slowDisks(ArrayStatus status) {
     return status.members().stream()
-        .filter(member -> member.state().receives() && fault(member, SLOW_MILLIS).isPresent())
+        .filter(
+            member -> member.state().receives() && fault(member, SLOW_THRESHOLD_MILLIS).isPresent())
         .map(ArrayStatus.MemberStatus::disk);
   }
 
-  /** Returns what is known about the host of each disk, as of the last call to {@link #find}. */
+  /**
+   * Returns what is known about the host of each disk, as of the last call to {@link
+   * #findProblems}.
+   */
   Stream<DiskSpaceAndCertExpiryCheck.Source> resources() {
     return probes.entrySet().stream()
         .map(probe ->
@@ -110,7 +116,7 @@ final class MemberDiskHealthCheck {
     return new AsyncProbeResultCache<>(
         disk.name(),
         new Inspection(Optional.empty(), HostResourceStatus.UNKNOWN),
-        DiskPathCheckCache.INTERVAL,
+        DiskPathCheckCache.POLL_INTERVAL,
         () ->
             new Inspection(
                 disk.isRemote() ? Optional.empty() : disk.trouble(),
@@ -179,7 +185,7 @@ final class MemberDiskHealthCheck {
             .mirror()
             .checksums()
             .status()
-            .map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L))
+            .map(checksumStatus -> checksumStatus.wrongBlocks().getOrDefault(member.disk(), 0L))
             .orElse(0L);
     long count = member.readErrors() + corrupt;
     ErrorCount last =
@@ -188,7 +194,7 @@ final class MemberDiskHealthCheck {
             new ErrorCount(count, env.millis()),
             (old, now) -> old.count() == count ? old : now);
     if (member.badSectors() > 0
-        || (count > 0 && env.millis() - last.changedMillis() < ERROR_MEMORY.toMillis())) {
+        || (count > 0 && env.millis() - last.changedMillis() < ERROR_WINDOW.toMillis())) {
       out.accept(
           new HealthFinding(
                   ProblemCode.DISK_ERRORS,

@@ -50,15 +50,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   private final String name;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final Env env;
   private final HealthProblemTracker tracker;
-  private final Map<RunningArray, ArrayHealthChecker> checks = new ConcurrentHashMap<>();
+  private final Map<RunningArray, ArrayHealthChecker> arrayCheckers = new ConcurrentHashMap<>();
   private final AsyncProbeResultCache<Optional<ClusterSnapshot>> cluster;
   private final AsyncProbeResultCache<IscsiHealthCheck> targets;
   private final AsyncProbeResultCache<HostResourceStatus> resources;
   private final AsyncProbeResultCache<List<HealthFinding>> ensemble;
-  private final AsyncProbeResultCache<ClusterHealthExchange.Others> others;
+  private final AsyncProbeResultCache<ClusterHealthExchange.PeerReports> peerReports;
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
@@ -68,13 +68,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
+      ArrayAutoAssembler autoAssembler,
       IscsiFrontEnd iscsi,
       EventFeed events,
       Env env) {
     this.name = config.name();
     this.arrays = arrays;
-    this.scans = scans;
+    this.autoAssembler = autoAssembler;
     this.env = env;
     this.tracker = new HealthProblemTracker(name, events::publish, env);
     this.cluster =
@@ -105,7 +105,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             env);
     this.attachments =
         new AsyncProbeResultCache<>(
-            "the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
+            "the attachments", List.of(), Duration.ZERO, this::findAttachmentProblems, env);
     boolean hasSeveralServers =
         config
             .cluster()
@@ -121,37 +121,39 @@ public final class NodeHealthMonitor implements AutoCloseable {
             "the ZooKeeper servers",
             List.of(),
             HostResourceStatus.INTERVAL,
-            () -> servers.isPresent() ? servers.get().find() : List.of(),
+            () -> servers.isPresent() ? servers.get().findProblems() : List.of(),
             env);
     Optional<ClusterHealthExchange> exchange = membership.map(ClusterHealthExchange::new);
-    this.others =
+    this.peerReports =
         new AsyncProbeResultCache<>(
             "the other nodes",
-            ClusterHealthExchange.Others.NONE,
+            ClusterHealthExchange.PeerReports.NONE,
             Duration.ZERO,
             () ->
                 exchange.isPresent()
                     ? exchange.get().exchange(ownReport())
-                    : ClusterHealthExchange.Others.NONE,
+                    : ClusterHealthExchange.PeerReports.NONE,
             env);
-    arrays.beforeUse(array -> array.mirror().listen(checkOf(array)::onEvent));
+    arrays.addStartListener(array -> array.mirror().listen(checkerFor(array)::onEvent));
   }
 
   /** Starts to log problems and to share them with the other nodes. */
   public void start() {
     var cycle =
         new AsyncProbeResultCache<Boolean>(
-            "the health of the node", true, Duration.ZERO, this::cycle, env);
+            "the health of the node", true, Duration.ZERO, this::runCheckCycle, env);
     cycle.refresh();
     timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
   }
 
-  /** Sets the query that finds problems with this host's attached devices. It runs once a second. */
+  /**
+   * Sets the query that finds problems with this host's attached devices. It runs once a second.
+   */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     attachmentQuery = query;
   }
 
-  private List<HealthFinding> findInAttachments() throws IOException {
+  private List<HealthFinding> findAttachmentProblems() throws IOException {
     return attachmentQuery.run().stream()
         .map(problem ->
             new HealthFinding(
@@ -164,10 +166,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .toList();
   }
 
-  private boolean cycle() {
-    Stream.of(resources, ensemble, attachments, others).forEach(AsyncProbeResultCache::refresh);
+  private boolean runCheckCycle() {
+    Stream.of(resources, ensemble, attachments, peerReports)
+        .forEach(AsyncProbeResultCache::refresh);
     var _ = current();
-    tracker.announce();
+    tracker.flushAnnouncements();
     return true;
   }
 
@@ -175,21 +178,23 @@ public final class NodeHealthMonitor implements AutoCloseable {
   public Health current() {
     try {
       for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh())) {
-        boolean _ = Await.ends(snapshot, SNAPSHOT_TIMEOUT);
+        boolean _ = Await.completesWithin(snapshot, SNAPSHOT_TIMEOUT);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
-    ClusterHealthExchange.Others known = others.latest();
+    ClusterHealthExchange.PeerReports reports = peerReports.latest();
     return new Health(
         name,
-        known.mergeWith(ownReport()),
-        clusterCheck().map(check -> check.staleness(known.reports().keySet())).orElse(List.of()));
+        reports.mergeWith(ownReport()),
+        clusterCheck()
+            .map(check -> check.stalenessNotes(reports.reports().keySet()))
+            .orElse(List.of()));
   }
 
   /** Returns the nodes that are not members of the cluster, as far as is known. */
-  public List<OfflineNode> awayNodes() {
-    return others.latest().away();
+  public List<OfflineNode> offlineNodes() {
+    return peerReports.latest().away();
   }
 
   /** Returns the latest snapshot of this node's cluster membership. */
@@ -207,11 +212,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
    * clients. The node normally takes an unusable array offline within moments, but takes longer if
    * a disk hangs.
    */
-  public Optional<String> outage(RunningArray array, Health health) {
-    Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);
+  public Optional<String> outageState(RunningArray array, Health health) {
+    Instant cutoff =
+        env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_THRESHOLD_MILLIS);
     for (Problem problem : health.local().problems()) {
       boolean affected = problem.array().equals(array.name());
-      boolean lasting = problem.since().isBefore(settled);
+      boolean lasting = problem.since().isBefore(cutoff);
       if (affected && ProblemCode.ARRAY_OVERRULED.matches(problem)) {
         return Optional.of("failed");
       } else if (lasting
@@ -226,7 +232,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   private ClusterHealthExchange.NodeReport ownReport() {
-    return new ClusterHealthExchange.NodeReport(sharedArrays(), tracker.update(this::find));
+    return new ClusterHealthExchange.NodeReport(
+        sharedArrays(), tracker.update(this::collectFindings));
   }
 
   private List<String> sharedArrays() {
@@ -237,47 +244,49 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   private Optional<ClusterHealthCheck> clusterCheck() {
-    boolean shares =
-        !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(OfflineArray::shared);
-    return cluster.latest().map(look -> new ClusterHealthCheck(name, look, awayNodes(), shares));
+    boolean hasSharedArrays =
+        !sharedArrays().isEmpty() || arrays.offlineArrays().stream().anyMatch(OfflineArray::shared);
+    return cluster
+        .latest()
+        .map(snapshot -> new ClusterHealthCheck(name, snapshot, offlineNodes(), hasSharedArrays));
   }
 
-  private ArrayHealthChecker checkOf(RunningArray array) {
-    return checks.computeIfAbsent(
+  private ArrayHealthChecker checkerFor(RunningArray array) {
+    return arrayCheckers.computeIfAbsent(
         array,
         _ -> new ArrayHealthChecker(array, new MemberDiskHealthCheck(array, arrays::disk, env)));
   }
 
-  private List<HealthFinding> find() {
+  private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
     Optional<ClusterHealthCheck> membership = clusterCheck();
-    membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
+    membership.ifPresent(check -> check.findProblems(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
     List<DiskSpaceAndCertExpiryCheck.Source> hosts = new ArrayList<>();
     hosts.add(new DiskSpaceAndCertExpiryCheck.Source("", name, "node " + name, resources.latest()));
-    checks.keySet().removeIf(RunningArray::isOver);
+    arrayCheckers.keySet().removeIf(RunningArray::isStoppedOrLost);
     for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
-        ArrayHealthChecker check = checkOf(array);
-        check.find(membership.flatMap(ClusterHealthCheck::delay), found::add);
+        ArrayHealthChecker check = checkerFor(array);
+        check.findProblems(membership.flatMap(ClusterHealthCheck::ioDelayReason), found::add);
         check.members().resources().forEach(hosts::add);
       }
     }
-    scans.absent().stream()
+    autoAssembler.notRunningArrays().stream()
         .filter(array -> !halted || array.cause() != NotRunningArray.Cause.HALTED)
-        .map(this::absent)
+        .map(this::notRunningFinding)
         .forEach(found::add);
     if (!halted) {
-      targets.latest().find(name, awayNodes(), found::add);
+      targets.latest().findProblems(name, offlineNodes(), found::add);
     }
-    DiskSpaceAndCertExpiryCheck.find(hosts, env.wallClock().instant(), found::add);
+    DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments)
         .forEach(probe -> probe.overdue().ifPresent(found::add));
     return found;
   }
 
-  private HealthFinding absent(NotRunningArray array) {
+  private HealthFinding notRunningFinding(NotRunningArray array) {
     return new HealthFinding(
             array.cause() == NotRunningArray.Cause.PATH_LOST
                 ? ProblemCode.PATH_LOST

@@ -21,7 +21,7 @@ import java.util.function.Consumer;
 final class RedundancyHealthCheck {
   private RedundancyHealthCheck() {}
 
-  static void find(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
+  static void findProblems(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
     String name = array.name();
     if (inState(status, "in-sync").isEmpty()) {
       out.accept(
@@ -83,7 +83,9 @@ final class RedundancyHealthCheck {
             .filter(disk -> disk.cause() != DiskFailureCause.REPLACED)
             .toList();
     List<ReAddStatus> missing =
-        unused.stream().filter(disk -> !array.has(disk.disk()) && isFault(disk.cause())).toList();
+        unused.stream()
+            .filter(disk -> !array.hasDisk(disk.disk()) && isFault(disk.cause()))
+            .toList();
     missing.forEach(disk ->
         reasons.add("disk %s is missing (%s)".formatted(disk.disk(), disk.cause().description())));
     boolean explained = vacant <= failed.size() + missing.size();
@@ -117,7 +119,7 @@ final class RedundancyHealthCheck {
             ? missing.stream().filter(disk -> disk.cause().isTransient()).findFirst()
             : lookUp(failed.getFirst(), unused);
     if (next.isPresent()) {
-      return advise(finding, name, next.get());
+      return addReAddAdvice(finding, name, next.get());
     }
     return failed.isEmpty()
         ? finding
@@ -128,11 +130,12 @@ final class RedundancyHealthCheck {
             .command("mirrorctl re-add %s %s", name, failed.getFirst().disk());
   }
 
-  private static HealthFinding advise(HealthFinding finding, String name, ReAddStatus disk) {
+  private static HealthFinding addReAddAdvice(
+      HealthFinding finding, String name, ReAddStatus disk) {
     String reason = Ascii.toUpperCase(disk.reason().substring(0, 1)) + disk.reason().substring(1);
     // The reason can end with a command, whose arguments are already quoted.
     int command = reason.indexOf(" run mirrorctl ");
-    if (command >= 0 && reason.endsWith(" " + ShellQuoter.of(disk.disk()))) {
+    if (command >= 0 && reason.endsWith(" " + ShellQuoter.quote(disk.disk()))) {
       return finding
           .advice(reason.substring(0, command) + " run:")
           .command(reason.substring(command + " run ".length()).replace("%", "%%"));
@@ -168,7 +171,7 @@ final class RedundancyHealthCheck {
     return ((MemberState.Faulty) member.state()).cause().replace(member.disk() + ": ", "");
   }
 
-  private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, String word) {
-    return status.members().stream().filter(member -> member.state().word().equals(word)).toList();
+  private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, String state) {
+    return status.members().stream().filter(member -> member.state().word().equals(state)).toList();
   }
 }

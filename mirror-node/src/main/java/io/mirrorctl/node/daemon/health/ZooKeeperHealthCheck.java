@@ -11,7 +11,7 @@ import java.util.Map;
  * A check that finds ZooKeeper servers that are not serving clients. The ZooKeeper client uses one
  * server at a time, so it would not notice that the ensemble has lost its redundancy.
  *
- * <p>Threading: used by one thread at a time. The {@link #find} method blocks.
+ * <p>Threading: used by one thread at a time. The {@link #findProblems} method blocks.
  */
 final class ZooKeeperHealthCheck {
   /**
@@ -20,32 +20,32 @@ final class ZooKeeperHealthCheck {
    */
   private static final long HEALTHY_INTERVAL_MILLIS = 60_000;
 
-  private final Await.Task<Map<String, Boolean>> serving;
+  private final Await.Task<Map<String, Boolean>> serverProbe;
   private final Env env;
-  private long completeMillis;
+  private long lastAllUpMillis;
 
   /**
    * Creates the check.
    *
-   * @param serving queries whether each server is serving
+   * @param serverProbe queries whether each server is serving
    */
-  ZooKeeperHealthCheck(Await.Task<Map<String, Boolean>> serving, Env env) {
-    this.serving = serving;
+  ZooKeeperHealthCheck(Await.Task<Map<String, Boolean>> serverProbe, Env env) {
+    this.serverProbe = serverProbe;
     this.env = env;
-    this.completeMillis = env.millis();
+    this.lastAllUpMillis = env.millis();
   }
 
-  List<HealthFinding> find() throws IOException {
-    if (env.millis() - completeMillis < HEALTHY_INTERVAL_MILLIS) {
+  List<HealthFinding> findProblems() throws IOException {
+    if (env.millis() - lastAllUpMillis < HEALTHY_INTERVAL_MILLIS) {
       return List.of();
     }
     List<HealthFinding> found =
-        serving.run().entrySet().stream()
+        serverProbe.run().entrySet().stream()
             .filter(server -> !server.getValue())
             .map(server -> down(server.getKey()))
             .toList();
     if (found.isEmpty()) {
-      completeMillis = env.millis();
+      lastAllUpMillis = env.millis();
     }
     return found;
   }

@@ -65,7 +65,7 @@ public final class NodeAddressRegistry {
     }
     List<String> nbd =
         addresses.stream()
-            .flatMap(address -> fromOtherHosts(address).stream())
+            .flatMap(address -> advertisedAddress(address).stream())
             .map(address -> new NbdUri(requiresTls(), address, "", Optional.empty()).toString())
             .toList();
     List<String> disks =
@@ -89,7 +89,7 @@ public final class NodeAddressRegistry {
    * Returns the address at which other hosts reach the given listening address. Returns empty for a
    * local address, such as loopback, which would lead another host to a different server.
    */
-  static Optional<Endpoint> fromOtherHosts(Endpoint address) {
+  static Optional<Endpoint> advertisedAddress(Endpoint address) {
     if (!(address instanceof Endpoint.Tcp(String host, int port)) || host.equals("localhost")) {
       return Optional.empty();
     }
@@ -110,7 +110,7 @@ public final class NodeAddressRegistry {
       List<NodeRecord> nodes = load();
       Set<String> others = new HashSet<>();
       membership.get().members().nodes().forEach(node -> others.add(node.name()));
-      membership.get().away().forEach(node -> others.add(node.name()));
+      membership.get().offlineNodes().forEach(node -> others.add(node.name()));
       others.remove(config.name());
       for (NodeRecord node : nodes) {
         if (others.contains(node.name())) {

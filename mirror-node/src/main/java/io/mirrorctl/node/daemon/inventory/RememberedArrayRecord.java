@@ -49,8 +49,9 @@ record RememberedArrayRecord(
 
   /**
    * Returns a copy that includes the array's current members. Once the array is no longer degraded,
-   * the copy omits the URLs of former members, because an unreachable server would delay every disk scan. Local paths are never dropped, because each host may use a different path for the
-   * same disk.
+   * the copy omits the URLs of former members, because an unreachable server would delay every disk
+   * scan. Local paths are never dropped, because each host may use a different path for the same
+   * disk.
    */
   RememberedArrayRecord withDisksOf(RunningArray array) {
     if (!array.uuid().equals(uuid)) {
@@ -71,7 +72,7 @@ record RememberedArrayRecord(
     return new RememberedArrayRecord(name, uuid, disks, readOnly, coherent, true);
   }
 
-  WantedArray wanted() {
+  WantedArray toWantedArray() {
     return new WantedArray(name, List.of(), Optional.of(uuid), false, readOnly, coherent);
   }
 }

@@ -56,22 +56,22 @@ public final class RememberedArrays implements Closeable {
     void stop(String array) throws IOException;
   }
 
-  private record Stored(RememberedArrayRecord record, NamedTextRecordStore store) {}
+  private record StoredRecord(RememberedArrayRecord record, NamedTextRecordStore store) {}
 
-  private final Optional<NamedTextRecordStore> local;
-  private final Optional<ZooKeeperRecordStore> shared;
+  private final Optional<NamedTextRecordStore> localStore;
+  private final Optional<ZooKeeperRecordStore> clusterStore;
   private final Set<String> configured;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
-  private final MemberDiskScanner search;
+  private final ArrayAutoAssembler autoAssembler;
+  private final MemberDiskScanner scanner;
   private final Stopper stopper;
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final AtomicBoolean outdated = new AtomicBoolean(true);
-  private final Map<String, Stored> known = new ConcurrentHashMap<>();
+  private final Map<String, StoredRecord> recordsByName = new ConcurrentHashMap<>();
 
   /** The state of each array when its disks were last recorded. Guarded by {@link #lock}. */
-  private final Map<String, Members> recorded = new HashMap<>();
+  private final Map<String, Members> recordedMembers = new HashMap<>();
 
   private record Members(List<String> disks, boolean degraded) {}
 
@@ -82,31 +82,34 @@ public final class RememberedArrays implements Closeable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
-      MemberDiskScanner search,
+      ArrayAutoAssembler autoAssembler,
+      MemberDiskScanner scanner,
       Stopper stopper,
       Env env) {
-    this.local =
+    this.localStore =
         config
             .scan()
             .last()
             .map(file ->
                 new FileRecordStore(
                     file.resolveSibling(MoreFiles.getNameWithoutExtension(file) + ".arrays")));
-    this.shared = membership.map(cluster -> new ZooKeeperRecordStore(cluster, "remembered"));
+    this.clusterStore = membership.map(cluster -> new ZooKeeperRecordStore(cluster, "remembered"));
     this.configured =
         Stream.concat(
                 config.arrays().stream().map(NodeRequest.Assemble::array),
                 config.scan().arrays().stream().map(WantedArray::name))
             .collect(Collectors.toSet());
     this.arrays = arrays;
-    this.scans = scans;
-    this.search = search;
+    this.autoAssembler = autoAssembler;
+    this.scanner = scanner;
     this.stopper = stopper;
     this.env = env;
   }
 
-  /** Starts the recorded arrays, and applies later changes to the records until this object is closed. */
+  /**
+   * Starts the recorded arrays, and applies later changes to the records until this object is
+   * closed.
+   */
   public void start(BooleanSupplier cancelled) {
     reconcile(cancelled);
     poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));
@@ -114,14 +117,15 @@ public final class RememberedArrays implements Closeable {
 
   /** Returns the names of the arrays that this node will assemble at its next start. */
   public NodeRequest.Autostart.Names autostart() {
-    return new NodeRequest.Autostart.Names(configured, Set.copyOf(known.keySet()));
+    return new NodeRequest.Autostart.Names(configured, Set.copyOf(recordsByName.keySet()));
   }
 
   /** Returns the names of the arrays that this node shares, or will share, with other nodes. */
   public Set<String> sharedNames() {
     Set<String> names =
         new TreeSet<>(
-            Maps.filterValues(known, stored -> stored.store() instanceof ZooKeeperRecordStore)
+            Maps.filterValues(
+                    recordsByName, stored -> stored.store() instanceof ZooKeeperRecordStore)
                 .keySet());
     names.removeAll(configured);
     for (RunningArray array : arrays.all()) {
@@ -139,15 +143,15 @@ public final class RememberedArrays implements Closeable {
     RunningArray array = arrays.find(name);
     NamedTextRecordStore store =
         array.shared().isPresent()
-            ? shared.orElseThrow()
-            : local.orElseThrow(() ->
+            ? clusterStore.orElseThrow()
+            : localStore.orElseThrow(() ->
                 ArrayException.failed(
                     "%s cannot be recorded for an automatic start, because the node has no state directory"
                         .formatted(name)));
     RememberedArrayRecord record = RememberedArrayRecord.of(array);
     lock.lockInterruptibly();
     try {
-      Stored previous = known.get(name);
+      StoredRecord previous = recordsByName.get(name);
       if (previous != null) {
         checkReplaceable(previous.record(), record);
       }
@@ -161,9 +165,9 @@ public final class RememberedArrays implements Closeable {
           });
       if (previous != null && !previous.store().equals(store)) {
         // The array has changed from local to shared, or from shared to local.
-        change(previous, RememberedArrayRecord::asForgotten);
+        updateRecord(previous, RememberedArrayRecord::asForgotten);
       }
-      known.put(name, new Stored(record, store));
+      recordsByName.put(name, new StoredRecord(record, store));
       outdated.set(true);
     } finally {
       lock.unlock();
@@ -186,20 +190,20 @@ public final class RememberedArrays implements Closeable {
   public void forget(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      Stored stored = known.get(name);
+      StoredRecord stored = recordsByName.get(name);
       if (stored == null) {
         stopper.stop(name);
         return;
       }
-      Optional<String> host = arrays.runs(name) ? arrays.attachedBy(name) : Optional.empty();
+      Optional<String> host = arrays.isRunning(name) ? arrays.attachedBy(name) : Optional.empty();
       if (host.isPresent()) {
         throw ArrayException.refused(
             "%1$s is attached on %2$s; first run mirrorctl detach %1$s --forget there"
                 .formatted(name, host.get()));
       }
       stopIfPresent(name);
-      change(stored, RememberedArrayRecord::asForgotten);
-      known.remove(name);
+      updateRecord(stored, RememberedArrayRecord::asForgotten);
+      recordsByName.remove(name);
       outdated.set(true);
     } finally {
       lock.unlock();
@@ -207,8 +211,9 @@ public final class RememberedArrays implements Closeable {
   }
 
   private void stopIfPresent(String name) throws IOException {
-    if (arrays.runs(name)
-        || scans.absent().stream().anyMatch(array -> array.array().equals(name))) {
+    if (arrays.isRunning(name)
+        || autoAssembler.notRunningArrays().stream()
+            .anyMatch(array -> array.array().equals(name))) {
       stopper.stop(name);
     }
   }
@@ -218,8 +223,8 @@ public final class RememberedArrays implements Closeable {
       return;
     }
     try {
-      if (shared.isPresent()) {
-        shared.get().watch(() -> outdated.set(true));
+      if (clusterStore.isPresent()) {
+        clusterStore.get().watch(() -> outdated.set(true));
       }
       if (outdated.getAndSet(false)) {
         apply(load(), cancelled);
@@ -235,17 +240,19 @@ public final class RememberedArrays implements Closeable {
     }
   }
 
-  private Collection<Stored> load() throws IOException {
-    Map<String, Stored> all = new TreeMap<>();
-    for (NamedTextRecordStore store : Stream.concat(local.stream(), shared.stream()).toList()) {
+  private Collection<StoredRecord> load() throws IOException {
+    Map<String, StoredRecord> all = new TreeMap<>();
+    for (NamedTextRecordStore store :
+        Stream.concat(localStore.stream(), clusterStore.stream()).toList()) {
       store
           .readAll()
           .forEach((name, text) -> {
             try {
               all.merge(
                   name,
-                  new Stored(decode(name, text), store),
-                  (own, clusters) -> own.record().forgotten() ? clusters : own);
+                  new StoredRecord(decode(name, text), store),
+                  (localRecord, clusterRecord) ->
+                      localRecord.record().forgotten() ? clusterRecord : localRecord);
             } catch (IOException e) {
               LOG.log(
                   Level.WARNING, "{0}; start the array with mirrorctl assemble", e.getMessage());
@@ -255,13 +262,15 @@ public final class RememberedArrays implements Closeable {
     return all.values();
   }
 
-  private void apply(Collection<Stored> records, BooleanSupplier cancelled)
+  private void apply(Collection<StoredRecord> records, BooleanSupplier cancelled)
       throws InterruptedException {
     List<WantedArray> added = new ArrayList<>();
-    for (Stored stored : records) {
+    for (StoredRecord stored : records) {
       RememberedArrayRecord record = stored.record();
-      Stored previous =
-          record.forgotten() ? known.remove(record.name()) : known.put(record.name(), stored);
+      StoredRecord previous =
+          record.forgotten()
+              ? recordsByName.remove(record.name())
+              : recordsByName.put(record.name(), stored);
       boolean unchanged =
           previous != null && !record.forgotten() && previous.record().uuid().equals(record.uuid());
       if (unchanged || configured.contains(record.name())) {
@@ -271,17 +280,20 @@ public final class RememberedArrays implements Closeable {
         stopForgotten(previous.record());
       }
       if (!record.forgotten()) {
-        added.add(record.wanted());
+        added.add(record.toWantedArray());
       }
     }
-    search.setRememberedDisks(
-        known.values().stream().flatMap(stored -> stored.record().disks().stream()).toList());
-    scans.adopt(added, cancelled);
+    scanner.setRememberedDisks(
+        recordsByName.values().stream()
+            .flatMap(stored -> stored.record().disks().stream())
+            .toList());
+    autoAssembler.adopt(added, cancelled);
   }
 
   private void stopForgotten(RememberedArrayRecord record) {
     try {
-      if (!arrays.runs(record.name()) || arrays.find(record.name()).uuid().equals(record.uuid())) {
+      if (!arrays.isRunning(record.name())
+          || arrays.find(record.name()).uuid().equals(record.uuid())) {
         stopIfPresent(record.name());
       }
     } catch (IOException e) {
@@ -295,31 +307,31 @@ public final class RememberedArrays implements Closeable {
 
   private void recordMembers() throws IOException, InterruptedException {
     for (RunningArray array : arrays.all()) {
-      Stored stored = known.get(array.name());
+      StoredRecord stored = recordsByName.get(array.name());
       if (stored == null || !stored.record().uuid().equals(array.uuid())) {
         continue;
       }
       if (stored.store() instanceof ZooKeeperRecordStore
           && array.status().bitmapKind() != BitmapKind.CLUSTERED) {
         // The bitmap was converted, so other nodes must no longer start the array.
-        if (local.isPresent()) {
+        if (localStore.isPresent()) {
           remember(array.name());
         } else {
-          change(stored, RememberedArrayRecord::asForgotten);
-          known.remove(array.name());
+          updateRecord(stored, RememberedArrayRecord::asForgotten);
+          recordsByName.remove(array.name());
         }
         continue;
       }
-      var members = new Members(array.usedDisks(), array.status().degraded());
-      if (!members.equals(recorded.get(array.name()))) {
-        change(stored, record -> record.withDisksOf(array));
-        recorded.put(array.name(), members);
+      var members = new Members(array.nonFaultyDisks(), array.status().degraded());
+      if (!members.equals(recordedMembers.get(array.name()))) {
+        updateRecord(stored, record -> record.withDisksOf(array));
+        recordedMembers.put(array.name(), members);
         outdated.set(true);
       }
     }
   }
 
-  private static void change(Stored stored, UnaryOperator<RememberedArrayRecord> change)
+  private static void updateRecord(StoredRecord stored, UnaryOperator<RememberedArrayRecord> change)
       throws IOException {
     String name = stored.record().name();
     stored

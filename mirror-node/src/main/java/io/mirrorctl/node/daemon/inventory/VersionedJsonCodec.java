@@ -26,7 +26,7 @@ public final class VersionedJsonCodec {
    */
   public static <T extends Record> T decode(String text, Class<T> type) throws IOException {
     try {
-      if (ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.onlyLine(text))
+      if (ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.stripLine(text))
               instanceof ObjectNode tree
           && tree.path(VERSION).isInt()) {
         if (tree.remove(VERSION).intValue() != 1) {

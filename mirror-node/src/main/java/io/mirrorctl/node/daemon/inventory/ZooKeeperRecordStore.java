@@ -21,7 +21,7 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   private final ClusterMembership membership;
   private final String kind;
-  private @Nullable Incarnation watcher;
+  private @Nullable Incarnation watchingIncarnation;
 
   ZooKeeperRecordStore(ClusterMembership membership, String kind) {
     this.membership = membership;
@@ -29,14 +29,15 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   }
 
   /**
-   * Registers a change listener with the node's current ZooKeeper session, unless that has already been done. For each new session, the listener is
-   * also called once, because changes may have been missed.
+   * Registers a change listener with the node's current ZooKeeper session, unless that has already
+   * been done. For each new session, the listener is also called once, because changes may have
+   * been missed.
    */
   synchronized void watch(Runnable listener) throws IOException {
     Incarnation self = membership.node().self();
-    if (!self.equals(watcher)) {
-      var _ = result(records().watch(listener));
-      watcher = self;
+    if (!self.equals(watchingIncarnation)) {
+      var _ = await(records().watch(listener));
+      watchingIncarnation = self;
       listener.run();
     }
   }
@@ -45,8 +46,8 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   public Map<String, String> readAll() throws IOException {
     ClusterTextRecordStore records = records();
     Map<String, String> texts = new TreeMap<>();
-    for (String name : result(records.names())) {
-      result(records.read(name)).ifPresent(record -> texts.put(name, record.text()));
+    for (String name : await(records.names())) {
+      await(records.read(name)).ifPresent(record -> texts.put(name, record.text()));
     }
     return texts;
   }
@@ -56,24 +57,24 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
     ClusterTextRecordStore records = records();
     RecordUpdateResult outcome;
     do {
-      Optional<ClusterTextRecord> current = result(records.read(name));
+      Optional<ClusterTextRecord> current = await(records.read(name));
       String text = update.apply(current.map(ClusterTextRecord::text));
       if (current.isPresent() && current.get().text().equals(text)) {
         return;
       }
       OptionalInt version = current.stream().mapToInt(ClusterTextRecord::version).findAny();
-      outcome = result(records.put(name, text, version));
-    } while (outcome instanceof RecordUpdateResult.Outdated);
-    if (outcome instanceof RecordUpdateResult.Over) {
+      outcome = await(records.put(name, text, version));
+    } while (outcome instanceof RecordUpdateResult.VersionConflict);
+    if (outcome instanceof RecordUpdateResult.NotMember) {
       throw new IOException("the node has lost its cluster membership; retry when it has rejoined");
     }
   }
 
   private ClusterTextRecordStore records() throws IOException {
-    return new ClusterTextRecordStore(membership.node().lockspaces(), kind);
+    return new ClusterTextRecordStore(membership.node().lockspaceContext(), kind);
   }
 
-  private <T> T result(Future<T> future) throws IOException {
-    return Await.answer(future, TIMEOUT, "the cluster's records in /" + kind);
+  private <T> T await(Future<T> future) throws IOException {
+    return Await.response(future, TIMEOUT, "the cluster's records in /" + kind);
   }
 }

@@ -48,7 +48,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
-final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Closeable {
+final class ClusterIscsiTargetService implements ClusterMembership.MembershipListener, Closeable {
   private static final System.Logger LOG =
       System.getLogger(ClusterIscsiTargetService.class.getName());
 
@@ -64,10 +64,10 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   private final String name;
   private final NodeTargetManager targets;
   private final IscsiPortals portals;
-  private final TargetConfigApplier wanted;
+  private final TargetConfigApplier configApplier;
   private final Optional<LinkConfig> interlink;
   private final EventFeed events;
-  private final IscsiHeadEventReporter news;
+  private final IscsiHeadEventReporter eventReporter;
   private final Env env;
   private @Nullable Term term;
   private boolean closed;
@@ -75,7 +75,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   /**
    * Creates the service, which does not serve any target yet.
    *
-   * @param wanted the targets in this node's configuration
+   * @param configApplier the targets in this node's configuration
    * @param interlink the configuration of the link to the other iSCSI head, if this node has such a
    *     link
    */
@@ -83,17 +83,17 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       String name,
       NodeTargetManager targets,
       IscsiPortals portals,
-      TargetConfigApplier wanted,
+      TargetConfigApplier configApplier,
       Optional<LinkConfig> interlink,
       EventFeed events,
       Env env) {
     this.name = name;
     this.targets = targets;
     this.portals = portals;
-    this.wanted = wanted;
+    this.configApplier = configApplier;
     this.interlink = interlink;
     this.events = events;
-    this.news = new IscsiHeadEventReporter(events);
+    this.eventReporter = new IscsiHeadEventReporter(events);
     this.env = env;
   }
 
@@ -101,17 +101,17 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
    * Starts the service for the node's first incarnation. When this method returns, either this node
    * or another node is serving the targets.
    *
-   * @param unwanted polled periodically; if it returns true, this method fails
+   * @param cancelled polled periodically; if it returns true, this method fails
    * @throws IOException if this node has to serve but cannot
    */
-  void begin(ClusterNode node, BooleanSupplier unwanted) throws IOException {
-    var shared = new ClusterTargetStore(node.lockspaces());
-    wanted.compareWithOtherHeads(shared);
+  void start(ClusterNode node, BooleanSupplier cancelled) throws IOException {
+    var store = new ClusterTargetStore(node.lockspaceContext());
+    configApplier.compareWithOtherHeads(store);
     Term first = new Term(node);
-    begin(first);
+    start(first);
     try {
-      while (!first.isDecided()) {
-        if (unwanted.getAsBoolean()) {
+      while (!first.awaitHeadDecision()) {
+        if (cancelled.getAsBoolean()) {
           throw new InterruptedIOException("node %s was asked to stop".formatted(name));
         }
       }
@@ -121,12 +121,12 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted").initCause(e);
     }
-    wanted.recordStart(shared);
+    configApplier.recordStart(store);
   }
 
-  private synchronized void begin(Term next) {
+  private synchronized void start(Term next) {
     if (closed) {
-      next.decided.complete(null);
+      next.headDecided.complete(null);
       return;
     }
     term = next;
@@ -134,25 +134,25 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   }
 
   @Override
-  public void halted(String reason) {
-    end();
+  public void onHalted(String reason) {
+    stopCurrentTerm();
   }
 
   @Override
-  public void rejoined(ClusterNode node) {
+  public void onRejoined(ClusterNode node) {
     Term next = new Term(node);
-    next.decided.complete(null); // No caller waits for this future, so failures must be logged.
-    begin(next);
+    next.headDecided.complete(null); // No caller waits for this future, so failures must be logged.
+    start(next);
   }
 
-  private void end() {
-    Term now;
+  private void stopCurrentTerm() {
+    Term current;
     synchronized (this) {
-      now = term;
+      current = term;
     }
-    if (now != null) {
-      now.over.complete(null);
-      now.ended.join();
+    if (current != null) {
+      current.stopRequested.complete(null);
+      current.stopped.join();
     }
   }
 
@@ -162,7 +162,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     synchronized (this) {
       closed = true;
     }
-    end();
+    stopCurrentTerm();
   }
 
   /** One run of this service, which lasts for one period of the node's cluster membership. */
@@ -170,23 +170,23 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     private final ClusterNode node;
 
     /** Completes when this term must end, because the node has halted or the service is closing. */
-    private final CompletableFuture<Void> over = new CompletableFuture<>();
+    private final CompletableFuture<Void> stopRequested = new CompletableFuture<>();
 
     /** Completes when this node knows which node serves the failover targets. */
-    private final CompletableFuture<Void> decided = new CompletableFuture<>();
+    private final CompletableFuture<Void> headDecided = new CompletableFuture<>();
 
-    private final CompletableFuture<Void> ended = new CompletableFuture<>();
+    private final CompletableFuture<Void> stopped = new CompletableFuture<>();
 
     /**
      * Completes when this node has started serving the multi-head targets, or has found that it
      * cannot serve them at present.
      */
-    private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
+    private final CompletableFuture<Void> multiHeadStarted = new CompletableFuture<>();
 
     /**
      * The kinds of target (failover or multi-head) that may have requests in flight on this node.
      */
-    private final Set<IscsiPortals.Side> busy = ConcurrentHashMap.newKeySet();
+    private final Set<IscsiPortals.TargetKind> activeKinds = ConcurrentHashMap.newKeySet();
 
     Term(ClusterNode node) {
       this.node = node;
@@ -196,9 +196,9 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      * Returns whether this node knows which node serves the failover targets. Waits briefly for
      * that decision.
      */
-    boolean isDecided() throws ExecutionException, InterruptedException {
+    boolean awaitHeadDecision() throws ExecutionException, InterruptedException {
       try {
-        decided.get(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS);
+        headDecided.get(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS);
         return true;
       } catch (TimeoutException e) {
         return false;
@@ -207,43 +207,42 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
 
     void run() {
       try {
-        IscsiHeadGroupMembership gates =
-            IscsiHeadGroupMembership.join(node.lockspaces(), node.membership(), Map.of());
-        var joint = CompletableFuture.runAsync(() -> serveJointly(gates), env::ioWhenPossible);
+        IscsiHeadGroupMembership headGroup =
+            IscsiHeadGroupMembership.join(node.lockspaceContext(), node.membership(), Map.of());
+        var multiHead =
+            CompletableFuture.runAsync(() -> runMultiHeadLoop(headGroup), env::ioWhenPossible);
         try {
-          jointBegun.join();
-          serveWithFailover(gates);
+          multiHeadStarted.join();
+          runFailoverLoop(headGroup);
         } catch (IOException e) {
           // Report the failure immediately, because the multi-head targets continue to be served.
-          failed(e);
+          reportFailure(e);
         } finally {
-          joint.join();
-          if (busy.isEmpty()) {
+          multiHead.join();
+          if (activeKinds.isEmpty()) {
             // If requests may still be in flight, the locks stay held, and the other nodes continue
             // only after this node has left the cluster.
-            gates.close();
+            headGroup.close();
           }
         }
       } catch (IOException e) {
-        failed(e);
+        reportFailure(e);
       } finally {
-        decided.complete(null);
-        ended.complete(null);
+        headDecided.complete(null);
+        stopped.complete(null);
       }
     }
 
-    private void failed(IOException e) {
-      if (!decided.completeExceptionally(e) && !over.isDone()) {
+    private void reportFailure(IOException e) {
+      if (!headDecided.completeExceptionally(e) && !stopRequested.isDone()) {
         LOG.log(Level.ERROR, "node {0} cannot serve iSCSI now: {1}", name, e.getMessage());
       }
     }
 
-    /**
-     * Waits up to the given time for a stop request, and returns whether one has arrived.
-     */
+    /** Waits up to the given time for a stop request, and returns whether one has arrived. */
     private boolean awaitStop(Duration time) {
       try {
-        return Await.ends(over, time);
+        return Await.completesWithin(stopRequested, time);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         return true;
@@ -255,101 +254,102 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      * but they treat a disk that reports "not ready" as broken.
      */
     private void awaitArrays(BooleanSupplier done) {
-      long until = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
-      while (!done.getAsBoolean() && env.millis() < until && !awaitStop(POLL_INTERVAL)) {
+      long deadline = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
+      while (!done.getAsBoolean() && env.millis() < deadline && !awaitStop(POLL_INTERVAL)) {
         // The arrays are being taken over or assembled.
       }
     }
 
     // Multi-head targets
 
-    private void serveJointly(IscsiHeadGroupMembership gates) {
+    private void runMultiHeadLoop(IscsiHeadGroupMembership headGroup) {
       try {
-        boolean isOver = over.isDone();
-        while (!isOver) {
-          tryJointly(gates);
-          jointBegun.complete(null);
+        boolean stopping = stopRequested.isDone();
+        while (!stopping) {
+          tryServeMultiHead(headGroup);
+          multiHeadStarted.complete(null);
           // Do not retry if the previous attempt may still have requests in flight on this node.
-          isOver = busy.contains(IscsiPortals.Side.JOINT) || awaitStop(RETRY_DELAY);
+          stopping =
+              activeKinds.contains(IscsiPortals.TargetKind.MULTI_HEAD) || awaitStop(RETRY_DELAY);
         }
       } finally {
-        jointBegun.complete(null);
+        multiHeadStarted.complete(null);
       }
     }
 
-    private void tryJointly(IscsiHeadGroupMembership gates) {
-      String trouble = "node %s cannot serve targets together with other nodes now".formatted(name);
+    private void tryServeMultiHead(IscsiHeadGroupMembership headGroup) {
+      String message = "node %s cannot serve targets together with other nodes now".formatted(name);
       try {
-        serveWithOthers(gates);
+        serveMultiHead(headGroup);
       } catch (IOException | IllegalStateException e) {
         // The node may still hold a lock from its previous attempt.
-        if (!over.isDone()) {
-          LOG.log(Level.ERROR, "{0}: {1}", trouble, e.getMessage());
+        if (!stopRequested.isDone()) {
+          LOG.log(Level.ERROR, "{0}: {1}", message, e.getMessage());
         }
       } catch (RuntimeException
           | Error e) { // The cause is a bug or a temporary shortage of threads.
-        LOG.log(Level.ERROR, trouble, e);
+        LOG.log(Level.ERROR, message, e);
       }
     }
 
-    private void serveWithOthers(IscsiHeadGroupMembership gates) throws IOException {
-      busy.add(IscsiPortals.Side.JOINT);
+    private void serveMultiHead(IscsiHeadGroupMembership headGroup) throws IOException {
+      activeKinds.add(IscsiPortals.TargetKind.MULTI_HEAD);
       try {
-        MultiHeadTargetService joint =
-            targets.join(
-                gates,
-                new ClusterTargetStore(node.lockspaces()),
+        MultiHeadTargetService multiHead =
+            targets.joinMultiHead(
+                headGroup,
+                new ClusterTargetStore(node.lockspaceContext()),
                 node.self().node(),
-                new PortalAccess(portals, IscsiPortals.Side.JOINT),
+                new PortalAccess(portals, IscsiPortals.TargetKind.MULTI_HEAD),
                 new InterlinkForwardingService.Setup(
                     interlink,
-                    node.ensemble(),
+                    node.clusterId(),
                     node.settings().heartbeat().sessionTimeout(),
                     node.settings().ioMargin()));
-        awaitArrays(joint::isReady);
-        joint.begin();
-        jointBegun.complete(null);
+        awaitArrays(multiHead::isReady);
+        multiHead.start();
+        multiHeadStarted.complete(null);
         while (!awaitStop(POLL_INTERVAL)) {
-          joint.refresh();
-          news.poll(targets.known().heads(Map.of()), joint.isInReserve());
-          news.pollPaths(targets.known().headsWithoutAddress());
+          multiHead.refresh();
+          eventReporter.poll(targets.registry().heads(Map.of()), multiHead.isOutsideLinkedPair());
+          eventReporter.pollPaths(targets.registry().headsWithoutAddress());
         }
       } finally {
-        targets.leave();
-        busy.remove(IscsiPortals.Side.JOINT);
+        targets.leaveMultiHead();
+        activeKinds.remove(IscsiPortals.TargetKind.MULTI_HEAD);
       }
     }
 
     // Failover targets
 
-    private void serveWithFailover(IscsiHeadGroupMembership gates) throws IOException {
-      Lock lock = gates.lockspace().lock("head");
-      var handover = new IscsiTargetHandoverPolicy(gates.lockspace(), env);
+    private void runFailoverLoop(IscsiHeadGroupMembership headGroup) throws IOException {
+      Lock lock = headGroup.lockspace().lock("head");
+      var handover = new IscsiTargetHandoverPolicy(headGroup.lockspace(), env);
       LockOutcome first =
-          Await.answer(
+          Await.response(
               lock.convert(LockRequest.to(LockMode.EX).orBusy()),
               "determining which node serves iSCSI");
-      boolean isOurs = first instanceof LockOutcome.Granted;
-      while (isOurs || standBy(lock, handover)) {
+      boolean holdsLock = first instanceof LockOutcome.Granted;
+      while (holdsLock || standBy(lock, handover)) {
         boolean failed = false;
         try {
-          serveAlone(gates, handover);
+          serveAsActiveHead(headGroup, handover);
         } catch (IOException e) {
-          failed(e);
+          reportFailure(e);
           failed = true;
         }
-        if (busy.contains(IscsiPortals.Side.SINGLE)) {
-          over.join();
+        if (activeKinds.contains(IscsiPortals.TargetKind.FAILOVER)) {
+          stopRequested.join();
         }
-        if (over.isDone()) {
+        if (stopRequested.isDone()) {
           return;
         }
         // The lock conversion blocks while ZooKeeper is unreachable, so stop waiting when the term
         // ends.
-        if (node.ended().isEmpty()) {
-          CompletableFuture.anyOf(lock.convert(LockMode.NL), over).join();
+        if (node.endReason().isEmpty()) {
+          CompletableFuture.anyOf(lock.convert(LockMode.NL), stopRequested).join();
         }
-        isOurs = false;
+        holdsLock = false;
         if (failed) {
           boolean _ = awaitStop(RETRY_DELAY); // Give another node the chance to serve.
         }
@@ -361,23 +361,23 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      * stop.
      */
     private boolean standBy(Lock lock, IscsiTargetHandoverPolicy handover) {
-      if (over.isDone()) {
+      if (stopRequested.isDone()) {
         return false;
       }
-      CompletableFuture<LockOutcome> taken = lock.convert(LockMode.EX);
+      CompletableFuture<LockOutcome> grant = lock.convert(LockMode.EX);
       LOG.log(
           Level.INFO,
           "node {0} is on standby: {1} serves iSCSI",
           name,
-          targets.known().head().orElse("another node"));
-      if (targets.known().head().filter(head -> !head.equals(name)).isPresent()) {
-        wanted.adoptRunning();
+          targets.registry().head().orElse("another node"));
+      if (targets.registry().head().filter(head -> !head.equals(name)).isPresent()) {
+        configApplier.adoptRunning();
       }
-      decided.complete(null);
-      while (!taken.isDone() && !awaitStop(POLL_INTERVAL)) {
-        handover.advertise(targets.known().hasAllFailoverArrays());
+      headDecided.complete(null);
+      while (!grant.isDone() && !awaitStop(POLL_INTERVAL)) {
+        handover.advertise(targets.registry().hasAllFailoverArrays());
       }
-      return !over.isDone() && taken.join() instanceof LockOutcome.Granted;
+      return !stopRequested.isDone() && grant.join() instanceof LockOutcome.Granted;
     }
 
     /**
@@ -386,51 +386,51 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      * caller must have acquired the {@code head} lock.
      */
     private boolean isHead() {
-      return node.lease().isPositive();
+      return node.remainingLease().isPositive();
     }
 
     /**
      * Serves the failover targets. Serving stops when this node can no longer be sure that it is
      * the active head. The method returns after all initiator requests in flight have ended.
      */
-    private void serveAlone(IscsiHeadGroupMembership gates, IscsiTargetHandoverPolicy handover)
-        throws IOException {
-      var shared = new ClusterTargetStore(node.lockspaces());
-      var door = new PortalAccess(portals, IscsiPortals.Side.SINGLE);
-      try (Closer inReverse = Closer.create()) {
-        busy.add(IscsiPortals.Side.SINGLE);
-        inReverse.register(() -> {
-          targets.end();
-          busy.remove(IscsiPortals.Side.SINGLE);
+    private void serveAsActiveHead(
+        IscsiHeadGroupMembership headGroup, IscsiTargetHandoverPolicy handover) throws IOException {
+      var store = new ClusterTargetStore(node.lockspaceContext());
+      var portalAccess = new PortalAccess(portals, IscsiPortals.TargetKind.FAILOVER);
+      try (Closer closer = Closer.create()) {
+        activeKinds.add(IscsiPortals.TargetKind.FAILOVER);
+        closer.register(() -> {
+          targets.stopFailoverTargets();
+          activeKinds.remove(IscsiPortals.TargetKind.FAILOVER);
         });
-        targets.begin(gates, shared, this::isHead);
-        boolean isStartup = !decided.isDone();
-        if (isStartup || shared.wasInterrupted(name)) {
-          inReverse.register(ConfiguredTargetCreator.create(wanted, events, env));
+        targets.startFailoverTargets(headGroup, store, this::isHead);
+        boolean isStartup = !headDecided.isDone();
+        if (isStartup || store.wasInterrupted(name)) {
+          closer.register(ConfiguredTargetCreator.create(configApplier, events, env));
         } else {
-          wanted.adoptRunning(); // A failover changes neither LUNs nor access rights.
+          configApplier.adoptRunning(); // A failover changes neither LUNs nor access rights.
         }
         awaitArrays(() -> targets.isReady() || !isHead());
-        inReverse.register(() -> {
+        closer.register(() -> {
           if (isHead()) {
-            shared.announceStopped();
+            store.announceStopped();
           }
         });
-        inReverse.register(() -> targets.shut(door));
-        if (over.isDone() || !isHead()) {
+        closer.register(() -> targets.closeFailoverPortals(portalAccess));
+        if (stopRequested.isDone() || !isHead()) {
           return;
         }
-        door.open(targets::servedAt);
-        targets.announceHead(shared);
+        portalAccess.open(targets::advertiseAt);
+        targets.announceHead(store);
         LOG.log(
-            decided.complete(null)
+            headDecided.complete(null)
                 ? Level.INFO
                 : Level.WARNING, // Log a warning if this node is taking over from another head.
             "node {0} serves iSCSI at {1}",
             name,
             portals.addresses());
-        while (isHead() && !awaitStop(Comparators.min(node.lease(), POLL_INTERVAL))) {
-          if (handover.isDue(targets.known().hasAllFailoverArrays())) {
+        while (isHead() && !awaitStop(Comparators.min(node.remainingLease(), POLL_INTERVAL))) {
+          if (handover.shouldHandOver(targets.registry().hasAllFailoverArrays())) {
             LOG.log(
                 Level.WARNING,
                 "node {0} can no longer access the array of a LUN, so it hands its iSCSI"
@@ -440,16 +440,18 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           }
         }
         LOG.log(
-            over.isDone() ? Level.INFO : Level.WARNING, "node {0} no longer serves iSCSI", name);
+            stopRequested.isDone() ? Level.INFO : Level.WARNING,
+            "node {0} no longer serves iSCSI",
+            name);
       }
     }
   }
 
-  private record PortalAccess(IscsiPortals portals, IscsiPortals.Side side)
+  private record PortalAccess(IscsiPortals portals, IscsiPortals.TargetKind side)
       implements NodeTargetManager.PortalControl {
     @Override
-    public void open(Consumer<List<Endpoint>> shows) throws IOException {
-      portals.open(side, shows);
+    public void open(Consumer<List<Endpoint>> onBound) throws IOException {
+      portals.open(side, onBound);
     }
 
     @Override

@@ -15,60 +15,60 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * A watcher that keeps a node informed of its cluster's iSCSI targets and of the nodes that serve
  * them.
  */
-final class ClusterTargetWatcher implements ClusterMembership.Tenant {
+final class ClusterTargetWatcher implements ClusterMembership.MembershipListener {
   private static final System.Logger LOG = System.getLogger(ClusterTargetWatcher.class.getName());
 
   private final NodeTargetManager targets;
-  private final Executor sequence;
+  private final Executor sequentialExecutor;
 
   ClusterTargetWatcher(NodeTargetManager targets, Env env) {
     this.targets = targets;
-    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+    this.sequentialExecutor = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /** Starts watching for changes, and returns once the node has read the current targets. */
-  void begin(ClusterNode node) throws IOException {
-    var shared = new ClusterTargetStore(node.lockspaces());
-    var due = new AtomicBoolean();
-    shared.watch(() -> {
-      if (due.compareAndSet(false, true)) {
-        sequence.execute(() -> {
-          due.set(false);
-          follow(node, shared);
+  void start(ClusterNode node) throws IOException {
+    var store = new ClusterTargetStore(node.lockspaceContext());
+    var reloadScheduled = new AtomicBoolean();
+    store.watch(() -> {
+      if (reloadScheduled.compareAndSet(false, true)) {
+        sequentialExecutor.execute(() -> {
+          reloadScheduled.set(false);
+          reloadTargets(node, store);
         });
       }
     });
-    targets.follow(shared);
+    targets.reloadFromCluster(store);
   }
 
-  private void follow(ClusterNode node, ClusterTargetStore shared) {
+  private void reloadTargets(ClusterNode node, ClusterTargetStore store) {
     try {
-      if (node.ended().isEmpty()) {
-        targets.follow(shared);
+      if (node.endReason().isEmpty()) {
+        targets.reloadFromCluster(store);
       }
     } catch (IOException e) {
-      if (node.ended().isEmpty()) {
+      if (node.endReason().isEmpty()) {
         logReadFailure(e);
       }
     }
   }
 
-  private static void logReadFailure(IOException why) {
+  private static void logReadFailure(IOException failure) {
     LOG.log(
         Level.WARNING,
         "cannot read the iSCSI targets of the cluster on this node: {0}",
-        why.getMessage());
+        failure.getMessage());
   }
 
   @Override
-  public void halted(String reason) {
+  public void onHalted(String reason) {
     // A halted node keeps the last known state of the targets.
   }
 
   @Override
-  public void rejoined(ClusterNode node) {
+  public void onRejoined(ClusterNode node) {
     try {
-      begin(node);
+      start(node);
     } catch (IOException e) {
       logReadFailure(e);
     }

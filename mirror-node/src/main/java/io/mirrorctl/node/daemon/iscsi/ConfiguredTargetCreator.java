@@ -24,9 +24,9 @@ final class ConfiguredTargetCreator {
    * Creates the configured targets. An array that is not running yet is mapped as a LUN when it
    * starts. Closing the returned handle stops waiting for missing arrays.
    */
-  static Closeable create(TargetConfigApplier wanted, EventFeed events, Env env)
+  static Closeable create(TargetConfigApplier configApplier, EventFeed events, Env env)
       throws IOException {
-    Set<String> missing = wanted.applyOnce();
+    Set<String> missing = configApplier.applyOnce();
     if (missing.isEmpty()) {
       return () -> {};
     }
@@ -34,18 +34,20 @@ final class ConfiguredTargetCreator {
         Level.WARNING,
         "these arrays will be mapped as LUNs once they are running: {0}",
         String.join(", ", missing));
-    Closeable luns = events.listen(event -> arrived(event, missing, wanted), env.io());
+    Closeable subscription =
+        events.listen(event -> mapIfAssembled(event, missing, configApplier), env.io());
     for (String array : missing) {
       // The array may have been assembled before the listener was registered.
-      wanted.arrived(array);
+      configApplier.mapPendingLuns(array);
     }
-    return luns;
+    return subscription;
   }
 
-  private static void arrived(NodeEvent event, Set<String> missing, TargetConfigApplier wanted) {
+  private static void mapIfAssembled(
+      NodeEvent event, Set<String> missing, TargetConfigApplier configApplier) {
     if (EventKind.ARRAY_ASSEMBLED.matches(event) && missing.contains(event.array())) {
       try {
-        wanted.arrived(event.array());
+        configApplier.mapPendingLuns(event.array());
       } catch (IOException e) {
         LOG.log(Level.ERROR, "{0} cannot be mapped as a LUN: {1}", event.array(), e.getMessage());
       }

@@ -19,7 +19,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.nbd.LunNbdWriteGuard;
 import io.mirrorctl.node.targets.NodeTargetManager;
-import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginListener;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetConfigApplier;
 import io.mirrorctl.node.targets.TargetConfigSerializer;
@@ -36,8 +36,8 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI front end, which manages the node's targets and their portals. In a
- * cluster, it also manages the node's role as a head (a node that serves the cluster's targets).
+ * The iSCSI front end, which manages the node's targets and their portals. In a cluster, it also
+ * manages the node's role as a head (a node that serves the cluster's targets).
  *
  * <p>Threading: safe to call from any thread once the front end is serving.
  */
@@ -53,15 +53,15 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   /** The node's targets, or empty if the node has nowhere to store targets. */
   private final Optional<NodeTargetManager> targets;
 
-  private final Optional<ClusterTargetWatcher> news;
+  private final Optional<ClusterTargetWatcher> targetWatcher;
   private final Optional<IscsiPortals> portals;
-  private final Optional<TargetConfigApplier> wanted;
-  private volatile @Nullable ClusterIscsiTargetService head;
+  private final Optional<TargetConfigApplier> configApplier;
+  private volatile @Nullable ClusterIscsiTargetService clusterService;
 
   public IscsiFrontEnd(
       NodeConfig node,
       RunningArrayRegistry arrays,
-      LunNbdWriteGuard claims,
+      LunNbdWriteGuard writeGuard,
       Optional<ClusterMembership> membership,
       EventFeed events,
       Env env) {
@@ -70,37 +70,41 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new NodeLunArrayProvider(name, arrays, claims, membership, env);
-    var logins = new Logins(events);
+    var luns = new NodeLunArrayProvider(name, arrays, writeGuard, membership, env);
+    var logins = new LoginEventReporter(events);
     this.targets =
         membership.isPresent()
             ? Optional.of(new NodeTargetManager(name, luns, logins, env))
             : config
                 .directory()
                 .map(directory -> new NodeTargetManager(name, directory, luns, logins, env));
-    this.news =
+    this.targetWatcher =
         targets.filter(_ -> membership.isPresent()).map(all -> new ClusterTargetWatcher(all, env));
     this.portals =
         targets
             .filter(_ -> !config.portals().isEmpty())
             .map(all -> new IscsiPortals(config, node.allowed(), all, env));
-    this.wanted = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
+    this.configApplier = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
   }
 
   /** Reports refused logins and lost sessions as events. */
-  private record Logins(EventFeed events) implements LoginReport {
+  private record LoginEventReporter(EventFeed events) implements LoginListener {
     @Override
-    public void refused(String initiator, String message) {
+    public void onLoginRefused(String initiator, String message) {
       warn(
           NodeEventFactory.loginRefused(
-              events.now(), TerminalTextEscaper.of(initiator), TerminalTextEscaper.of(message)));
+              events.now(),
+              TerminalTextEscaper.escape(initiator),
+              TerminalTextEscaper.escape(message)));
     }
 
     @Override
-    public void lost(String initiator, String message) {
+    public void onSessionLost(String initiator, String message) {
       warn(
           NodeEventFactory.sessionLost(
-              events.now(), TerminalTextEscaper.of(initiator), TerminalTextEscaper.of(message)));
+              events.now(),
+              TerminalTextEscaper.escape(initiator),
+              TerminalTextEscaper.escape(message)));
     }
 
     private void warn(NodeEvent event) {
@@ -115,7 +119,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    */
   public static void check(NodeConfig config) throws IOException {
     TargetConfig targets = config.targets();
-    boolean isWanted = !targets.portals().isEmpty() || !targets.wanted().isEmpty();
+    boolean usesIscsi = !targets.portals().isEmpty() || !targets.wanted().isEmpty();
     if (targets.interlink().isPresent()
         && (config.cluster().isEmpty() || targets.portals().isEmpty())) {
       throw new CommandException(
@@ -128,7 +132,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
       targets.interlink().get().check(config.name());
     }
     if (config.cluster().isPresent()) {
-      if (isWanted && targets.portals().isEmpty()) {
+      if (usesIscsi && targets.portals().isEmpty()) {
         throw new CommandException(
             ExitCode.USAGE,
             ("node %s cannot create the targets of its configuration: in a cluster, only"
@@ -136,7 +140,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
                     + " targets from the configuration")
                 .formatted(config.name()));
       }
-    } else if (isWanted && targets.directory().isEmpty()) {
+    } else if (usesIscsi && targets.directory().isEmpty()) {
       throw new CommandException(
           ExitCode.USAGE,
           "node %s cannot serve iSCSI: it has no directory for its targets"
@@ -151,7 +155,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   @Override
   public void load() throws IOException {
     if (membership.isPresent()) {
-      news.orElseThrow().begin(membership.get().node());
+      targetWatcher.orElseThrow().start(membership.get().node());
     } else if (targets.isPresent()) {
       try {
         targets.get().load();
@@ -170,32 +174,32 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    */
   @Override
   public void configure() throws IOException {
-    if (wanted.isPresent() && membership.isEmpty()) {
-      var _ = ConfiguredTargetCreator.create(wanted.get(), events, env);
+    if (configApplier.isPresent() && membership.isEmpty()) {
+      var _ = ConfiguredTargetCreator.create(configApplier.get(), events, env);
     }
   }
 
   /**
    * Starts accepting initiators, or stands by while another node serves them.
    *
-   * @param unwanted see {@link ClusterIscsiTargetService#begin}
+   * @param cancelled see {@link ClusterIscsiTargetService#start}
    */
   @Override
-  public void serve(BooleanSupplier unwanted) throws IOException {
+  public void serve(BooleanSupplier cancelled) throws IOException {
     if (portals.isPresent() && membership.isPresent()) {
       var next =
           new ClusterIscsiTargetService(
               name,
               targets.orElseThrow(),
               portals.get(),
-              wanted.orElseThrow(),
+              configApplier.orElseThrow(),
               config.interlink(),
               events,
               env);
-      head = next;
-      next.begin(membership.get().node(), unwanted);
+      clusterService = next;
+      next.start(membership.get().node(), cancelled);
     } else if (portals.isPresent()) {
-      portals.get().open(IscsiPortals.Side.SINGLE, targets.orElseThrow()::servedAt);
+      portals.get().open(IscsiPortals.TargetKind.FAILOVER, targets.orElseThrow()::advertiseAt);
     }
   }
 
@@ -204,11 +208,12 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * the targets starts before the arrays. Otherwise, NBD clients could write to an array that
    * became a LUN while this node was out of the cluster.
    */
-  public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
-    ClusterIscsiTargetService last = head;
-    return last == null
-        ? List.of(news.orElseThrow(), arrays)
-        : List.of(news.orElseThrow(), arrays, last);
+  public List<ClusterMembership.MembershipListener> tenantsInOrder(
+      ClusterMembership.MembershipListener arrays) {
+    ClusterIscsiTargetService service = clusterService;
+    return service == null
+        ? List.of(targetWatcher.orElseThrow(), arrays)
+        : List.of(targetWatcher.orElseThrow(), arrays, service);
   }
 
   /** Returns the targets, for commands that require them. */
@@ -224,12 +229,12 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * if the node's next start may undo the change.
    */
   public String change(TargetChangeRequest change) throws IOException, InterruptedException {
-    String done = targets().operations().change(change);
-    wanted.orElseThrow().changed(change);
+    String description = targets().operations().change(change);
+    configApplier.orElseThrow().onTargetChanged(change);
     return config.wanted().stream().map(WantedTarget::name).anyMatch(change.target()::equals)
-        ? done
+        ? description
             + "; the configuration file names this target, so the node's next start can undo this change: save it with mirrorctl config"
-        : done;
+        : description;
   }
 
   /**
@@ -238,30 +243,30 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * configuration file.
    */
   public List<Map<String, Object>> configEntries() {
-    if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {
+    if (configApplier.isEmpty() || (membership.isPresent() && portals.isEmpty())) {
       return List.of();
     }
-    return wanted.get().current().stream().map(TargetConfigSerializer::of).toList();
+    return configApplier.get().current().stream().map(TargetConfigSerializer::of).toList();
   }
 
   public List<TargetStatus> list() {
-    return known().map(TargetRegistry::list).orElse(List.of());
+    return registry().map(TargetRegistry::list).orElse(List.of());
   }
 
-  private Optional<TargetRegistry> known() {
-    return targets.map(NodeTargetManager::known);
+  private Optional<TargetRegistry> registry() {
+    return targets.map(NodeTargetManager::registry);
   }
 
   /** Returns how initiators use an array, or an empty result if the array is not a LUN. */
-  public Optional<TargetRegistry.Use> use(UUID array) throws IOException {
-    return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
+  public Optional<TargetRegistry.LunUsage> lunUsage(UUID array) throws IOException {
+    return targets.isPresent() ? targets.get().registry().refreshedUsage(array) : Optional.empty();
   }
 
   @Override
   public void checkUnused(RunningArray array) throws IOException {
     String arrayName = array.name();
-    Optional<TargetRegistry.Use> use =
-        use(array.uuid())
+    Optional<TargetRegistry.LunUsage> use =
+        lunUsage(array.uuid())
             .filter(lun -> lun.lun().canBeServedFrom(arrayName, array.request().readOnly()));
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(
@@ -278,12 +283,12 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
 
   /** Notifies the targets that an array has been assembled or stopped. */
   @Override
-  public void arraysChanged() {
-    targets.ifPresent(NodeTargetManager::arraysChanged);
+  public void onArraysChanged() {
+    targets.ifPresent(NodeTargetManager::onArraysChanged);
   }
 
   public List<String> headsWithoutAddress() {
-    return known().map(TargetRegistry::headsWithoutAddress).orElse(List.of());
+    return registry().map(TargetRegistry::headsWithoutAddress).orElse(List.of());
   }
 
   /** Returns the addresses of the portals; see {@link IscsiPortals#addresses}. */
@@ -301,27 +306,27 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * Returns the iSCSI part of the startup message, which a node prints when it is ready to serve.
    */
   @Override
-  public String readyWords() {
+  public String readyLineFields() {
     if (portals.isEmpty()) {
       return "";
     }
-    String words = " iscsi=" + Joiner.on(',').join(addresses());
+    String fields = " iscsi=" + Joiner.on(',').join(addresses());
     if (membership.isEmpty()) {
-      return words;
+      return fields;
     }
-    List<String> all = known().orElseThrow().portals();
-    return words
+    List<String> portalAddresses = registry().orElseThrow().portals();
+    return fields
         + " iscsi-head="
-        + known().orElseThrow().head().orElse("")
-        + (all.isEmpty() ? "" : " iscsi-portals=" + String.join(",", all));
+        + registry().orElseThrow().head().orElse("")
+        + (portalAddresses.isEmpty() ? "" : " iscsi-portals=" + String.join(",", portalAddresses));
   }
 
   /** Stops serving the targets, so that another node of the cluster can serve them. */
   @Override
   public void handOver() {
-    ClusterIscsiTargetService last = head;
-    if (last != null) {
-      last.close();
+    ClusterIscsiTargetService service = clusterService;
+    if (service != null) {
+      service.close();
     }
   }
 

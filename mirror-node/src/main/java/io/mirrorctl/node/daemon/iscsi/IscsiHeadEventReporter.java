@@ -30,7 +30,9 @@ final class IscsiHeadEventReporter {
   /** The master of each LUN, keyed by array name. */
   private final Map<String, String> masters = new HashMap<>();
 
-  /** The peer whose interlink has been reported as down, or empty if no reported outage is ongoing. */
+  /**
+   * The peer whose interlink has been reported as down, or empty if no reported outage is ongoing.
+   */
   private Optional<String> reportedDown = Optional.empty();
 
   /** The peer head that the interlink is expected to reach. */
@@ -38,7 +40,7 @@ final class IscsiHeadEventReporter {
 
   private Instant peerSince = Instant.MIN;
 
-  private List<String> withoutAddress = List.of();
+  private List<String> headsWithoutAddress = List.of();
 
   IscsiHeadEventReporter(EventFeed events) {
     this.events = events;
@@ -47,10 +49,10 @@ final class IscsiHeadEventReporter {
   /**
    * Reports changes of the LUN masters and of the interlink. Must be called periodically.
    *
-   * @param isInReserve whether the interlink connects two other heads; if true, the link is
+   * @param outsideLinkedPair whether the interlink connects two other heads; if true, the link is
    *     expected to be down on this node
    */
-  void poll(IscsiHeadsStatus now, boolean isInReserve) {
+  void poll(IscsiHeadsStatus now, boolean outsideLinkedPair) {
     for (IscsiHeadsStatus.Lun lun : now.luns()) {
       if (lun.master().isPresent()) {
         String master = lun.master().get();
@@ -62,8 +64,10 @@ final class IscsiHeadEventReporter {
       }
     }
     now.link()
-        .ifPresent(
-            link -> poll(link, isInReserve ? Optional.empty() : link.node().or(() -> other(now))));
+        .ifPresent(link ->
+            poll(
+                link,
+                outsideLinkedPair ? Optional.empty() : link.node().or(() -> findPeerHead(now))));
   }
 
   /**
@@ -73,40 +77,42 @@ final class IscsiHeadEventReporter {
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {
-      if (!withoutAddress.contains(node)) {
+      if (!headsWithoutAddress.contains(node)) {
         events.publish(NodeEventFactory.onePath(events.now(), node), LOG, Level.WARNING);
       }
     }
-    withoutAddress = nodes;
+    headsWithoutAddress = nodes;
   }
 
-  private static Optional<String> other(IscsiHeadsStatus now) {
+  private static Optional<String> findPeerHead(IscsiHeadsStatus now) {
     return now.heads().stream()
         .filter(head -> head.state().equals("up") && !head.node().equals(now.self()))
         .map(IscsiHeadsStatus.Head::node)
         .findFirst();
   }
 
-  private void poll(IscsiHeadsStatus.Link link, Optional<String> other) {
+  private void poll(IscsiHeadsStatus.Link link, Optional<String> expectedPeer) {
     Instant now = events.now();
-    if (!peer.equals(other)) {
-      peer = other;
+    if (!peer.equals(expectedPeer)) {
+      peer = expectedPeer;
       peerSince = now;
     }
     if (link.state().equals("up")) {
       if (reportedDown.isPresent()) { // The peer may be a different head by now.
-        String node = other.orElse(reportedDown.get());
+        String node = expectedPeer.orElse(reportedDown.get());
         events.publish(NodeEventFactory.interlinkUp(now, node), LOG, Level.INFO);
       }
       reportedDown = Optional.empty();
     } else if (reportedDown.isEmpty()
-        && other.isPresent()
+        && expectedPeer.isPresent()
         && link.since().plus(GRACE_PERIOD).isBefore(now)
         && peerSince.plus(GRACE_PERIOD).isBefore(now)) {
-      reportedDown = other;
+      reportedDown = expectedPeer;
       events.publish(
           NodeEventFactory.interlinkDown(
-              now, other.get(), link.reason().orElse("the connection cannot be established")),
+              now,
+              expectedPeer.get(),
+              link.reason().orElse("the connection cannot be established")),
           LOG,
           Level.WARNING);
     }

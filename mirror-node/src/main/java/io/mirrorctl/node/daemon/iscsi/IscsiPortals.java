@@ -28,7 +28,7 @@ final class IscsiPortals implements Closeable {
   private final List<AddressRange> allowed;
   private final NodeTargetManager targets;
   private final Env env;
-  private final Set<Side> open = EnumSet.noneOf(Side.class);
+  private final Set<TargetKind> openKinds = EnumSet.noneOf(TargetKind.class);
   private volatile @Nullable IscsiServer server;
 
   IscsiPortals(
@@ -40,35 +40,35 @@ final class IscsiPortals implements Closeable {
   }
 
   /** The kind of iSCSI target that the portals accept connections for. */
-  enum Side {
+  enum TargetKind {
     /** Failover targets, which are served by one node at a time. */
-    SINGLE,
+    FAILOVER,
     /** Targets that several nodes serve jointly. */
-    JOINT
+    MULTI_HEAD
   }
 
   /**
    * Starts accepting initiators.
    *
-   * @param shows a callback that advertises the targets at the given addresses. The callback runs
+   * @param onBound a callback that advertises the targets at the given addresses. The callback runs
    *     before the first initiator connects, because an initiator may give up permanently if it
    *     finds no target.
    */
-  synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
-    IscsiServer now = server;
-    if (now == null) {
-      IscsiConfig with =
+  synchronized void open(TargetKind kind, Consumer<List<Endpoint>> onBound) throws IOException {
+    IscsiServer current = server;
+    if (current == null) {
+      IscsiConfig serverConfig =
           IscsiConfig.on(config.portals().toArray(Endpoint.Tcp[]::new)).withAllowed(allowed);
       server =
           IscsiServer.start(
-              with.withSessions(config.sessions().orElse(with.sessions())),
+              serverConfig.withMaxSessions(config.sessions().orElse(serverConfig.maxSessions())),
               targets.logins(),
-              shows,
+              onBound,
               env);
     } else {
-      shows.accept(now.addresses());
+      onBound.accept(current.addresses());
     }
-    open.add(side);
+    openKinds.add(kind);
   }
 
   /**
@@ -77,8 +77,8 @@ final class IscsiPortals implements Closeable {
    * If targets of the other kind still use the portals, this method closes no sessions, so the
    * caller must close them.
    */
-  synchronized void close(Side side) throws IOException {
-    if (open.remove(side) && open.isEmpty()) {
+  synchronized void close(TargetKind kind) throws IOException {
+    if (openKinds.remove(kind) && openKinds.isEmpty()) {
       close();
     }
   }
@@ -88,23 +88,23 @@ final class IscsiPortals implements Closeable {
    * empty while the portals are closed.
    */
   List<Endpoint> addresses() {
-    IscsiServer now = server;
-    return now == null ? List.of() : now.addresses();
+    IscsiServer current = server;
+    return current == null ? List.of() : current.addresses();
   }
 
   /** Returns the traffic since the portals were opened, by target. */
   Map<String, TargetTraffic> traffic() {
-    IscsiServer now = server;
-    return now == null ? Map.of() : now.traffic();
+    IscsiServer current = server;
+    return current == null ? Map.of() : current.traffic();
   }
 
   /** Completes the commands in flight and then disconnects all initiators. */
   @Override
   public synchronized void close() throws IOException {
-    open.clear();
-    IscsiServer now = server;
-    if (now != null) {
-      now.close();
+    openKinds.clear();
+    IscsiServer current = server;
+    if (current != null) {
+      current.close();
       server = null;
     }
   }

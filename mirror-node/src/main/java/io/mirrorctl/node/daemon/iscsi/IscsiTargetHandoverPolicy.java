@@ -50,7 +50,7 @@ final class IscsiTargetHandoverPolicy {
    *
    * @param ready whether this head runs the arrays of all its LUNs
    */
-  boolean isDue(boolean ready) {
+  boolean shouldHandOver(boolean ready) {
     if (!request.isDone()) {
       return false;
     }

@@ -29,103 +29,104 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private static final long DISK_WAIT_MILLIS = 30_000;
 
   private final RunningArrayRegistry arrays;
-  private final Predicate<RunningArray> isFit;
-  private final Predicate<RunningArray> isWhole;
-  private final Runnable end;
+  private final Predicate<RunningArray> isEligible;
+  private final Predicate<RunningArray> isTakeoverComplete;
+  private final Runnable onClose;
   private final UUID uuid;
   private final String name;
   private final Env env;
-  private final long sinceMillis;
+  private final long createdMillis;
 
   /** The array that is in use now or was used last. */
-  private volatile @Nullable RunningArray last;
+  private volatile @Nullable RunningArray lastArray;
 
   private volatile boolean closed;
 
   /**
-   * Creates the device. Before the device starts to use an array, the array must satisfy both predicates. They are not evaluated again while the
-   * array remains in use.
+   * Creates the device. Before the device starts to use an array, the array must satisfy both
+   * predicates. They are not evaluated again while the array remains in use.
    *
-   * @param isFit whether the LUN may use an array
-   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is
-   *     temporary
-   * @param end called when this device is closed
+   * @param isEligible whether the LUN may use an array
+   * @param isTakeoverComplete whether the array is safe from late I/O by dead nodes; a false result
+   *     is temporary
+   * @param onClose called when this device is closed
    */
   LunDevice(
       RunningArrayRegistry arrays,
-      Predicate<RunningArray> isFit,
-      Predicate<RunningArray> isWhole,
-      Runnable end,
+      Predicate<RunningArray> isEligible,
+      Predicate<RunningArray> isTakeoverComplete,
+      Runnable onClose,
       UUID uuid,
       String name,
       Env env) {
     this.arrays = arrays;
-    this.isFit = isFit;
-    this.isWhole = isWhole;
-    this.end = end;
+    this.isEligible = isEligible;
+    this.isTakeoverComplete = isTakeoverComplete;
+    this.onClose = onClose;
     this.uuid = uuid;
     this.name = name;
     this.env = env;
-    this.sinceMillis = env.millis();
+    this.createdMillis = env.millis();
   }
 
-  private Optional<RunningArray> now() {
+  private Optional<RunningArray> usableArray() {
     if (closed) {
       return Optional.empty();
     }
-    RunningArray known = last;
-    if (known != null && !known.isOver()) {
-      return Optional.of(known);
+    RunningArray cached = lastArray;
+    if (cached != null && !cached.isStoppedOrLost()) {
+      return Optional.of(cached);
     }
-    Optional<RunningArray> found = found().filter(isWhole);
-    found.ifPresent(array -> last = array);
+    Optional<RunningArray> found = findEligibleArray().filter(isTakeoverComplete);
+    found.ifPresent(array -> lastArray = array);
     return found;
   }
 
-  private Optional<RunningArray> found() {
-    return closed ? Optional.empty() : arrays.find(uuid).filter(isFit).findFirst();
+  private Optional<RunningArray> findEligibleArray() {
+    return closed ? Optional.empty() : arrays.find(uuid).filter(isEligible).findFirst();
   }
 
   @Override
   protected RunningArray array() throws DeviceException {
-    Optional<RunningArray> now = now();
-    if (now.isPresent()) {
-      return now.get();
+    Optional<RunningArray> usable = usableArray();
+    if (usable.isPresent()) {
+      return usable.get();
     }
-    if (found().isPresent()) {
+    if (findEligibleArray().isPresent()) {
       throw new DeviceException(IoFailure.BUSY, name() + " is being taken over from a dead node");
     }
-    boolean isExpected = last == null && !closed && env.millis() - sinceMillis < DISK_WAIT_MILLIS;
+    boolean isExpected =
+        lastArray == null && !closed && env.millis() - createdMillis < DISK_WAIT_MILLIS;
     throw new DeviceException(
         isExpected ? IoFailure.BUSY : IoFailure.GONE, name() + " is not in use");
   }
 
   @Override
   public String name() {
-    RunningArray known = last;
-    return known == null ? name : known.name();
+    RunningArray cached = lastArray;
+    return cached == null ? name : cached.name();
   }
 
   @Override
   public long sizeBytes() {
-    return now().map(array -> array.clients().sizeBytes()).orElse(0L);
+    return usableArray().map(array -> array.clientDevice().sizeBytes()).orElse(0L);
   }
 
   @Override
   public BlockSizes blockSizes() {
-    RunningArray known = last;
-    return known == null ? DEFAULT_BLOCK_SIZES : known.clients().blockSizes();
+    RunningArray cached = lastArray;
+    return cached == null ? DEFAULT_BLOCK_SIZES : cached.clientDevice().blockSizes();
   }
 
   @Override
   public Set<DeviceFeature> features() {
-    return now().map(array -> array.clients().features()).orElse(Set.of());
+    return usableArray().map(array -> array.clientDevice().features()).orElse(Set.of());
   }
 
   /** Makes the array permanently unavailable to the LUN. */
   @Override
   public void close() {
     closed = true;
-    end.run();
+    onClose.run();
   }
 }

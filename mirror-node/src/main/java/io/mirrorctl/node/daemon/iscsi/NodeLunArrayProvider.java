@@ -31,27 +31,27 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   private static final System.Logger LOG = System.getLogger(NodeLunArrayProvider.class.getName());
 
   private final RunningArrayRegistry arrays;
-  private final LunNbdWriteGuard claims;
-  private final LunLabelStore cards;
+  private final LunNbdWriteGuard writeGuard;
+  private final LunLabelStore labels;
   private final Optional<ClusterMembership> membership;
   private final Env env;
 
   /** The admission checks of all LUNs of this node. */
-  private final Set<AdmissionCheck> luns = ConcurrentHashMap.newKeySet();
+  private final Set<AdmissionCheck> admissionChecks = ConcurrentHashMap.newKeySet();
 
   NodeLunArrayProvider(
       String node,
       RunningArrayRegistry arrays,
-      LunNbdWriteGuard claims,
+      LunNbdWriteGuard writeGuard,
       Optional<ClusterMembership> membership,
       Env env) {
     this.arrays = arrays;
-    this.claims = claims;
-    this.cards = new DiskLabels(node, arrays, membership);
+    this.writeGuard = writeGuard;
+    this.labels = new DiskLabels(node, arrays, membership);
     this.membership = membership;
     this.env = env;
-    arrays.beforeUse(NodeLunArrayProvider::maintainLabel);
-    arrays.beforeUse(array -> luns.forEach(lun -> lun.evaluate(array)));
+    arrays.addStartListener(NodeLunArrayProvider::maintainLabel);
+    arrays.addStartListener(array -> admissionChecks.forEach(lun -> lun.evaluate(array)));
   }
 
   /**
@@ -67,8 +67,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   @Override
-  public LunLabelStore cards() {
-    return cards;
+  public LunLabelStore labels() {
+    return labels;
   }
 
   @Override
@@ -81,7 +81,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
                   + " --cluster %s")
               .formatted(name, membership.get().cluster()));
     }
-    BlockDevice device = array.clients();
+    BlockDevice device = array.clientDevice();
     Set<DeviceFeature> features = device.features();
     return new ArrayProperties(
         array.uuid(),
@@ -92,7 +92,10 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         array.request().coherent());
   }
 
-  /** Returns whether the takeover from all dead nodes is complete, so that none of their I/O can still reach the array. */
+  /**
+   * Returns whether the takeover from all dead nodes is complete, so that none of their I/O can
+   * still reach the array.
+   */
   private boolean isTakeoverComplete(RunningArray array) {
     if (membership.isEmpty() || array.shared().isEmpty()) {
       return true;
@@ -105,11 +108,12 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   @Override
-  public BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+  public BlockDevice openMedium(
+      TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
     UUID array = MdUuid.parse(lun.uuid());
-    Optional<AdmissionCheck> admitted = admission.map(one -> new AdmissionCheck(array, one));
-    admitted.ifPresent(one -> {
-      luns.add(one);
+    Optional<AdmissionCheck> admissionCheck = admission.map(one -> new AdmissionCheck(array, one));
+    admissionCheck.ifPresent(one -> {
+      admissionChecks.add(one);
       arrays.find(array).findFirst().ifPresent(one::evaluate);
     });
     return new RevocableLunDevice(
@@ -118,10 +122,10 @@ final class NodeLunArrayProvider implements LunArrayProvider {
             found ->
                 lun.canBeServedFrom(found.name(), found.request().readOnly())
                     && (!ordered || found.request().coherent())
-                    && (lun.sharedWithNbd() || claims.isExclusive(array))
-                    && admitted.stream().allMatch(one -> one.isAdmitted(found)),
+                    && (lun.sharedWithNbd() || writeGuard.isExclusive(array))
+                    && admissionCheck.stream().allMatch(one -> one.isAdmitted(found)),
             this::isTakeoverComplete,
-            () -> admitted.ifPresent(luns::remove),
+            () -> admissionCheck.ifPresent(admissionChecks::remove),
             array,
             lun.array(),
             env),
@@ -135,7 +139,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   private static final class AdmissionCheck {
     private final UUID uuid;
     private final Admission admission;
-    private volatile @Nullable RunningArray last;
+    private volatile @Nullable RunningArray admittedArray;
 
     AdmissionCheck(UUID uuid, Admission admission) {
       this.uuid = uuid;
@@ -147,8 +151,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         return;
       }
       try {
-        if (admission.admits(new DiskLabels.Disks(array))) {
-          last = array;
+        if (admission.admits(new DiskLabels.ArrayLabelStorage(array))) {
+          admittedArray = array;
         }
       } catch (IOException e) {
         LOG.log(Level.ERROR, "{0} is not served as a LUN: {1}", array.name(), e.getMessage());
@@ -156,36 +160,36 @@ final class NodeLunArrayProvider implements LunArrayProvider {
     }
 
     boolean isAdmitted(RunningArray array) {
-      return Objects.equals(last, array);
+      return Objects.equals(admittedArray, array);
     }
   }
 
   @Override
   public void claim(UUID array) throws IOException {
-    claims.claim(array);
+    writeGuard.claim(array);
   }
 
   @Override
   public void claimEverywhere(UUID array) throws IOException {
-    claims.claimEverywhere(array);
+    writeGuard.claimEverywhere(array);
   }
 
   @Override
-  public List<String> claimElsewhere(UUID array) {
-    return claims.claimElsewhere(array);
+  public List<String> claimForRemoteLun(UUID array) {
+    return writeGuard.claimElsewhere(array);
   }
 
   @Override
-  public void keepAtomicWrites(UUID uuid, boolean keeps, boolean force) throws IOException {
+  public void setAtomicWrites(UUID uuid, boolean enabled, boolean force) throws IOException {
     Optional<RunningArray> array = arrays.find(uuid).findFirst();
     if (array.isPresent()) {
       ArrayRedo redo = array.get().mirror().redo();
-      if (keeps) {
+      if (enabled) {
         redo.create(force);
       } else {
         releaseRedoArea(redo, array.get());
       }
-    } else if (keeps) {
+    } else if (enabled) {
       throw new IOException("the array is no longer in use on this node");
     }
   }
@@ -207,7 +211,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
 
   @Override
   public void release(UUID array) {
-    claims.release(array);
+    writeGuard.release(array);
   }
 
   /**
@@ -223,16 +227,16 @@ final class NodeLunArrayProvider implements LunArrayProvider {
       return membership.isEmpty()
           ? "node " + node
           : "cluster %s %s"
-              .formatted(membership.get().cluster(), membership.get().node().ensemble());
+              .formatted(membership.get().cluster(), membership.get().node().clusterId());
     }
 
     @Override
     public Optional<LabelStorage> of(UUID array) {
-      return arrays.find(array).findFirst().map(Disks::new);
+      return arrays.find(array).findFirst().map(ArrayLabelStorage::new);
     }
 
     /** The label storage on the disks of an array that is running or about to start. */
-    record Disks(RunningArray array) implements LabelStorage {
+    record ArrayLabelStorage(RunningArray array) implements LabelStorage {
 
       @Override
       public StoredLabel read() throws IOException {
@@ -247,7 +251,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
       }
 
       @Override
-      public long write(Optional<LunLabel> card) throws IOException {
+      public long write(Optional<LunLabel> label) throws IOException {
         if (array.request().readOnly()) {
           return 0;
         }
@@ -256,9 +260,9 @@ final class NodeLunArrayProvider implements LunArrayProvider {
                 .mirror()
                 .note()
                 .write(
-                    card.map(LunLabel::encode).orElse(""),
-                    card.map(LunLabel::attributes).orElse(0));
-        if (number == 0 && card.isPresent()) {
+                    label.map(LunLabel::encode).orElse(""),
+                    label.map(LunLabel::attributes).orElse(0));
+        if (number == 0 && label.isPresent()) {
           LOG.log(
               Level.WARNING,
               "{0}: the disks have no room for SCSI reservations, which are therefore stored only on this node",

@@ -33,10 +33,10 @@ final class RevocableLunDevice extends MeteredDevice {
   @Override
   public void close() throws IOException {
     array.close();
-    long until = env.ticker().read() + DRAIN_TIMEOUT.toNanos();
+    long deadline = env.ticker().read() + DRAIN_TIMEOUT.toNanos();
     // Every request is counted before it accesses the array, so this loop cannot miss one.
     while (inFlight().oldest().isPresent()) {
-      if (env.ticker().read() - until >= 0) {
+      if (env.ticker().read() - deadline >= 0) {
         throw ArrayException.failed(
             "a disk of %s has not completed an initiator's request, which may still change data; see mirrorctl why %s"
                 .formatted(name(), name()));

@@ -17,37 +17,35 @@ import java.util.concurrent.atomic.LongAdder;
  */
 public final class InFlightRequests {
   private final Ticker ticker;
-  private final LongAdder[] begun = {new LongAdder(), new LongAdder()};
-  private final LongAdder[] ended = {new LongAdder(), new LongAdder()};
-  private volatile int newer;
+  private final LongAdder[] started = {new LongAdder(), new LongAdder()};
+  private final LongAdder[] completed = {new LongAdder(), new LongAdder()};
+  private volatile int currentGeneration;
 
-  /**
-   * The time at which the current generation of requests began. Guarded by this.
-   */
-  private long since;
+  /** The time at which the current generation of requests began. Guarded by this. */
+  private long generationStartNanos;
 
   InFlightRequests(Ticker ticker) {
     this.ticker = ticker;
-    this.since = ticker.read();
+    this.generationStartNanos = ticker.read();
   }
 
   /**
    * A summary of the requests in flight.
    *
    * @param requests the number of requests
-   * @param atLeastMillis the minimum age of the oldest request
+   * @param minAgeMillis the minimum age of the oldest request
    */
-  public record Oldest(long requests, long atLeastMillis) {}
+  public record Summary(long requests, long minAgeMillis) {}
 
   /** Records the start of a request, and returns the value to pass to {@link #end}. */
   int begin() {
-    int generation = newer;
-    begun[generation].increment();
+    int generation = currentGeneration;
+    started[generation].increment();
     return generation;
   }
 
   void end(int generation) {
-    ended[generation].increment();
+    completed[generation].increment();
   }
 
   /**
@@ -56,27 +54,27 @@ public final class InFlightRequests {
    * called, the more precise the reported request ages are.
    */
   public synchronized void advanceGeneration() {
-    int older = 1 - newer;
+    int older = 1 - currentGeneration;
     if (count(older) == 0) {
-      since = ticker.read();
-      newer = older;
+      generationStartNanos = ticker.read();
+      currentGeneration = older;
     }
   }
 
   /** Returns a summary of the requests in flight, or an empty result if there are none. */
-  public synchronized Optional<Oldest> oldest() {
-    long old = count(1 - newer);
-    long all = old + count(newer);
+  public synchronized Optional<Summary> oldest() {
+    long old = count(1 - currentGeneration);
+    long all = old + count(currentGeneration);
     if (all == 0) {
       return Optional.empty();
     }
-    long nanos = old == 0 ? 0 : ticker.read() - since;
-    return Optional.of(new Oldest(all, TimeUnit.NANOSECONDS.toMillis(nanos)));
+    long nanos = old == 0 ? 0 : ticker.read() - generationStartNanos;
+    return Optional.of(new Summary(all, TimeUnit.NANOSECONDS.toMillis(nanos)));
   }
 
   /** Returns a lower bound on the age of the oldest request, or 0 if no request is in flight. */
   public long oldestMillis() {
-    return oldest().map(Oldest::atLeastMillis).orElse(0L);
+    return oldest().map(Summary::minAgeMillis).orElse(0L);
   }
 
   /**
@@ -84,7 +82,7 @@ public final class InFlightRequests {
    * this method reads the completion count before the start count.
    */
   private long count(int generation) {
-    long over = ended[generation].sum();
-    return begun[generation].sum() - over;
+    long completedCount = completed[generation].sum();
+    return started[generation].sum() - completedCount;
   }
 }

@@ -70,16 +70,17 @@ public final class LatencyHistogram {
      * Returns the given quantile in seconds, estimated in the same way as by Prometheus'
      * histogram_quantile. The result is empty if there were no requests.
      */
-    public OptionalDouble quantile(double part) {
-      double rank = part * requests();
-      double before = 0;
+    public OptionalDouble quantile(double fraction) {
+      double rank = fraction * requests();
+      double cumulative = 0;
       for (int i = 0; i < BOUNDS_NANOS.length; i++) {
-        long here = counts.get(i);
-        if (here > 0 && before + here >= rank) {
+        long inBucket = counts.get(i);
+        if (inBucket > 0 && cumulative + inBucket >= rank) {
           double low = i == 0 ? 0 : BOUNDS_NANOS[i - 1];
-          return OptionalDouble.of((low + (BOUNDS_NANOS[i] - low) * (rank - before) / here) / 1e9);
+          return OptionalDouble.of(
+              (low + (BOUNDS_NANOS[i] - low) * (rank - cumulative) / inBucket) / 1e9);
         }
-        before += here;
+        cumulative += inBucket;
       }
       return requests() == 0
           ? OptionalDouble.empty()
@@ -99,13 +100,13 @@ public final class LatencyHistogram {
   }
 
   /** Records a request that took the given number of nanoseconds. */
-  public void add(long took) {
+  public void add(long latencyNanos) {
     int bucket = 0;
-    while (bucket < BOUNDS_NANOS.length && took > BOUNDS_NANOS[bucket]) {
+    while (bucket < BOUNDS_NANOS.length && latencyNanos > BOUNDS_NANOS[bucket]) {
       bucket++;
     }
     counts[bucket].increment();
-    nanos.add(took);
+    nanos.add(latencyNanos);
   }
 
   public Counts counts() {

@@ -16,8 +16,8 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A block device wrapper that counts and times requests. It forwards requests unchanged,
- * without taking a lock.
+ * A block device wrapper that counts and times requests. It forwards requests unchanged, without
+ * taking a lock.
  */
 public class MeteredDevice implements BlockDevice {
   private final BlockDevice device;
@@ -29,13 +29,13 @@ public class MeteredDevice implements BlockDevice {
   private final LongAdder writtenBytes = new LongAdder();
   private final LatencyHistogram flushes = new LatencyHistogram();
   private final LongAdder failures = new LongAdder();
-  private final RequestFailureTracker causes;
+  private final RequestFailureTracker failureTracker;
 
   public MeteredDevice(BlockDevice device, Ticker ticker) {
     this.device = device;
     this.ticker = ticker;
     this.inFlight = new InFlightRequests(ticker);
-    this.causes = new RequestFailureTracker(device, reads, ticker);
+    this.failureTracker = new RequestFailureTracker(device, reads, ticker);
   }
 
   /**
@@ -66,7 +66,7 @@ public class MeteredDevice implements BlockDevice {
 
   /** Returns the causes of recent failures. */
   public final RequestFailureTracker failures() {
-    return causes;
+    return failureTracker;
   }
 
   public final InFlightRequests inFlight() {
@@ -105,46 +105,47 @@ public class MeteredDevice implements BlockDevice {
 
   @Override
   public final void read(long offset, ByteBuffer into) throws IOException {
-    count(reads, readBytes, into.remaining(), () -> device.read(offset, into));
+    measure(reads, readBytes, into.remaining(), () -> device.read(offset, into));
   }
 
   @Override
   public final void write(long offset, ByteBuffer from, Set<WriteOption> options)
       throws IOException {
-    count(writes, writtenBytes, from.remaining(), () -> device.write(offset, from, options));
+    measure(writes, writtenBytes, from.remaining(), () -> device.write(offset, from, options));
   }
 
   @Override
   public final boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int bytes = buffer.remaining();
     boolean write = transfer.isWrite();
-    var counted =
-        new Counted(transfer, write ? writes : reads, write ? writtenBytes : readBytes, bytes);
-    return counted.isStarted(device.start(batch, offset, buffer, counted));
+    var metered =
+        new MeteredTransfer(
+            transfer, write ? writes : reads, write ? writtenBytes : readBytes, bytes);
+    return metered.afterStart(device.start(batch, offset, buffer, metered));
   }
 
   @Override
   public final boolean startFlush(Batch batch, Transfer flush) {
-    var counted = new Counted(flush, flushes, writtenBytes, 0);
-    return counted.isStarted(device.startFlush(batch, counted));
+    var metered = new MeteredTransfer(flush, flushes, writtenBytes, 0);
+    return metered.afterStart(device.startFlush(batch, metered));
   }
 
   /** A transfer in flight. */
-  private final class Counted extends Transfer.Forwarded {
-    private final LatencyHistogram times;
-    private final LongAdder sum;
+  private final class MeteredTransfer extends Transfer.Forwarded {
+    private final LatencyHistogram histogram;
+    private final LongAdder byteCounter;
     private final int bytes;
     private final int generation = inFlight.begin();
-    private final long began = ticker.read();
+    private final long startNanos = ticker.read();
 
-    Counted(Transfer passed, LatencyHistogram times, LongAdder sum, int bytes) {
+    MeteredTransfer(Transfer passed, LatencyHistogram histogram, LongAdder byteCounter, int bytes) {
       super(passed);
-      this.times = times;
-      this.sum = sum;
+      this.histogram = histogram;
+      this.byteCounter = byteCounter;
       this.bytes = bytes;
     }
 
-    boolean isStarted(boolean started) {
+    boolean afterStart(boolean started) {
       if (!started) {
         inFlight.end(generation);
       }
@@ -158,10 +159,10 @@ public class MeteredDevice implements BlockDevice {
         inFlight.end(generation);
       } else {
         MeteredDevice.this.ended(
-            generation, began, outcome.equals(Outcome.DONE), times, sum, bytes);
+            generation, startNanos, outcome.equals(Outcome.DONE), histogram, byteCounter, bytes);
       }
       if (outcome instanceof Transfer.Failed failed) {
-        causes.add(times, failed.cause());
+        failureTracker.add(histogram, failed.cause());
       }
       passed.ended(outcome);
     }
@@ -169,7 +170,7 @@ public class MeteredDevice implements BlockDevice {
 
   @Override
   public final void writeAtomically(long offset, ByteBuffer from) throws IOException {
-    count(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
+    measure(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
   }
 
   /**
@@ -180,20 +181,20 @@ public class MeteredDevice implements BlockDevice {
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {
     int generation = inFlight.begin();
-    long began = ticker.read();
-    boolean done = false;
+    long startNanos = ticker.read();
+    boolean succeeded = false;
     boolean written = false;
     try {
       written = device.update(offset, length, update, options);
-      done = true;
+      succeeded = true;
     } catch (IOException e) {
-      causes.add(writes, e);
+      failureTracker.add(writes, e);
       throw e;
     } finally {
       ended(
           generation,
-          began,
-          done,
+          startNanos,
+          succeeded,
           written ? writes : reads,
           written ? writtenBytes : readBytes,
           length);
@@ -203,7 +204,7 @@ public class MeteredDevice implements BlockDevice {
 
   @Override
   public final void flush() throws IOException {
-    count(flushes, writtenBytes, 0, device::flush);
+    measure(flushes, writtenBytes, 0, device::flush);
   }
 
   @Override
@@ -218,41 +219,47 @@ public class MeteredDevice implements BlockDevice {
 
   @Override
   public final void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    count(writes, writtenBytes, length, () -> device.discard(offset, length, options));
+    measure(writes, writtenBytes, length, () -> device.discard(offset, length, options));
   }
 
   @Override
   public final void writeZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {
-    count(writes, writtenBytes, length, () -> device.writeZeroes(offset, length, options));
+    measure(writes, writtenBytes, length, () -> device.writeZeroes(offset, length, options));
   }
 
   private interface Request {
     void run() throws IOException;
   }
 
-  private void count(LatencyHistogram times, LongAdder sum, long bytes, Request request)
+  private void measure(
+      LatencyHistogram histogram, LongAdder byteCounter, long bytes, Request request)
       throws IOException {
     int generation = inFlight.begin();
-    long began = ticker.read();
-    boolean done = false;
+    long startNanos = ticker.read();
+    boolean succeeded = false;
     try {
       request.run();
-      done = true;
+      succeeded = true;
     } catch (IOException e) {
-      causes.add(times, e);
+      failureTracker.add(histogram, e);
       throw e;
     } finally {
-      ended(generation, began, done, times, sum, bytes);
+      ended(generation, startNanos, succeeded, histogram, byteCounter, bytes);
     }
   }
 
   private void ended(
-      int generation, long began, boolean done, LatencyHistogram times, LongAdder sum, long bytes) {
+      int generation,
+      long startNanos,
+      boolean succeeded,
+      LatencyHistogram histogram,
+      LongAdder byteCounter,
+      long bytes) {
     inFlight.end(generation);
-    if (done) {
-      times.add(ticker.read() - began);
-      sum.add(bytes);
+    if (succeeded) {
+      histogram.add(ticker.read() - startNanos);
+      byteCounter.add(bytes);
     } else {
       failures.increment();
     }

@@ -14,23 +14,23 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A wrapper that counts and times the requests of a member disk. It has the same
- * capabilities as the underlying disk.
+ * A wrapper that counts and times the requests of a member disk. It has the same capabilities as
+ * the underlying disk.
  */
 public final class MeteredDisk extends MeteredDevice
     implements VolatileCacheDevice, FenceableDevice {
-  private final Consumer<MeteredDisk> closed;
+  private final Consumer<MeteredDisk> onClose;
   private final Ticker ticker;
   private volatile OptionalLong shutdownNanos = OptionalLong.empty();
 
   /**
    * Wraps a disk.
    *
-   * @param closed called when this disk is closed
+   * @param onClose called when this disk is closed
    */
-  public MeteredDisk(BlockDevice device, Ticker ticker, Consumer<MeteredDisk> closed) {
+  public MeteredDisk(BlockDevice device, Ticker ticker, Consumer<MeteredDisk> onClose) {
     super(device, ticker);
-    this.closed = closed;
+    this.onClose = onClose;
     this.ticker = ticker;
   }
 
@@ -57,8 +57,8 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
-  public boolean isInDoubt() {
-    return device() instanceof VolatileCacheDevice disk && disk.isInDoubt();
+  public boolean hasWritesInDoubt() {
+    return device() instanceof VolatileCacheDevice disk && disk.hasWritesInDoubt();
   }
 
   @Override
@@ -67,31 +67,31 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
-  public Optional<DiskServerSessionRecovery> sessions() {
-    return device() instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
+  public Optional<DiskServerSessionRecovery> sessionRecovery() {
+    return device() instanceof VolatileCacheDevice disk ? disk.sessionRecovery() : Optional.empty();
   }
 
   @Override
-  public void setAdmission(Admission admission) {
+  public void setConnectionCheck(ConnectionCheck admission) {
     if (device() instanceof VolatileCacheDevice disk) {
-      disk.setAdmission(admission);
+      disk.setConnectionCheck(admission);
     }
   }
 
   @Override
-  public void onShutdown(DiskServerShutdownListener listener) {
+  public void setShutdownListener(DiskServerShutdownListener listener) {
     if (device() instanceof VolatileCacheDevice disk) {
-      disk.onShutdown(
+      disk.setShutdownListener(
           new DiskServerShutdownListener() {
             @Override
-            public Vote announced() {
+            public Vote onShutdownAnnounced() {
               shutdownNanos = OptionalLong.of(ticker.read());
-              return listener.announced();
+              return listener.onShutdownAnnounced();
             }
 
             @Override
-            public void ended() {
-              listener.ended();
+            public void onServerExited() {
+              listener.onServerExited();
             }
           });
     }
@@ -105,14 +105,16 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
-  public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return device() instanceof FenceableDevice disk ? disk.fence(victims) : Fence.NOT_POSSIBLE;
+  public FenceResult fence(Map<Integer, Long> victims) throws IOException {
+    return device() instanceof FenceableDevice disk
+        ? disk.fence(victims)
+        : FenceResult.NOT_POSSIBLE;
   }
 
   @Override
-  public void fenceFirst(Map<Integer, Long> victims) {
+  public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
     if (device() instanceof FenceableDevice disk) {
-      disk.fenceFirst(victims);
+      disk.fenceBeforeNextRequest(victims);
     }
   }
 
@@ -121,7 +123,7 @@ public final class MeteredDisk extends MeteredDevice
     try {
       super.close();
     } finally {
-      closed.accept(this);
+      onClose.accept(this);
     }
   }
 }

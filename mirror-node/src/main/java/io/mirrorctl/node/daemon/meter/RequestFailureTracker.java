@@ -62,7 +62,7 @@ public final class RequestFailureTracker {
   }
 
   /** Forgets failed reads, because the data has been repaired. */
-  public void forgetReads() {
+  public void clearReadFailures() {
     latest.remove(reads);
   }
 
@@ -70,7 +70,7 @@ public final class RequestFailureTracker {
    * Returns the cause of the latest unresolved failure. A failure is unresolved if it is recent, or
    * if no request of the same kind has succeeded after it.
    */
-  public Optional<String> unresolved() {
+  public Optional<String> unresolvedCause() {
     return latest.entrySet().stream()
         .filter(kind ->
             ticker.read() - kind.getValue().nanos() < QUIET_PERIOD.toNanos()

@@ -42,15 +42,15 @@ public final class LunNbdWriteGuard {
   /**
    * One NBD export of an array.
    *
-   * @param users the cluster lock, if other nodes may use the array too
+   * @param exclusionLock the cluster lock, if other nodes may use the array too
    */
-  private record Exported(UUID array, Optional<NbdIscsiExclusionLock> users) {}
+  private record Exported(UUID array, Optional<NbdIscsiExclusionLock> exclusionLock) {}
 
   LunNbdWriteGuard(NbdExports exports) {
     this.exports = exports;
   }
 
-  private Map<String, Exported> exported(UUID array) {
+  private Map<String, Exported> exportsOf(UUID array) {
     lock.lock();
     try {
       return ImmutableMap.copyOf(
@@ -61,32 +61,36 @@ public final class LunNbdWriteGuard {
   }
 
   private List<NbdIscsiExclusionLock> users(UUID array) {
-    return exported(array).values().stream().flatMap(export -> export.users().stream()).toList();
+    return exportsOf(array).values().stream()
+        .flatMap(export -> export.exclusionLock().stream())
+        .toList();
   }
 
   /**
    * Offers an array to NBD clients.
    *
-   * @param users the cluster lock, if other nodes may use the array too
+   * @param exclusionLock the cluster lock, if other nodes may use the array too
    */
   void export(
       UUID array,
       String name,
       BlockDevice device,
       ExclusiveClientAttachLock attached,
-      Optional<NbdIscsiExclusionLock> users) {
+      Optional<NbdIscsiExclusionLock> exclusionLock) {
     lock.lock();
     try {
       // Forget the exports that have been removed in the meantime.
       exported.keySet().retainAll(exports.names());
-      exported.put(name, new Exported(array, users));
+      exported.put(name, new Exported(array, exclusionLock));
       exports.add(
           name,
           device,
           "mirrorctl array %s, UUID %s".formatted(name, MdUuid.format(array)),
           claimed.contains(array),
           attached,
-          users.<ExportWriteAccessLock>map(all -> all).orElse(ExportWriteAccessLock.OPEN));
+          exclusionLock
+              .<ExportWriteAccessLock>map(all -> all)
+              .orElse(ExportWriteAccessLock.ALLOW_ALL));
       if (claimed.contains(array)) {
         reserveForLun(array);
       }
@@ -99,10 +103,10 @@ public final class LunNbdWriteGuard {
    * Claims an array for use as a LUN; see {@link io.mirrorctl.node.targets.LunArrayProvider#claim}.
    */
   public void claim(UUID array) throws CommandException {
-    exported(array).keySet().forEach(exports::awaitLeaving);
-    Optional<ExportWithWriters> written = tryClaim(array);
-    if (written.isPresent()) {
-      throw refusal(written.get().export(), written.get().writers());
+    exportsOf(array).keySet().forEach(exports::awaitDisconnectedSessions);
+    Optional<ExportWithWriters> conflict = tryClaim(array);
+    if (conflict.isPresent()) {
+      throw refusal(conflict.get().export(), conflict.get().writers());
     }
   }
 
@@ -116,7 +120,7 @@ public final class LunNbdWriteGuard {
   private Optional<ExportWithWriters> tryClaim(UUID array) {
     lock.lock();
     try {
-      for (String name : exported(array).keySet()) {
+      for (String name : exportsOf(array).keySet()) {
         List<String> writers = exports.allowWrites(name, false);
         if (!writers.isEmpty()) {
           if (!claimed.contains(array)) {
@@ -133,7 +137,7 @@ public final class LunNbdWriteGuard {
   }
 
   private void allowWrites(UUID array) {
-    exported(array).keySet().forEach(name -> exports.allowWrites(name, true));
+    exportsOf(array).keySet().forEach(name -> exports.allowWrites(name, true));
   }
 
   /** Marks the array as claimed. The caller must hold the lock. */
@@ -147,9 +151,10 @@ public final class LunNbdWriteGuard {
    * io.mirrorctl.node.targets.LunArrayProvider#claimEverywhere}.
    */
   public void claimEverywhere(UUID array) throws IOException {
-    for (Map.Entry<String, Exported> export : exported(array).entrySet()) {
-      Optional<NbdIscsiExclusionLock> users = export.getValue().users();
-      List<String> nodes = users.isPresent() ? users.get().awaitReserved() : List.of();
+    for (Map.Entry<String, Exported> export : exportsOf(array).entrySet()) {
+      Optional<NbdIscsiExclusionLock> exclusionLock = export.getValue().exclusionLock();
+      List<String> nodes =
+          exclusionLock.isPresent() ? exclusionLock.get().awaitReserved() : List.of();
       if (!nodes.isEmpty()) {
         throw refusal(export.getKey(), nodes.stream().map("to "::concat).toList());
       }
@@ -178,13 +183,13 @@ public final class LunNbdWriteGuard {
 
   /**
    * Makes an array read-only for new NBD clients, because another node has mapped it as a LUN; see
-   * {@link io.mirrorctl.node.targets.LunArrayProvider#claimElsewhere}.
+   * {@link io.mirrorctl.node.targets.LunArrayProvider#claimForRemoteLun}.
    */
   public List<String> claimElsewhere(UUID array) {
     lock.lock();
     try {
       reserveForLun(array);
-      return exported(array).keySet().stream()
+      return exportsOf(array).keySet().stream()
           .flatMap(name -> exports.admitOnlyReaders(name).stream())
           .toList();
     } finally {
@@ -200,7 +205,7 @@ public final class LunNbdWriteGuard {
     lock.lock();
     try {
       return claimed.contains(array)
-          && exported(array).keySet().stream()
+          && exportsOf(array).keySet().stream()
               .allMatch(name -> exports.allowWrites(name, false).isEmpty())
           && users(array).stream().allMatch(NbdIscsiExclusionLock::isReserved);
     } finally {

@@ -34,12 +34,12 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final Optional<Path> controlSocket;
   private final Function<RunningArray, ExclusiveClientAttachLock> attachLocks;
   private final IntFunction<String> nodeNames;
-  private final Consumer<List<Endpoint>> whenServing;
+  private final Consumer<List<Endpoint>> onServing;
   private final Env env;
   private final NbdExports exports = new NbdExports();
-  private final LunNbdWriteGuard claims = new LunNbdWriteGuard(exports);
+  private final LunNbdWriteGuard writeGuard = new LunNbdWriteGuard(exports);
   private final List<NbdServer> servers = new CopyOnWriteArrayList<>();
-  private final LocalNbdSocket privateExport = new LocalNbdSocket();
+  private final LocalNbdSocket localSocket = new LocalNbdSocket();
 
   /**
    * Creates the front end.
@@ -48,36 +48,36 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
    *     opens a private NBD socket
    * @param attachLocks creates the lock that admits one attached host to an array
    * @param nodeNames returns the name of a node of the cluster
-   * @param whenServing receives the {@link #addresses} as soon as clients can connect
+   * @param onServing receives the {@link #addresses} as soon as clients can connect
    */
   public NbdFrontEnd(
       NodeConfig config,
       Optional<Path> controlSocket,
       Function<RunningArray, ExclusiveClientAttachLock> attachLocks,
       IntFunction<String> nodeNames,
-      Consumer<List<Endpoint>> whenServing,
+      Consumer<List<Endpoint>> onServing,
       Env env) {
     this.config = config;
     this.controlSocket = controlSocket;
     this.attachLocks = attachLocks;
     this.nodeNames = nodeNames;
-    this.whenServing = whenServing;
+    this.onServing = onServing;
     this.env = env;
   }
 
   /** Returns the guard that keeps NBD clients from writing to arrays that are iSCSI LUNs. */
-  public LunNbdWriteGuard claims() {
-    return claims;
+  public LunNbdWriteGuard writeGuard() {
+    return writeGuard;
   }
 
   @Override
-  public void serve(BooleanSupplier unwanted) throws IOException {
+  public void serve(BooleanSupplier cancelled) throws IOException {
     if (config.nbd().isEmpty()) {
-      controlSocket.ifPresent(path -> privateExport.open(path, exports, env));
+      controlSocket.ifPresent(path -> localSocket.open(path, exports, env));
     } else {
       var _ = listen(config.nbd().toArray(Endpoint[]::new));
     }
-    whenServing.accept(addresses());
+    onServing.accept(addresses());
   }
 
   /** Starts an additional server for all arrays, and returns its actual addresses. */
@@ -98,20 +98,20 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   /** Returns the {@link #addresses}, or the private socket if there are none. */
   public List<Endpoint> attachAddresses() {
-    return servers.isEmpty() ? privateExport.addresses() : addresses();
+    return servers.isEmpty() ? localSocket.addresses() : addresses();
   }
 
   @Override
-  public String readyWords() {
+  public String readyLineFields() {
     return " nbd=" + Joiner.on(',').join(addresses());
   }
 
   @Override
   public void offer(RunningArray array) {
-    claims.export(
+    writeGuard.export(
         array.uuid(),
         array.name(),
-        array.clients(),
+        array.clientDevice(),
         attachLocks.apply(array),
         array
             .shared()
@@ -130,7 +130,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   @Override
   public void checkUnused(RunningArray array) throws IOException {
     String name = array.name();
-    exports.awaitLeaving(name);
+    exports.awaitDisconnectedSessions(name);
     Optional<String> host = exports.connectedHost(name, env);
     if (host.isPresent() && !isInUseElsewhere(array)) {
       throw new CommandException(
@@ -157,15 +157,15 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   @Override
   public Optional<String> attachedBy(String array) throws IOException {
-    exports.awaitLeaving(array);
+    exports.awaitDisconnectedSessions(array);
     return exports.attachedBy(array);
   }
 
   @Override
   public void disconnectClients() throws IOException {
-    try (Closer inReverse = Closer.create()) {
-      servers.reversed().forEach(inReverse::register);
-      inReverse.register(privateExport);
+    try (Closer closer = Closer.create()) {
+      servers.reversed().forEach(closer::register);
+      closer.register(localSocket);
     }
   }
 }

@@ -26,7 +26,7 @@ import java.util.function.IntFunction;
  * is incompatible with CW. After a node's clients have disconnected, the node keeps CW until
  * another node requests PR, so that the clients can reconnect without a lock request.
  *
- * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and
+ * <p>Threading: safe to call from any thread. Only {@link #acquire}, {@link #awaitReserved} and
  * {@link #release} block.
  */
 final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
@@ -43,8 +43,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
 
   private static final Duration RESPONSE_TIMEOUT = Duration.ofSeconds(1);
 
-  private final Lockspace array;
-  private final IntFunction<String> names;
+  private final Lockspace lockspace;
+  private final IntFunction<String> nodeNames;
   private final Env env;
   private final Lock lock;
 
@@ -59,55 +59,53 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   @GuardedBy("state")
   private boolean isLun;
 
-  /**
-   * Whether this node's concurrent write (CW) lock has blocked a request from another node.
-   */
+  /** Whether this node's concurrent write (CW) lock has blocked a request from another node. */
   @GuardedBy("state")
   private boolean blocksOthers;
 
   @GuardedBy("state")
-  private LockMode held = LockMode.NL;
+  private LockMode heldMode = LockMode.NL;
 
   /** The mode of the request in flight. */
   @GuardedBy("state")
-  private Optional<LockMode> asked = Optional.empty();
+  private Optional<LockMode> requestedMode = Optional.empty();
 
   /** Whether this node has stopped using the array. */
   @GuardedBy("state")
-  private boolean over;
+  private boolean closed;
 
   /**
    * Creates the lock.
    *
-   * @param names maps node numbers to names; may block
+   * @param nodeNames maps node numbers to names; may block
    */
-  NbdIscsiExclusionLock(Lockspace array, IntFunction<String> names, Env env) {
-    this.array = array;
-    this.names = names;
+  NbdIscsiExclusionLock(Lockspace lockspace, IntFunction<String> nodeNames, Env env) {
+    this.lockspace = lockspace;
+    this.nodeNames = nodeNames;
     this.env = env;
-    this.lock = array.lock(RESOURCE, _ -> onBlockingRequest());
+    this.lock = lockspace.lock(RESOURCE, _ -> onBlockingRequest());
   }
 
   // NBD clients
 
   @Override
-  public Answer enter(Duration patience) throws InterruptedException {
+  public Decision acquire(Duration timeout) throws InterruptedException {
     state.lockInterruptibly();
     try {
       if (isLun) {
-        return Answer.NO;
+        return Decision.DENIED;
       }
       writers++;
-      proceed();
+      convertIfNeeded();
     } finally {
       state.unlock();
     }
-    Answer answer = Answer.UNKNOWN;
+    Decision answer = Decision.UNKNOWN;
     try {
-      answer = answer(patience);
+      answer = awaitWriteAccess(timeout);
       return answer;
     } finally {
-      if (answer != Answer.YES) {
+      if (answer != Decision.GRANTED) {
         leave();
       }
     }
@@ -119,17 +117,19 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
    * prove that the array is a LUN. The node that holds that lock may have died, or its attempt to
    * create the LUN may still fail.
    */
-  private Answer answer(Duration patience) throws InterruptedException {
-    long left = patience.toNanos();
+  private Decision awaitWriteAccess(Duration timeout) throws InterruptedException {
+    long remainingNanos = timeout.toNanos();
     state.lockInterruptibly();
     try {
-      while (held != LockMode.CW && !isLun && !over && left > 0) {
-        left = changed.awaitNanos(left);
+      while (heldMode != LockMode.CW && !isLun && !closed && remainingNanos > 0) {
+        remainingNanos = changed.awaitNanos(remainingNanos);
       }
-      if (over) {
-        return Answer.UNKNOWN;
+      if (closed) {
+        return Decision.UNKNOWN;
       }
-      return held == LockMode.CW ? Answer.YES : isLun ? Answer.NO : Answer.UNKNOWN;
+      return heldMode == LockMode.CW
+          ? Decision.GRANTED
+          : isLun ? Decision.DENIED : Decision.UNKNOWN;
     } finally {
       state.unlock();
     }
@@ -140,7 +140,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     state.lock();
     try {
       writers--;
-      proceed();
+      convertIfNeeded();
     } finally {
       state.unlock();
     }
@@ -157,7 +157,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     try {
       isLun = true;
       changed.signalAll();
-      proceed();
+      convertIfNeeded();
     } finally {
       state.unlock();
     }
@@ -178,10 +178,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
    * @throws IOException if the cluster does not respond
    */
   List<String> awaitReserved() throws IOException {
-    long began = env.ticker().read();
+    long startNanos = env.ticker().read();
     List<String> nodes = List.of();
-    while (nodes.isEmpty() && !isReservedSoon()) {
-      if (array.isOver() || env.ticker().read() - began >= CLUSTER_TIMEOUT.toNanos()) {
+    while (nodes.isEmpty() && !awaitReservedBriefly()) {
+      if (lockspace.isOver() || env.ticker().read() - startNanos >= CLUSTER_TIMEOUT.toNanos()) {
         throw new IOException(
             "timed out while checking whether NBD clients in the cluster have write"
                 + " access; try again");
@@ -191,14 +191,14 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     return nodes;
   }
 
-  private boolean isReservedSoon() throws IOException {
-    long left = RELEASE_TIMEOUT.toNanos();
+  private boolean awaitReservedBriefly() throws IOException {
+    long remainingNanos = RELEASE_TIMEOUT.toNanos();
     state.lock();
     try {
-      while (held != LockMode.PR && !over && left > 0) {
-        left = changed.awaitNanos(left);
+      while (heldMode != LockMode.PR && !closed && remainingNanos > 0) {
+        remainingNanos = changed.awaitNanos(remainingNanos);
       }
-      return held == LockMode.PR && !over;
+      return heldMode == LockMode.PR && !closed;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted").initCause(e);
@@ -215,10 +215,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     state.lock();
     try {
       isLun = false;
-      proceed();
-      long left = RESPONSE_TIMEOUT.toNanos();
-      while (asked.equals(Optional.of(LockMode.NL)) && left > 0) {
-        left = changed.awaitNanos(left);
+      convertIfNeeded();
+      long remainingNanos = RESPONSE_TIMEOUT.toNanos();
+      while (requestedMode.equals(Optional.of(LockMode.NL)) && remainingNanos > 0) {
+        remainingNanos = changed.awaitNanos(remainingNanos);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -232,9 +232,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private List<String> nodesWithWriters() throws IOException {
     return ArrayLockReport.of(
             "",
-            array.name(),
-            Await.answer(array.table(), CLUSTER_TIMEOUT, "determining which nodes use the array"),
-            names,
+            lockspace.name(),
+            Await.response(
+                lockspace.table(), CLUSTER_TIMEOUT, "determining which nodes use the array"),
+            nodeNames,
             env.wallClock().instant())
         .locks()
         .stream()
@@ -249,21 +250,21 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     state.lock();
     try {
       blocksOthers = true;
-      proceed();
+      convertIfNeeded();
     } finally {
       state.unlock();
     }
   }
 
   @GuardedBy("state")
-  private LockMode wanted() {
+  private LockMode desiredMode() {
     if (writers > 0) {
       return LockMode.CW;
     }
     if (isLun) {
       return LockMode.PR;
     }
-    return held == LockMode.CW && !blocksOthers ? LockMode.CW : LockMode.NL;
+    return heldMode == LockMode.CW && !blocksOthers ? LockMode.CW : LockMode.NL;
   }
 
   /**
@@ -272,32 +273,32 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
    * deadlock.
    */
   @GuardedBy("state")
-  private void proceed() {
-    LockMode wanted = wanted();
-    if (asked.isPresent()) {
-      if (asked.get() != wanted && asked.get() != LockMode.NL) {
+  private void convertIfNeeded() {
+    LockMode desired = desiredMode();
+    if (requestedMode.isPresent()) {
+      if (requestedMode.get() != desired && requestedMode.get() != LockMode.NL) {
         lock.cancel();
       }
-    } else if (held != wanted && !over) {
-      LockMode next = held == LockMode.NL ? wanted : LockMode.NL;
+    } else if (heldMode != desired && !closed) {
+      LockMode next = heldMode == LockMode.NL ? desired : LockMode.NL;
       blocksOthers &= next != LockMode.CW;
-      held = LockMode.NL; // The lock also counts as NL while a weaker mode is being requested.
-      asked = Optional.of(next);
-      BackgroundTasks.onSuccess(lock.convert(next), this::answered);
+      heldMode = LockMode.NL; // The lock also counts as NL while a weaker mode is being requested.
+      requestedMode = Optional.of(next);
+      BackgroundTasks.onSuccess(lock.convert(next), this::onLockOutcome);
     }
   }
 
-  private void answered(LockOutcome outcome) {
+  private void onLockOutcome(LockOutcome outcome) {
     state.lock();
     try {
       switch (outcome) {
-        case LockOutcome.Granted granted -> held = granted.grant().mode();
+        case LockOutcome.Granted granted -> heldMode = granted.grant().mode();
         case LockOutcome.Cancelled _, LockOutcome.Busy _, LockOutcome.Deadlock _ -> {}
-        case LockOutcome.Released _, LockOutcome.Left _, LockOutcome.Halted _ -> over = true;
+        case LockOutcome.Released _, LockOutcome.Left _, LockOutcome.Halted _ -> closed = true;
       }
-      asked = Optional.empty();
+      requestedMode = Optional.empty();
       changed.signalAll();
-      proceed();
+      convertIfNeeded();
     } finally {
       state.unlock();
     }

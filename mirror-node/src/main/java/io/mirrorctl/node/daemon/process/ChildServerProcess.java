@@ -19,7 +19,7 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: one thread at a time.
  */
 public final class ChildServerProcess {
-  private static final long START_SECONDS = 300;
+  private static final long START_TIMEOUT_SECONDS = 300;
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   /**
@@ -31,8 +31,8 @@ public final class ChildServerProcess {
 
   private final ImmutableList<String> command;
   private final Path log;
-  private final Path state;
-  private long logged;
+  private final Path stateDirectory;
+  private long logStartOffset;
   private Process process;
 
   /**
@@ -41,25 +41,26 @@ public final class ChildServerProcess {
    * @param options the JVM options
    * @param arguments the arguments of {@code mirrorctl}: a server command and its options
    * @param log the file to which the output is appended
-   * @param state the state directory to use instead of the user's
+   * @param stateDirectory the state directory to use instead of the user's
    */
-  public ChildServerProcess(List<String> options, List<String> arguments, Path log, Path state)
+  public ChildServerProcess(
+      List<String> options, List<String> arguments, Path log, Path stateDirectory)
       throws IOException {
     command = ImmutableList.copyOf(JavaCommandLine.command(options, arguments));
     this.log = log;
-    this.state = state;
+    this.stateDirectory = stateDirectory;
     restart();
   }
 
   /** Starts the same command again. The previous process must have exited. */
   public void restart() throws IOException {
-    logged = Files.exists(log) ? Files.size(log) : 0;
+    logStartOffset = Files.exists(log) ? Files.size(log) : 0;
     ProcessBuilder builder =
         new ProcessBuilder(command)
             .redirectErrorStream(true)
             .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()));
     builder.environment().keySet().removeAll(EXCLUDED_VARIABLES);
-    builder.environment().put("XDG_STATE_HOME", state.toString());
+    builder.environment().put("XDG_STATE_HOME", stateDirectory.toString());
     process = builder.start();
     process.getOutputStream().close();
   }
@@ -71,9 +72,9 @@ public final class ChildServerProcess {
    *     the process's output. After a timeout, the process may still be running
    */
   public void awaitReady(Env env) throws IOException, InterruptedException {
-    long since = env.millis();
+    long startMillis = env.millis();
     while (output().lines().noneMatch(line -> line.startsWith("ready "))) {
-      if (!process.isAlive() || env.millis() - since > START_SECONDS * 1000) {
+      if (!process.isAlive() || env.millis() - startMillis > START_TIMEOUT_SECONDS * 1000) {
         throw new IOException(
             "%s: the server did not start serving: %s".formatted(log, output().strip()));
       }
@@ -84,7 +85,7 @@ public final class ChildServerProcess {
   /** Returns the output of the process since its last start. */
   private String output() throws IOException {
     byte[] all = Files.readAllBytes(log);
-    int start = (int) Math.min(logged, all.length);
+    int start = (int) Math.min(logStartOffset, all.length);
     return new String(all, start, all.length - start, UTF_8);
   }
 
@@ -103,9 +104,9 @@ public final class ChildServerProcess {
    * Sends SIGTERM. Returns the exit status, or empty if the process does not exit within the
    * timeout.
    */
-  public Optional<Integer> terminate(Duration limit) throws InterruptedException {
+  public Optional<Integer> terminate(Duration timeout) throws InterruptedException {
     process.destroy();
-    return process.waitFor(limit.toMillis(), TimeUnit.MILLISECONDS)
+    return process.waitFor(timeout.toMillis(), TimeUnit.MILLISECONDS)
         ? Optional.of(process.exitValue())
         : Optional.empty();
   }

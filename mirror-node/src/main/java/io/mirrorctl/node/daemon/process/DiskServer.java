@@ -39,7 +39,7 @@ import java.util.stream.Collectors;
  */
 public final class DiskServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(DiskServer.class.getName());
-  private static final Path BOOT = Path.of("/proc/sys/kernel/random/boot_id");
+  private static final Path BOOT_ID_FILE = Path.of("/proc/sys/kernel/random/boot_id");
 
   /**
    * How long to wait for the remaining requests of a fenced node. The drain timeout is shorter than
@@ -118,7 +118,7 @@ public final class DiskServer implements Closeable {
         Files.createDirectories(parent);
       }
       lock =
-          LockFile.take(config.state())
+          LockFile.tryAcquire(config.state())
               .orElseThrow(() ->
                   new IOException(
                       "%s: another disk server uses this state file; give each server its own with --state"
@@ -126,7 +126,7 @@ public final class DiskServer implements Closeable {
       DiskFencingEnforcer fences =
           DiskFencingEnforcer.load(
               config.state(),
-              storage(config.disk(), env),
+              storageId(config.disk(), env),
               config.anonymousWriters(),
               env.ticker(),
               DRAIN_TIMEOUT);
@@ -136,7 +136,7 @@ public final class DiskServer implements Closeable {
         http = HttpEndpoint.start(config.http().get(), metrics, env);
       }
       NbdServer server = NbdServer.start(config.nbd(), exports, Optional.of(fences), env);
-      metrics.serves(server);
+      metrics.setServer(server);
       return new DiskServer(
           config, metered, disk.direct(), server, lock, metrics, Optional.ofNullable(http));
     } catch (IOException | RuntimeException | Error e) {
@@ -144,7 +144,7 @@ public final class DiskServer implements Closeable {
       if (http != null) {
         http.close();
       }
-      OpenDiskSet.closeAfter(metered, e);
+      OpenDiskSet.closeAfterFailure(metered, e);
       if (lock != null) {
         lock.close();
       }
@@ -153,7 +153,7 @@ public final class DiskServer implements Closeable {
   }
 
   private static void checkMemberOrEmpty(FileDevice disk) throws IOException {
-    Optional<String> foreign = ExistingDataDetector.findBesideArrays(disk);
+    Optional<String> foreign = ExistingDataDetector.findIgnoringArrays(disk);
     if (foreign.isPresent()) {
       throw ArrayException.refused(
           ("%s holds %s, but nodes would treat it as a raw disk; serve an empty disk, or"
@@ -168,15 +168,15 @@ public final class DiskServer implements Closeable {
    * unchanged ID means that no acknowledged write has been lost. Even if the server was killed,
    * every acknowledged write is on the disk or in the kernel's cache.
    */
-  private static UUID storage(Path disk, Env env) throws IOException {
+  private static UUID storageId(Path disk, Env env) throws IOException {
     String boot;
     try {
-      boot = Files.readString(BOOT);
+      boot = Files.readString(BOOT_ID_FILE);
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
           "{0} cannot be read, so each restart of this server is treated as a host reboot: {1}",
-          BOOT,
+          BOOT_ID_FILE,
           e);
       boot = env.randomUuid().toString();
     }

@@ -13,7 +13,7 @@ import java.util.regex.Pattern;
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */
-  public static final String SERIAL = "-XX:+UseSerialGC";
+  public static final String SERIAL_GC = "-XX:+UseSerialGC";
 
   /**
    * The JVM options for a process that buffers at most 32 MiB of write data. A small young
@@ -31,7 +31,7 @@ public final class JavaCommandLine {
   /**
    * Returns the command line.
    *
-   * @param options the JVM options; {@link #SERIAL} is dropped if the user has chosen another
+   * @param options the JVM options; {@link #SERIAL_GC} is dropped if the user has chosen another
    *     collector, either here or in an environment variable that Java reads
    * @param arguments the arguments of {@code mirrorctl}
    */
@@ -48,11 +48,11 @@ public final class JavaCommandLine {
     String chosen =
         "%s %s %s"
             .formatted(
-                String.join(" ", options).replace(SERIAL, ""),
+                String.join(" ", options).replace(SERIAL_GC, ""),
                 environment.get("JAVA_TOOL_OPTIONS"),
                 environment.get("JDK_JAVA_OPTIONS"));
     if (COLLECTOR.matcher(chosen).find()) {
-      command.remove(SERIAL); // Java refuses to start with two collectors.
+      command.remove(SERIAL_GC); // Java refuses to start with two collectors.
     }
     command.addAll(List.of("-cp", System.getProperty("java.class.path"), "io.mirrorctl.cli.Main"));
     command.addAll(arguments);

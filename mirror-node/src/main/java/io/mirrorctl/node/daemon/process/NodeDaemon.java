@@ -82,15 +82,15 @@ public final class NodeDaemon implements Closeable {
   private final DiskOpener disks;
 
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final RememberedArrays remembered;
-  private final NodeAddressRegistry directory;
+  private final NodeAddressRegistry addressRegistry;
   private final NbdFrontEnd nbd;
   private final IscsiFrontEnd iscsi;
-  private final LockAndWaitReportCollector insight;
+  private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
   private final NodeStatusPublisher status;
-  private final NodeRequestDispatcher service;
+  private final NodeRequestDispatcher dispatcher;
   private final Optional<ControlServer> control;
   private boolean closed;
 
@@ -109,66 +109,86 @@ public final class NodeDaemon implements Closeable {
     this.events = events;
     this.env = env;
     this.disks = new DiskOpener(config.diskTls(), "node " + config.name());
-    var search = new MemberDiskScanner(config.scan().disks(), disks, env);
+    var scanner = new MemberDiskScanner(config.scan().disks(), disks, env);
     var startup = new StartupAssemblyList(config.arrays(), config.scan());
-    var last = new LastKnownDisks(config.scan().last());
-    var catalog = new DiskCatalog(search, startup, last, PersistentDeviceNameResolver.HOST::all);
-    var announcements = new PeerAddedDiskLocator(disks, search, events, env);
+    var lastKnownDisks = new LastKnownDisks(config.scan().last());
+    var catalog =
+        new DiskCatalog(
+            scanner, startup, lastKnownDisks, PersistentDeviceNameResolver.HOST::blockDevices);
+    var peerDiskLocator = new PeerAddedDiskLocator(disks, scanner, events, env);
     var starter =
         new ArrayStarter(
             config.name(),
             config.diskTimeout(),
             disks,
             membership,
-            announcements,
+            peerDiskLocator,
             new DegradedStartPolicy(config.scan(), membership, env),
             env);
-    var next = new RestartStateRecorder(startup, last, events, env);
-    this.arrays = new RunningArrayRegistry(starter, catalog, next, events, env);
-    arrays.beforeUse(array -> OverwrittenCopyFileStore.attach(config, array));
-    arrays.beforeUse(new AutomaticReAddStarter(config, arrays, disks, search, env)::watch);
-    var looker =
+    var restartState = new RestartStateRecorder(startup, lastKnownDisks, events, env);
+    this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);
+    arrays.addStartListener(array -> OverwrittenCopyFileStore.attach(config, array));
+    arrays.addStartListener(
+        new AutomaticReAddStarter(config, arrays, disks, scanner, env)::startFor);
+    var scanningNode =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
-    this.scans = new ArrayAutoAssembler(config.name(), config.scan(), catalog, looker, arrays, env);
+    this.autoAssembler =
+        new ArrayAutoAssembler(config.name(), config.scan(), catalog, scanningNode, arrays, env);
     this.remembered =
         new RememberedArrays(
             config,
             membership,
             arrays,
-            scans,
-            search,
-            array -> ask(new NodeRequest.Stop(array)),
+            autoAssembler,
+            scanner,
+            array -> execute(new NodeRequest.Stop(array)),
             env);
-    this.directory = new NodeAddressRegistry(config, membership);
+    this.addressRegistry = new NodeAddressRegistry(config, membership);
     this.nbd =
         new NbdFrontEnd(
-            config, socket(), next::attachLock, starter::nameOf, directory::publish, env);
-    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.claims(), membership, events, env);
-    arrays.offerThrough(nbd);
-    arrays.offerThrough(iscsi);
+            config,
+            socket(),
+            restartState::attachLock,
+            starter::nameOf,
+            addressRegistry::publish,
+            env);
+    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
+    arrays.addFrontEnd(nbd);
+    arrays.addFrontEnd(iscsi);
     var slots = new SlotOwnerLookup(config.name(), membership);
-    this.insight = new LockAndWaitReportCollector(slots, arrays, scans, announcements, env);
-    this.health = new NodeHealthMonitor(config, membership, arrays, scans, iscsi, events, env);
+    this.waitReports =
+        new LockAndWaitReportCollector(slots, arrays, autoAssembler, peerDiskLocator, env);
+    this.health =
+        new NodeHealthMonitor(config, membership, arrays, autoAssembler, iscsi, events, env);
     this.status =
         new NodeStatusPublisher(
-            config, slots, arrays, scans, remembered, iscsi, insight, health, events, env);
-    this.service =
+            config,
+            slots,
+            arrays,
+            autoAssembler,
+            remembered,
+            iscsi,
+            waitReports,
+            health,
+            events,
+            env);
+    this.dispatcher =
         new NodeRequestDispatcher(
             config,
             slots,
             arrays,
-            scans,
+            autoAssembler,
             iscsi,
-            insight,
+            waitReports,
             health,
-            announcements,
+            peerDiskLocator,
             remembered,
-            directory,
+            addressRegistry,
             nbd::attachAddresses,
             events,
             env);
-    this.control = socket.map(open -> new ControlServer(open, service::serve, env));
+    this.control = socket.map(open -> new ControlServer(open, dispatcher::serve, env));
   }
 
   /** Starts a node. The node is serving when this method returns. */
@@ -186,42 +206,42 @@ public final class NodeDaemon implements Closeable {
    * retries only if it was able to clean up the failed attempt completely. This method fails if the
    * node is not in its cluster after two minutes.
    *
-   * @param unwanted returns whether the startup is cancelled; polled before each array is
+   * @param cancelled returns whether the startup is cancelled; polled before each array is
    *     assembled, and during the wait to join the cluster
    */
-  public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier unwanted)
+  public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier cancelled)
       throws IOException, InterruptedException {
     IscsiFrontEnd.check(config);
     TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
-    return new NodeStarter(config, env, unwanted).run();
+    return new NodeStarter(config, env, cancelled).run();
   }
 
-  void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
+  void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.load();
     }
     for (NodeRequest.Assemble array : config.arrays()) {
-      checkNotCancelled(unwanted);
+      checkNotCancelled(cancelled);
       arrays.assemble(array, Optional.empty());
     }
-    scans.begin(unwanted);
-    remembered.start(unwanted);
+    autoAssembler.start(cancelled);
+    remembered.start(cancelled);
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.configure();
     }
-    checkNotCancelled(unwanted);
+    checkNotCancelled(cancelled);
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
-      frontEnd.serve(unwanted);
+      frontEnd.serve(cancelled);
     }
-    membership.ifPresent(in -> in.startAutoRejoin(iscsi.tenantsAround(arrays)));
-    insight.start();
+    membership.ifPresent(cluster -> cluster.startAutoRejoin(iscsi.tenantsInOrder(arrays)));
+    waitReports.start();
     control.ifPresent(ControlServer::start);
     status.start();
   }
 
-  private void checkNotCancelled(BooleanSupplier unwanted) throws InterruptedIOException {
-    if (unwanted.getAsBoolean()) {
+  private void checkNotCancelled(BooleanSupplier cancelled) throws InterruptedIOException {
+    if (cancelled.getAsBoolean()) {
       throw new InterruptedIOException("node %s was asked to stop".formatted(name()));
     }
   }
@@ -235,8 +255,8 @@ public final class NodeDaemon implements Closeable {
    * node's clustered arrays has ended.
    */
   void awaitHalted(String reason) throws IOException {
-    arrays.halted(reason);
-    membership.orElseThrow().awaitSilence();
+    arrays.onHalted(reason);
+    membership.orElseThrow().awaitIoQuiesced();
   }
 
   public String name() {
@@ -249,11 +269,11 @@ public final class NodeDaemon implements Closeable {
   }
 
   /** Executes a request as if it had arrived over the control socket. */
-  public <A> A ask(NodeRequest<A> request) throws IOException {
+  public <A> A execute(NodeRequest<A> request) throws IOException {
     try {
-      return service.serve(request, ControlServer.Listener.NO_OP);
+      return dispatcher.serve(request, ControlServer.Listener.NO_OP);
     } catch (DeviceException e) {
-      throw advised(e);
+      throw withAdvice(e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted").initCause(e);
@@ -266,16 +286,16 @@ public final class NodeDaemon implements Closeable {
    * @throws IOException if the array was not created, or was created but not started; the message
    *     says which
    */
-  public void create(NewArray wanted) throws IOException {
-    NewArray named = wanted.withNames(DiskOpener::name);
-    arrays.checkFree(named.name());
+  public void create(NewArray spec) throws IOException {
+    NewArray named = spec.withNames(DiskOpener::canonicalName);
+    arrays.checkNameAvailable(named.name());
     try {
       createOnDisks(named);
     } catch (DeviceException e) {
-      throw advised(e);
+      throw withAdvice(e);
     }
     try {
-      var _ = ask(NodeRequest.Assemble.of(named.name(), named.allDisks()));
+      var _ = execute(NodeRequest.Assemble.of(named.name(), named.allDisks()));
     } catch (IOException e) {
       throw new IOException(
           "%s was created but is not running yet: %s".formatted(named.name(), e.getMessage()), e);
@@ -286,20 +306,21 @@ public final class NodeDaemon implements Closeable {
    * Creates an array. The array belongs to the node's cluster, or to the host if the node is
    * standalone.
    *
-   * @param wanted the array, with its disks given by their {@linkplain DiskOpener#name names}
+   * @param spec the array, with its disks given by their {@linkplain DiskOpener#canonicalName
+   *     names}
    */
-  private void createOnDisks(NewArray wanted) throws IOException {
+  private void createOnDisks(NewArray spec) throws IOException {
     Optional<String> cluster =
-        wanted.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
-    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks, wanted.allDisks())) {
-      if (cluster.isPresent() && !wanted.force()) {
+        spec.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
+    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks, spec.allDisks())) {
+      if (cluster.isPresent() && !spec.force()) {
         SharedDiskCheck.check(open.devices());
       }
-      ArrayCreation.plan(wanted.on(open.devices(), cluster), env).overwrite();
+      ArrayCreation.plan(spec.on(open.devices(), cluster), env).overwrite();
     }
   }
 
-  private static DeviceException advised(DeviceException e) {
+  private static DeviceException withAdvice(DeviceException e) {
     return new DeviceException(e.failure(), CommandFailure.of(e).text(), e);
   }
 
@@ -366,7 +387,7 @@ public final class NodeDaemon implements Closeable {
         .formatted(
             name(),
             socket().map(Path::toString).orElse(""),
-            arrays.frontEnds().stream().map(ProtocolFrontEnd::readyWords).collect(joining()),
+            arrays.frontEnds().stream().map(ProtocolFrontEnd::readyLineFields).collect(joining()),
             httpAddress().map(address -> " http=" + address).orElse(""),
             membership.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
   }
@@ -383,16 +404,17 @@ public final class NodeDaemon implements Closeable {
     }
     closed = true;
     status.close();
-    service.announceStop();
-    insight.close();
+    dispatcher.announceStop();
+    waitReports.close();
     membership.ifPresent(ClusterMembership::prepareToLeave);
-    end();
+    closeComponents();
     LOG.log(Level.INFO, "node {0} has stopped", name());
   }
 
   /**
-   * Terminates the node without leaving the cluster. To the other nodes, and on the disks of clustered arrays, it looks as if the process had been killed. The node's I/O has ended when this method returns. This method stops the arrays that
-   * are not shared with other nodes.
+   * Terminates the node without leaving the cluster. To the other nodes, and on the disks of
+   * clustered arrays, it looks as if the process had been killed. The node's I/O has ended when
+   * this method returns. This method stops the arrays that are not shared with other nodes.
    */
   public synchronized void kill() {
     if (closed) {
@@ -400,29 +422,29 @@ public final class NodeDaemon implements Closeable {
     }
     closed = true;
     status.close();
-    insight.close();
+    waitReports.close();
     membership.ifPresent(ClusterMembership::kill);
-    arrays.halted("the node was killed");
+    arrays.onHalted("the node was killed");
     try {
-      end();
+      closeComponents();
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "node {0} was killed: {1}", name(), e.getMessage());
     }
   }
 
   /** Closes all components. The arrays are stopped even if another component fails to close. */
-  private void end() throws IOException {
+  private void closeComponents() throws IOException {
     remembered.close();
-    arrays.aboutToStop();
-    try (Closer inReverse = Closer.create()) {
-      http.ifPresent(inReverse::register);
-      inReverse.register(events::close);
-      socket.ifPresent(inReverse::register);
-      membership.ifPresent(inReverse::register);
-      arrays.frontEnds().forEach(inReverse::register);
-      inReverse.register(arrays::end);
-      arrays.frontEnds().forEach(frontEnd -> inReverse.register(frontEnd::disconnectClients));
-      control.ifPresent(inReverse::register);
+    arrays.prepareToStop();
+    try (Closer closer = Closer.create()) {
+      http.ifPresent(closer::register);
+      closer.register(events::close);
+      socket.ifPresent(closer::register);
+      membership.ifPresent(closer::register);
+      arrays.frontEnds().forEach(closer::register);
+      closer.register(arrays::shutDown);
+      arrays.frontEnds().forEach(frontEnd -> closer.register(frontEnd::disconnectClients));
+      control.ifPresent(closer::register);
     }
   }
 }

@@ -34,36 +34,36 @@ final class NodeStarter {
    * The time after which no new attempt begins, in milliseconds since startup began. The last
    * attempt takes at most one more minute to join the cluster or fail.
    */
-  private static final long LAST_TRY_MILLIS = 60_000;
+  private static final long RETRY_WINDOW_MILLIS = 60_000;
 
   private final NodeConfig config;
   private final Env env;
-  private final BooleanSupplier unwanted;
+  private final BooleanSupplier cancelled;
   private final EventFeed events;
-  private final Optional<ClusterNode.Self> self;
+  private final Optional<ClusterNode.NodeContext> self;
 
-  NodeStarter(NodeConfig config, Env env, BooleanSupplier unwanted) {
+  NodeStarter(NodeConfig config, Env env, BooleanSupplier cancelled) {
     this.config = config;
     this.env = env;
-    this.unwanted = unwanted;
+    this.cancelled = cancelled;
     this.events = new EventFeed(env.wallClock());
     this.self = config.cluster().map(ClusterMembership::newSelf);
   }
 
   NodeDaemon run() throws IOException, InterruptedException {
-    long lastTry = env.millis() + LAST_TRY_MILLIS;
-    Duration pause = BACKOFF.first();
+    long retryDeadline = env.millis() + RETRY_WINDOW_MILLIS;
+    Duration delay = BACKOFF.first();
     while (true) {
       try {
         return serve(open());
       } catch (MembershipLostException failure) {
-        if (unwanted.getAsBoolean() || env.millis() + pause.toMillis() > lastTry) {
-          throw ended(failure);
+        if (cancelled.getAsBoolean() || env.millis() + delay.toMillis() > retryDeadline) {
+          throw finalFailure(failure);
         }
         LOG.log(Level.WARNING, "{0}; restarting node {1}", failure.getMessage(), config.name());
       }
-      env.sleep(pause);
-      pause = BACKOFF.after(pause);
+      env.sleep(delay);
+      delay = BACKOFF.after(delay);
     }
   }
 
@@ -71,7 +71,7 @@ final class NodeStarter {
    * Returns the final startup failure. A node that never began serving is not restarted
    * automatically.
    */
-  private static IOException ended(IOException failure) {
+  private static IOException finalFailure(IOException failure) {
     return new CommandException(
         ExitCode.FAILED,
         failure.getMessage() + "; the node has stopped, so start it again",
@@ -88,14 +88,14 @@ final class NodeStarter {
     try {
       // Start HTTP first, because joining the cluster may take a long time.
       if (config.http().isPresent()) {
-        var joining = new NodeStatusPublisher.Joining(config.name(), events.now());
+        var joining = new NodeStatusPublisher.JoiningStatus(config.name(), events.now());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }
       Optional<ClusterMembership> membership =
           self.isPresent()
               ? Optional.of(
-                  ClusterMembership.take(
-                      config.cluster().orElseThrow(), self.get(), env, this::report, unwanted))
+                  ClusterMembership.join(
+                      config.cluster().orElseThrow(), self.get(), env, this::report, cancelled))
               : Optional.empty();
       return new NodeDaemon(config, socket, http, membership, events, env);
     } catch (IOException | RuntimeException | Error e) {
@@ -110,7 +110,7 @@ final class NodeStarter {
     events.publish(
         NodeEventFactory.of(events.now(), event),
         LOG,
-        event.trouble() ? Level.WARNING : Level.INFO);
+        event.needsAttention() ? Level.WARNING : Level.INFO);
   }
 
   /**
@@ -121,20 +121,22 @@ final class NodeStarter {
    */
   private NodeDaemon serve(NodeDaemon node) throws IOException, InterruptedException {
     try {
-      node.serve(unwanted);
+      node.serve(cancelled);
       return node;
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
-      Optional<String> putOut = node.membership().flatMap(ClusterMembership::expulsionReason);
-      Optional<String> over = node.membership().flatMap(ClusterMembership::startupFailure);
-      boolean mayTryAgain = closeAfter(node, e, putOut);
-      if (over.isEmpty() || !(e instanceof IOException)) {
+      Optional<String> expulsionReason =
+          node.membership().flatMap(ClusterMembership::expulsionReason);
+      Optional<String> membershipFailure =
+          node.membership().flatMap(ClusterMembership::startupFailure);
+      boolean mayTryAgain = closeAfterFailure(node, e, expulsionReason);
+      if (membershipFailure.isEmpty() || !(e instanceof IOException)) {
         throw e;
       }
       // Report the lost membership as the cause, because the exception may describe only one of its
       // consequences.
       throw mayTryAgain
-          ? new MembershipLostException(over.get(), e)
-          : ended(new IOException(over.get(), e));
+          ? new MembershipLostException(membershipFailure.get(), e)
+          : finalFailure(new IOException(membershipFailure.get(), e));
     }
   }
 
@@ -142,12 +144,13 @@ final class NodeStarter {
    * Closes the node after a startup failure. Returns true only if the node had lost its cluster
    * membership and the cleanup succeeded.
    */
-  private static boolean closeAfter(NodeDaemon node, Throwable failure, Optional<String> putOut) {
+  private static boolean closeAfterFailure(
+      NodeDaemon node, Throwable failure, Optional<String> expulsionReason) {
     try (node) {
-      if (putOut.isPresent()) {
-        node.awaitHalted(putOut.get());
+      if (expulsionReason.isPresent()) {
+        node.awaitHalted(expulsionReason.get());
       }
-      return putOut.isPresent();
+      return expulsionReason.isPresent();
     } catch (IOException e) {
       failure.addSuppressed(e);
       return false;

@@ -22,9 +22,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
- * Reports the state of this process to the service manager that started it. It uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that
- * {@code $NOTIFY_SOCKET} names. The JDK has no Unix datagram sockets, so this class calls the C
- * library. A failure to notify the service manager is logged and otherwise ignored.
+ * Reports the state of this process to the service manager that started it. It uses the protocol of
+ * {@code sd_notify(3)}, which sends datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names.
+ * The JDK has no Unix datagram sockets, so this class calls the C library. A failure to notify the
+ * service manager is logged and otherwise ignored.
  *
  * <p>Threading: thread-safe.
  */
@@ -49,12 +50,12 @@ public final class SystemdNotifier {
    *
    * @param socket a path, or a name that begins with {@code @}; empty if there is no manager to
    *     notify
-   * @param patience the watchdog timeout, after which the manager treats a silent process as hung;
+   * @param timeout the watchdog timeout, after which the manager treats a silent process as hung;
    *     empty if there is no watchdog
    */
-  public SystemdNotifier(Optional<String> socket, Optional<Duration> patience) {
+  public SystemdNotifier(Optional<String> socket, Optional<Duration> timeout) {
     this.socket = socket.filter(name -> name.startsWith("/") || name.startsWith("@"));
-    this.watchdogTimeout = patience;
+    this.watchdogTimeout = timeout;
   }
 
   /** Returns a notifier for the service manager that started this process, if there is one. */
@@ -67,9 +68,9 @@ public final class SystemdNotifier {
 
   /** Reads the watchdog timeout from the environment, as {@code sd_watchdog_enabled(3)} does. */
   static Optional<Duration> watchdogTimeout(Map<String, String> environment, long pid) {
-    String whose = environment.getOrDefault("WATCHDOG_PID", Long.toString(pid));
+    String watchdogPid = environment.getOrDefault("WATCHDOG_PID", Long.toString(pid));
     return Optional.ofNullable(environment.get("WATCHDOG_USEC"))
-        .filter(_ -> whose.equals(Long.toString(pid)))
+        .filter(_ -> watchdogPid.equals(Long.toString(pid)))
         .map(Longs::tryParse)
         .filter(micros -> micros > 0)
         .map(micros -> Duration.of(micros, ChronoUnit.MICROS));
@@ -80,8 +81,8 @@ public final class SystemdNotifier {
    *
    * @param status a human-readable status
    */
-  public void ready(String status) {
-    notifySystemd("READY=1\nSTATUS=" + TerminalTextEscaper.of(status));
+  public void notifyReady(String status) {
+    notifySystemd("READY=1\nSTATUS=" + TerminalTextEscaper.escape(status));
   }
 
   /**
@@ -89,17 +90,17 @@ public final class SystemdNotifier {
    * threads are working. Does nothing if the manager has no watchdog.
    */
   public void startWatchdog(Env env) {
-    watchdogTimeout.ifPresent(longest -> {
+    watchdogTimeout.ifPresent(timeout -> {
       Future<?> _ =
           env.repeat(
               "answer the service manager's watchdog",
-              longest.dividedBy(3),
+              timeout.dividedBy(3),
               () -> notifySystemd("WATCHDOG=1"));
     });
   }
 
   /** Reports that this process is stopping, and extends the stop timeout once. */
-  public void stopping() {
+  public void notifyStopping() {
     notifySystemd("STOPPING=1\n" + EXTEND_TIMEOUT);
   }
 
@@ -108,15 +109,15 @@ public final class SystemdNotifier {
    * manager kills a stopping process unless it keeps extending the timeout; see {@code
    * systemd.service(5)}.
    *
-   * @param advancing returns whether the shutdown is making progress; checked before each
+   * @param isMakingProgress returns whether the shutdown is making progress; checked before each
    *     extension, so that a hung process is still killed
    */
-  public Future<?> extendStopTimeout(Duration interval, BooleanSupplier advancing, Env env) {
+  public Future<?> extendStopTimeout(Duration interval, BooleanSupplier isMakingProgress, Env env) {
     return env.repeat(
         "extend the stop timeout",
         interval,
         () -> {
-          if (advancing.getAsBoolean()) {
+          if (isMakingProgress.getAsBoolean()) {
             notifySystemd(EXTEND_TIMEOUT);
           }
         });
@@ -140,9 +141,9 @@ public final class SystemdNotifier {
 
     private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
     private static final MethodHandle SOCKET =
-        call("socket", FunctionDescriptor.of(INT, INT, INT, INT));
+        downcall("socket", FunctionDescriptor.of(INT, INT, INT, INT));
     private static final MethodHandle SENDTO =
-        call(
+        downcall(
             "sendto",
             FunctionDescriptor.of(
                 ValueLayout.JAVA_LONG,
@@ -152,9 +153,9 @@ public final class SystemdNotifier {
                 INT,
                 ValueLayout.ADDRESS,
                 INT));
-    private static final MethodHandle CLOSE = call("close", FunctionDescriptor.of(INT, INT));
+    private static final MethodHandle CLOSE = downcall("close", FunctionDescriptor.of(INT, INT));
 
-    private static MethodHandle call(String name, FunctionDescriptor type) {
+    private static MethodHandle downcall(String name, FunctionDescriptor type) {
       Linker linker = Linker.nativeLinker();
       return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), type);
     }

@@ -21,55 +21,55 @@ final class CachedLookup<T> {
   private static final long TIMEOUT_MILLIS = 500;
 
   private final Lookup<T> lookup;
-  private final long freshMillis;
+  private final long ttlMillis;
   private final Env env;
 
   @GuardedBy("this")
   private CompletableFuture<Void> pendingLookup = CompletableFuture.completedFuture(null);
 
   @GuardedBy("this")
-  private long since;
+  private long lastLookupMillis;
 
-  private volatile T last;
+  private volatile T cached;
 
   /** The lookup that produces the result. */
   @FunctionalInterface
   interface Lookup<T> {
-    T now() throws IOException;
+    T load() throws IOException;
   }
 
   /**
    * Creates the cache.
    *
-   * @param first the result to return until a lookup has succeeded
-   * @param freshMillis how long a result remains valid
+   * @param initial the result to return until a lookup has succeeded
+   * @param ttlMillis how long a result remains valid
    */
-  CachedLookup(T first, Lookup<T> look, long freshMillis, Env env) {
-    this.last = first;
-    this.lookup = look;
-    this.freshMillis = freshMillis;
+  CachedLookup(T initial, Lookup<T> loader, long ttlMillis, Env env) {
+    this.cached = initial;
+    this.lookup = loader;
+    this.ttlMillis = ttlMillis;
     this.env = env;
-    this.since = env.millis() - freshMillis;
+    this.lastLookupMillis = env.millis() - ttlMillis;
   }
 
   /** Starts a lookup if one is due, and returns the last result without waiting. */
   T latest() {
     var _ = startIfDue();
-    return last;
+    return cached;
   }
 
   T get() {
-    return fresh(TIMEOUT_MILLIS).orElseGet(() -> last);
+    return awaitFresh(TIMEOUT_MILLIS).orElseGet(() -> cached);
   }
 
   /**
    * Returns an up-to-date result, starting a lookup if one is due. Returns empty if the lookup does
    * not complete within the given time.
    */
-  Optional<T> fresh(long patienceMillis) {
+  Optional<T> awaitFresh(long timeoutMillis) {
     try {
-      var _ = startIfDue().get(patienceMillis, TimeUnit.MILLISECONDS);
-      return Optional.of(last);
+      var _ = startIfDue().get(timeoutMillis, TimeUnit.MILLISECONDS);
+      return Optional.of(cached);
     } catch (TimeoutException e) {
       LOG.log(Level.DEBUG, "the status lookup timed out; using the previous result");
     } catch (ExecutionException e) {
@@ -81,8 +81,8 @@ final class CachedLookup<T> {
   }
 
   private synchronized CompletableFuture<Void> startIfDue() {
-    if (pendingLookup.isDone() && env.millis() - since >= freshMillis) {
-      since = env.millis();
+    if (pendingLookup.isDone() && env.millis() - lastLookupMillis >= ttlMillis) {
+      lastLookupMillis = env.millis();
       pendingLookup = CompletableFuture.runAsync(this::refresh, env.io());
     }
     return pendingLookup;
@@ -90,7 +90,7 @@ final class CachedLookup<T> {
 
   private void refresh() {
     try {
-      last = lookup.now();
+      cached = lookup.load();
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "a status lookup failed: {0}", e.getMessage());
     }

@@ -66,19 +66,19 @@ record DirtyChunkMap(int slot, long dirtyChunks, String cells) {
           cell <= cellOf(range.last(), cells, chunks);
           cell++) {
         dirty[cell] +=
-            Math.min(range.last() + 1, firstOf(cell + 1, cells, chunks))
-                - Math.max(range.first(), firstOf(cell, cells, chunks));
+            Math.min(range.last() + 1, firstChunkOf(cell + 1, cells, chunks))
+                - Math.max(range.first(), firstChunkOf(cell, cells, chunks));
       }
     }
     var text = new StringBuilder(cells);
     for (int cell = 0; cell < cells; cell++) {
-      long all = firstOf(cell + 1, cells, chunks) - firstOf(cell, cells, chunks);
+      long all = firstChunkOf(cell + 1, cells, chunks) - firstChunkOf(cell, cells, chunks);
       text.append(Math.ceilDiv(9 * dirty[cell], all));
     }
     return text.toString();
   }
 
-  private static long firstOf(int cell, int cells, long chunks) {
+  private static long firstChunkOf(int cell, int cells, long chunks) {
     return Math.ceilDiv(cell * chunks, cells);
   }
 

@@ -16,7 +16,7 @@ import java.util.concurrent.TimeUnit;
  */
 public final class DiskServerMetrics implements HttpEndpoint.Source, AutoCloseable {
   /** The resolution with which the age of requests is measured. */
-  private static final long SAMPLE_MILLIS = 500;
+  private static final long SAMPLE_INTERVAL_MILLIS = 500;
 
   private final MonitoredDiskExport disk;
   private final Future<?> sampling;
@@ -28,14 +28,14 @@ public final class DiskServerMetrics implements HttpEndpoint.Source, AutoCloseab
         env.timer()
             .scheduleAtFixedRate(
                 disk.inFlight()::advanceGeneration,
-                SAMPLE_MILLIS,
-                SAMPLE_MILLIS,
+                SAMPLE_INTERVAL_MILLIS,
+                SAMPLE_INTERVAL_MILLIS,
                 TimeUnit.MILLISECONDS);
   }
 
   /** Records that the disk is now being served. */
-  public void serves(NbdServer by) {
-    server = Optional.of(by);
+  public void setServer(NbdServer nbdServer) {
+    server = Optional.of(nbdServer);
   }
 
   @Override
@@ -47,7 +47,7 @@ public final class DiskServerMetrics implements HttpEndpoint.Source, AutoCloseab
     families.add(Metric.SERVED_DISK_AT_RISK, disk.checkPath().isPresent() ? 1 : 0, disk.name());
     NodeMetrics.addRequests(Metric.SERVED_DISK_REQUESTS, disk, families, disk.name());
     NodeMetrics.addHealth(health(), families);
-    return families.all();
+    return families.build();
   }
 
   @Override
@@ -56,7 +56,7 @@ public final class DiskServerMetrics implements HttpEndpoint.Source, AutoCloseab
   }
 
   @Override
-  public List<String> notReady() {
+  public List<String> notReadyReasons() {
     return server.isPresent()
         ? List.of()
         : List.of("disk %s is not being served".formatted(disk.name()));

@@ -25,55 +25,55 @@ final class HttpConnection {
 
   private final Socket socket;
   private final Env env;
-  private final long sinceMillis;
+  private final long acceptedMillis;
 
   /**
    * True if the server is processing the client's request, and false if the server is waiting for
    * the client.
    */
-  private volatile boolean answering;
+  private volatile boolean responding;
 
   /** Whether the response is a stream. */
   private volatile boolean streaming;
 
   /** When the server began to send the response. */
-  private volatile long sendingMillis = Long.MAX_VALUE;
+  private volatile long sendStartMillis = Long.MAX_VALUE;
 
   HttpConnection(Socket socket, Env env) {
     this.socket = socket;
     this.env = env;
-    this.sinceMillis = env.millis();
+    this.acceptedMillis = env.millis();
   }
 
   /**
    * An HTTP response.
    *
-   * @param header the headers in addition to the standard ones
-   * @param news the stream that follows the body
+   * @param headers the headers in addition to the standard ones
+   * @param bodyStream the stream that follows the body
    */
-  record Page(
+  record Response(
       int status,
-      String type,
+      String contentType,
       String body,
-      Map<String, String> header,
-      Optional<ResponseStream> news) {
+      Map<String, String> headers,
+      Optional<ResponseStream> bodyStream) {
     private static final String TEXT = "text/plain; charset=utf-8";
 
-    static Page of(int status, String type, String body, Map<String, String> header) {
-      return new Page(status, type, body, header, Optional.empty());
+    static Response of(int status, String contentType, String body, Map<String, String> headers) {
+      return new Response(status, contentType, body, headers, Optional.empty());
     }
 
-    static Page text(int status, String text) {
+    static Response text(int status, String text) {
       return of(status, TEXT, text + "\n", Map.of());
     }
 
     private String head(int length) {
       var head = new StringBuilder("HTTP/1.1 %d %s\r\n".formatted(status, reason()));
-      head.append("Content-Type: %s\r\n".formatted(type));
-      if (news.isEmpty()) {
+      head.append("Content-Type: %s\r\n".formatted(contentType));
+      if (bodyStream.isEmpty()) {
         head.append("Content-Length: %d\r\n".formatted(length));
       }
-      header.forEach((name, value) -> head.append("%s: %s\r\n".formatted(name, value)));
+      headers.forEach((name, value) -> head.append("%s: %s\r\n".formatted(name, value)));
       return head.append("Connection: close\r\n\r\n").toString();
     }
 
@@ -96,13 +96,13 @@ final class HttpConnection {
   }
 
   /** Produces the response to a request. */
-  interface Pages {
-    Page page(HttpRequest request) throws IOException;
+  interface RequestHandler {
+    Response handle(HttpRequest request) throws IOException;
   }
 
   /** Returns the time at which the connection was accepted. */
-  long sinceMillis() {
-    return sinceMillis;
+  long acceptedMillis() {
+    return acceptedMillis;
   }
 
   /**
@@ -115,8 +115,8 @@ final class HttpConnection {
     if (streaming) {
       return true;
     }
-    if (answering) {
-      return env.millis() - READ_GRACE_MILLIS >= sendingMillis;
+    if (responding) {
+      return env.millis() - READ_GRACE_MILLIS >= sendStartMillis;
     }
     try {
       return socket.getInputStream().available() == 0;
@@ -126,22 +126,22 @@ final class HttpConnection {
   }
 
   /** Reads a request and sends the response, each within the timeout. */
-  void serve(Pages pages) {
+  void serve(RequestHandler handler) {
     try (socket) {
       HttpRequest request;
-      Page page;
-      ScheduledFuture<?> guard = scheduleTimeout();
+      Response response;
+      ScheduledFuture<?> timeout = scheduleTimeout();
       try {
         request = HttpRequest.read(socket.getInputStream());
-        answering = true;
-        page = pages.page(request);
-      } catch (HttpRequest.Malformed e) {
+        responding = true;
+        response = handler.handle(request);
+      } catch (HttpRequest.MalformedRequestException e) {
         request = new HttpRequest("", "", "");
-        page = Page.text(400, e.getMessage());
+        response = Response.text(400, e.getMessage());
       } finally {
-        guard.cancel(false);
+        timeout.cancel(false);
       }
-      answer(page, !request.method().equals("HEAD"));
+      sendResponse(response, !request.method().equals("HEAD"));
     } catch (IOException e) {
       // The client has disconnected or is too slow.
       LOG.log(Level.DEBUG, "http: {0}", e.getMessage());
@@ -152,37 +152,38 @@ final class HttpConnection {
     }
   }
 
-  private void answer(Page page, boolean withBody) throws IOException, InterruptedException {
-    byte[] body = page.body().getBytes(UTF_8);
-    ScheduledFuture<?> guard = scheduleTimeout();
-    sendingMillis = env.millis();
+  private void sendResponse(Response response, boolean withBody)
+      throws IOException, InterruptedException {
+    byte[] body = response.body().getBytes(UTF_8);
+    ScheduledFuture<?> timeout = scheduleTimeout();
+    sendStartMillis = env.millis();
     try {
-      socket.getOutputStream().write(page.head(body.length).getBytes(US_ASCII));
+      socket.getOutputStream().write(response.head(body.length).getBytes(US_ASCII));
       if (withBody) {
         socket.getOutputStream().write(body);
       }
-      if (!withBody || page.news().isEmpty()) {
+      if (!withBody || response.bodyStream().isEmpty()) {
         socket.shutdownOutput();
-        answering = false;
-        skipRest(socket.getInputStream());
+        responding = false;
+        drainInput(socket.getInputStream());
         return;
       }
     } finally {
-      guard.cancel(false);
+      timeout.cancel(false);
     }
-    stream(page.news().get());
+    stream(response.bodyStream().get());
   }
 
   /** Sends a stream until the client disconnects, stops reading or is evicted. */
-  private void stream(ResponseStream news) throws IOException, InterruptedException {
+  private void stream(ResponseStream bodyStream) throws IOException, InterruptedException {
     streaming = true;
     while (true) {
-      byte[] next = news.next().getBytes(UTF_8);
-      ScheduledFuture<?> guard = scheduleTimeout();
+      byte[] next = bodyStream.next().getBytes(UTF_8);
+      ScheduledFuture<?> timeout = scheduleTimeout();
       try {
         socket.getOutputStream().write(next);
       } finally {
-        guard.cancel(false);
+        timeout.cancel(false);
       }
     }
   }
@@ -191,7 +192,7 @@ final class HttpConnection {
    * Discards the remaining input. Closing a socket with unread data would make the client lose the
    * response.
    */
-  private static void skipRest(InputStream in) throws IOException {
+  private static void drainInput(InputStream in) throws IOException {
     byte[] rest = new byte[HttpRequest.MAX_BYTES];
     int count = in.read(rest);
     while (count >= 0) {
@@ -200,7 +201,7 @@ final class HttpConnection {
   }
 
   private ScheduledFuture<?> scheduleTimeout() {
-    return env.timer().schedule(this::close, HttpEndpoint.LIMIT_SECONDS, TimeUnit.SECONDS);
+    return env.timer().schedule(this::close, HttpEndpoint.CLIENT_TIMEOUT_SECONDS, TimeUnit.SECONDS);
   }
 
   /** Closes the connection immediately. */

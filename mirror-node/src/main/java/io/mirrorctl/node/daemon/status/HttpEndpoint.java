@@ -10,7 +10,7 @@ import io.mirrorctl.net.ListeningSocket;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
-import io.mirrorctl.node.daemon.status.HttpConnection.Page;
+import io.mirrorctl.node.daemon.status.HttpConnection.Response;
 import io.prometheus.metrics.expositionformats.PrometheusTextFormatWriter;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.ByteArrayOutputStream;
@@ -40,19 +40,19 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>At most {@value #MAX_CONNECTIONS} connections are open. At the connection limit, the server
  * makes room by closing the oldest connection that is waiting for its client. Idle or streaming
  * clients therefore cannot lock out other clients. The JDK's own HTTP server can only reject new
- * connections at its limit. A client has {@value #LIMIT_SECONDS} s after connecting to send its
- * request, and the same time to read the response.
+ * connections at its limit. A client has {@value #CLIENT_TIMEOUT_SECONDS} s after connecting to
+ * send its request, and the same time to read the response.
  *
  * <p>Threading: thread-safe; each connection runs on its own thread from {@link Env#io}.
  */
 public final class HttpEndpoint implements Closeable {
   static final int MAX_CONNECTIONS = 32;
-  static final int LIMIT_SECONDS = 10;
+  static final int CLIENT_TIMEOUT_SECONDS = 10;
 
   private static final System.Logger LOG = System.getLogger(HttpEndpoint.class.getName());
   private static final int BACKLOG = 64;
-  private static final Page NOT_FOUND =
-      Page.text(404, "the available paths are /metrics, /health and /ready");
+  private static final Response NOT_FOUND =
+      Response.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
    * How long a new connection is protected from eviction, because its request may still be in
@@ -66,7 +66,7 @@ public final class HttpEndpoint implements Closeable {
   private final Env env;
 
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition someEnded = lock.newCondition();
+  private final Condition connectionClosed = lock.newCondition();
 
   /** The open connections, oldest first. */
   @GuardedBy("lock")
@@ -80,10 +80,10 @@ public final class HttpEndpoint implements Closeable {
     Health health();
 
     /** Returns the reasons why the process is not ready; empty if it is ready. */
-    List<String> notReady();
+    List<String> notReadyReasons();
 
     /** Returns the feed for the status page at {@code /}, or empty if there is no page. */
-    default Optional<StatusPageFeed> live() {
+    default Optional<StatusPageFeed> statusFeed() {
       return Optional.empty();
     }
   }
@@ -108,10 +108,10 @@ public final class HttpEndpoint implements Closeable {
               .formatted(address, e.getMessage()),
           e);
     }
-    var taken = new HttpAddress(address.host(), socket.socket().getLocalPort());
+    var bound = new HttpAddress(address.host(), socket.socket().getLocalPort());
     ListeningSocket listener =
-        ListeningSocket.of(socket, new Endpoint.Tcp(taken.host(), taken.port()));
-    var endpoint = new HttpEndpoint(taken, listener, source, env);
+        ListeningSocket.of(socket, new Endpoint.Tcp(bound.host(), bound.port()));
+    var endpoint = new HttpEndpoint(bound, listener, source, env);
     env.io().execute(() -> listener.acceptAll("http", env, endpoint::admit));
     return endpoint;
   }
@@ -143,14 +143,14 @@ public final class HttpEndpoint implements Closeable {
       env.io()
           .execute(() -> {
             try {
-              connection.serve(this::page);
+              connection.serve(this::route);
             } finally {
-              ended(connection);
+              onConnectionClosed(connection);
             }
           });
     } catch (RuntimeException | OutOfMemoryError e) {
       connection.close();
-      ended(connection);
+      onConnectionClosed(connection);
       throw e;
     }
     if (!listener.isOpen()) {
@@ -165,43 +165,44 @@ public final class HttpEndpoint implements Closeable {
       Optional<HttpConnection> oldest =
           connections.stream()
               .filter(HttpConnection::isWaitingForClient)
-              .filter(connection -> now - connection.sinceMillis() >= EVICTION_GRACE_MILLIS)
+              .filter(connection -> now - connection.acceptedMillis() >= EVICTION_GRACE_MILLIS)
               .findFirst();
       if (oldest.isPresent()) {
         oldest.get().close();
         connections.remove(oldest.get());
       } else {
-        var _ = someEnded.await(EVICTION_GRACE_MILLIS / 10, TimeUnit.MILLISECONDS);
+        var _ = connectionClosed.await(EVICTION_GRACE_MILLIS / 10, TimeUnit.MILLISECONDS);
       }
     }
   }
 
-  private void ended(HttpConnection connection) {
+  private void onConnectionClosed(HttpConnection connection) {
     lock.lock();
     try {
       connections.remove(connection);
-      someEnded.signalAll();
+      connectionClosed.signalAll();
     } finally {
       lock.unlock();
     }
   }
 
-  private Page page(HttpRequest request) throws IOException {
+  private Response route(HttpRequest request) throws IOException {
     if (!request.method().equals("GET") && !request.method().equals("HEAD")) {
-      Page refused = Page.text(405, "only GET and HEAD are supported; this endpoint is read-only");
-      return Page.of(
-          refused.status(), refused.type(), refused.body(), Map.of("Allow", "GET, HEAD"));
+      Response refused =
+          Response.text(405, "only GET and HEAD are supported; this endpoint is read-only");
+      return Response.of(
+          refused.status(), refused.contentType(), refused.body(), Map.of("Allow", "GET, HEAD"));
     }
     return switch (request.path()) {
       case "/metrics" -> metrics();
       case "/health" -> health(source.health());
       case "/ready" -> {
-        List<String> missing = source.notReady();
-        yield missing.isEmpty()
-            ? Page.text(200, "ready")
-            : Page.text(503, String.join("\n", missing));
+        List<String> reasons = source.notReadyReasons();
+        yield reasons.isEmpty()
+            ? Response.text(200, "ready")
+            : Response.text(503, String.join("\n", reasons));
       }
-      default -> source.live().flatMap(live -> statusPage(request, live)).orElse(NOT_FOUND);
+      default -> source.statusFeed().flatMap(feed -> statusPage(request, feed)).orElse(NOT_FOUND);
     };
   }
 
@@ -209,10 +210,10 @@ public final class HttpEndpoint implements Closeable {
    * Serves the status page and its event stream. A client that requests {@code /} and does not
    * accept HTML gets a 404, as in earlier releases.
    */
-  private static Optional<Page> statusPage(HttpRequest request, StatusPageFeed live) {
+  private static Optional<Response> statusPage(HttpRequest request, StatusPageFeed feed) {
     return switch (request.path()) {
-      case "/" -> request.acceptsHtml() ? Optional.of(live.page()) : Optional.empty();
-      case "/live" -> Optional.of(live.eventStream());
+      case "/" -> request.acceptsHtml() ? Optional.of(feed.page()) : Optional.empty();
+      case "/live" -> Optional.of(feed.eventStream());
       default -> Optional.empty();
     };
   }
@@ -221,17 +222,19 @@ public final class HttpEndpoint implements Closeable {
    * Returns the response for {@code /health}. The HTTP status is always 200, because a liveness
    * probe must not restart a node for a failed disk.
    */
-  private static Page health(Health health) {
+  private static Response health(Health health) {
     List<String> lines = new ArrayList<>(List.of(health.status()));
     health.problems().forEach(problem -> lines.add(problem.severity() + " " + problem.text()));
     health.stale().forEach(reason -> lines.add("note " + reason));
-    return Page.text(200, lines.stream().map(TerminalTextEscaper::of).collect(joining("\n")));
+    return Response.text(
+        200, lines.stream().map(TerminalTextEscaper::escape).collect(joining("\n")));
   }
 
-  private Page metrics() throws IOException {
+  private Response metrics() throws IOException {
     var body = new ByteArrayOutputStream();
     PrometheusTextFormatWriter.create().write(body, source.metrics());
-    return Page.of(200, PrometheusTextFormatWriter.CONTENT_TYPE, body.toString(UTF_8), Map.of());
+    return Response.of(
+        200, PrometheusTextFormatWriter.CONTENT_TYPE, body.toString(UTF_8), Map.of());
   }
 
   @Override
@@ -244,7 +247,7 @@ public final class HttpEndpoint implements Closeable {
     lock.lock();
     try {
       connections.forEach(HttpConnection::close);
-      someEnded.signalAll();
+      connectionClosed.signalAll();
     } finally {
       lock.unlock();
     }

@@ -20,10 +20,10 @@ record HttpRequest(String method, String path, String accept) {
   private static final String ACCEPT = "Accept:";
 
   /** Thrown if the request is not valid HTTP or is too large. */
-  static final class Malformed extends Exception {
+  static final class MalformedRequestException extends Exception {
     private static final long serialVersionUID = 1L;
 
-    Malformed(String message) {
+    MalformedRequestException(String message) {
       super(message);
     }
   }
@@ -33,12 +33,13 @@ record HttpRequest(String method, String path, String accept) {
    *
    * @throws IOException if the client disconnects before that
    */
-  static HttpRequest read(InputStream in) throws IOException, Malformed {
+  static HttpRequest read(InputStream in) throws IOException, MalformedRequestException {
     byte[] head = new byte[MAX_BYTES];
     int length = 0;
     while (!hasCompleteHeader(head, length)) {
       if (length == MAX_BYTES) {
-        throw new Malformed("a request must not exceed %d bytes".formatted(MAX_BYTES));
+        throw new MalformedRequestException(
+            "a request must not exceed %d bytes".formatted(MAX_BYTES));
       }
       int count = in.read(head, length, MAX_BYTES - length);
       if (count < 0) {
@@ -65,16 +66,16 @@ record HttpRequest(String method, String path, String accept) {
     return false;
   }
 
-  private static HttpRequest parse(String head) throws Malformed {
+  private static HttpRequest parse(String head) throws MalformedRequestException {
     String[] words = head.lines().findFirst().orElse("").split(" ", -1);
     if (words.length != 3 || words[0].isEmpty() || !words[2].startsWith("HTTP/1.")) {
-      throw new Malformed("not a valid HTTP/1.1 request");
+      throw new MalformedRequestException("not a valid HTTP/1.1 request");
     }
     try {
       String path = new URI(words[1]).getPath();
       return new HttpRequest(words[0], path == null ? "" : path, accept(head));
     } catch (URISyntaxException e) {
-      throw new Malformed("invalid request path");
+      throw new MalformedRequestException("invalid request path");
     }
   }
 

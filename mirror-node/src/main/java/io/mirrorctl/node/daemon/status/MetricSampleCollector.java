@@ -46,17 +46,17 @@ final class MetricSampleCollector {
     durations.computeIfAbsent(metric, _ -> new LinkedHashMap<>()).put(metric.labels(labels), value);
   }
 
-  MetricSnapshots all() {
-    MetricSnapshots.Builder all = MetricSnapshots.builder();
-    values.forEach((metric, samples) -> all.metricSnapshot(snapshot(metric, samples)));
+  MetricSnapshots build() {
+    MetricSnapshots.Builder builder = MetricSnapshots.builder();
+    values.forEach((metric, samples) -> builder.metricSnapshot(snapshot(metric, samples)));
     durations.forEach((metric, samples) ->
-        all.metricSnapshot(
+        builder.metricSnapshot(
             new HistogramSnapshot(
                 metadata(metric),
                 samples.entrySet().stream()
                     .map(sample -> duration(sample.getValue(), sample.getKey()))
                     .toList())));
-    return all.build();
+    return builder.build();
   }
 
   private static MetricSnapshot snapshot(Metric metric, Map<Labels, Double> samples) {

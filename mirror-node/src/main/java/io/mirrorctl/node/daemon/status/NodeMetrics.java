@@ -49,7 +49,7 @@ final class NodeMetrics {
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final SlotOwnerLookup slots;
 
   private final IscsiFrontEnd iscsi;
@@ -57,12 +57,12 @@ final class NodeMetrics {
 
   NodeMetrics(
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
+      ArrayAutoAssembler autoAssembler,
       SlotOwnerLookup slots,
       IscsiFrontEnd iscsi,
       NodeHealthMonitor health) {
     this.arrays = arrays;
-    this.scans = scans;
+    this.autoAssembler = autoAssembler;
     this.slots = slots;
 
     this.iscsi = iscsi;
@@ -72,30 +72,32 @@ final class NodeMetrics {
   MetricSnapshots collect(boolean ready) {
     var families = new MetricSampleCollector();
     families.add(Metric.READY, ready ? 1 : 0);
-    Health now = health.current();
-    addHealth(now.local(), families);
+    Health current = health.current();
+    addHealth(current.local(), families);
     slots
-        .syncs(arrays.all())
+        .syncStates(arrays.all())
         .forEach((array, sync) -> {
           addState(
               array.name(),
               health
-                  .outage(array, now)
+                  .outageState(array, current)
                   .orElseGet(() -> ArrayStatusReportBuilder.state(array.status(), sync)),
               families);
           addArray(array, families);
         });
-    scans.absent().forEach(gone -> addState(gone.array(), gone.cause().state(), families));
-    slots.membership().ifPresent(in -> addCluster(in, families));
+    autoAssembler
+        .notRunningArrays()
+        .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
+    slots.membership().ifPresent(membership -> addCluster(membership, families));
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
     }
-    return families.all();
+    return families.build();
   }
 
-  static void addHealth(Health health, MetricSampleCollector to) {
-    to.add(
+  static void addHealth(Health health, MetricSampleCollector samples) {
+    samples.add(
         Metric.HEALTH_STATUS,
         switch (health.severity()) {
           case DEBUG, INFO -> 0;
@@ -105,7 +107,7 @@ final class NodeMetrics {
     health
         .problems()
         .forEach(problem ->
-            to.add(
+            samples.add(
                 Metric.PROBLEM,
                 1,
                 problem.code(),
@@ -114,58 +116,64 @@ final class NodeMetrics {
                 problem.subject()));
   }
 
-  private static void addTarget(TargetStatus target, TargetTraffic done, MetricSampleCollector to) {
-    to.add(Metric.ISCSI_LUNS, target.luns().size(), target.iqn());
-    to.add(Metric.ISCSI_HEADS, target.heads().size(), target.iqn());
-    to.add(Metric.ISCSI_SESSIONS, target.sessions().size(), target.iqn());
-    to.add(Metric.ISCSI_COMMANDS, done.commands(), target.iqn());
-    to.add(Metric.ISCSI_READ_BYTES, done.readBytes(), target.iqn());
-    to.add(Metric.ISCSI_WRITTEN_BYTES, done.writtenBytes(), target.iqn());
+  private static void addTarget(
+      TargetStatus target, TargetTraffic traffic, MetricSampleCollector samples) {
+    samples.add(Metric.ISCSI_LUNS, target.luns().size(), target.iqn());
+    samples.add(Metric.ISCSI_HEADS, target.heads().size(), target.iqn());
+    samples.add(Metric.ISCSI_SESSIONS, target.sessions().size(), target.iqn());
+    samples.add(Metric.ISCSI_COMMANDS, traffic.commands(), target.iqn());
+    samples.add(Metric.ISCSI_READ_BYTES, traffic.readBytes(), target.iqn());
+    samples.add(Metric.ISCSI_WRITTEN_BYTES, traffic.writtenBytes(), target.iqn());
   }
 
-  private static void addState(String array, String state, MetricSampleCollector to) {
+  private static void addState(String array, String state, MetricSampleCollector samples) {
     for (String one : STATES) {
-      to.add(Metric.ARRAY_STATE, one.equals(state) ? 1 : 0, array, one);
+      samples.add(Metric.ARRAY_STATE, one.equals(state) ? 1 : 0, array, one);
     }
   }
 
-  private void addArray(RunningArray array, MetricSampleCollector to) {
+  private void addArray(RunningArray array, MetricSampleCollector samples) {
     ArrayStatus status = array.status();
     String name = array.name();
-    to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
-    to.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
-    to.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
-    to.add(Metric.ARRAY_MEMBERS_AT_RISK, array.risks().byDisk().size(), name);
-    to.add(Metric.ARRAY_DIRTY_CHUNKS, status.dirtyChunks(), name);
-    to.add(Metric.ARRAY_NEEDED_CHUNKS, status.neededChunks(), name);
-    to.add(Metric.ARRAY_BITMAP_WRITES, array.mirror().bitmapWrites(), name);
-    addMembers(name, status, to);
-    addSync(array, status, to);
-    array.mirror().checksums().status().ifPresent(on -> addChecksums(name, on, status, to));
-    addRequests(Metric.ARRAY_REQUESTS, array.clients(), to, name);
+    samples.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
+    samples.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
+    samples.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
+    samples.add(Metric.ARRAY_MEMBERS_AT_RISK, array.risks().messagesByDisk().size(), name);
+    samples.add(Metric.ARRAY_DIRTY_CHUNKS, status.dirtyChunks(), name);
+    samples.add(Metric.ARRAY_NEEDED_CHUNKS, status.neededChunks(), name);
+    samples.add(Metric.ARRAY_BITMAP_WRITES, array.mirror().bitmapWrites(), name);
+    addMembers(name, status, samples);
+    addSync(array, status, samples);
+    array
+        .mirror()
+        .checksums()
+        .status()
+        .ifPresent(checksums -> addChecksums(name, checksums, status, samples));
+    addRequests(Metric.ARRAY_REQUESTS, array.clientDevice(), samples, name);
   }
 
   private static void addChecksums(
-      String array, Checksums.Status checksums, ArrayStatus status, MetricSampleCollector to) {
-    to.add(Metric.ARRAY_CHECKSUMS_COVERED, checksums.coveredBytes(), array);
-    to.add(Metric.ARRAY_UNRESOLVED_BLOCKS, checksums.unresolvedBlocks(), array);
+      String array, Checksums.Status checksums, ArrayStatus status, MetricSampleCollector samples) {
+    samples.add(Metric.ARRAY_CHECKSUMS_COVERED, checksums.coveredBytes(), array);
+    samples.add(Metric.ARRAY_UNRESOLVED_BLOCKS, checksums.unresolvedBlocks(), array);
     for (ArrayStatus.MemberStatus member : status.members()) {
       long wrong = checksums.wrongBlocks().getOrDefault(member.disk(), 0L);
-      to.add(Metric.DISK_WRONG_BLOCKS, wrong, array, member.disk());
+      samples.add(Metric.DISK_WRONG_BLOCKS, wrong, array, member.disk());
     }
   }
 
-  private void addMembers(String array, ArrayStatus status, MetricSampleCollector to) {
+  private void addMembers(String array, ArrayStatus status, MetricSampleCollector samples) {
     Map<String, Integer> counts = new TreeMap<>();
     MEMBER_STATES.forEach(state -> counts.put(state, 0));
     for (ArrayStatus.MemberStatus member : status.members()) {
       counts.merge(member.state().word(), 1, Integer::sum);
-      to.add(Metric.DISK_READ_ERRORS, member.readErrors(), array, member.disk());
+      samples.add(Metric.DISK_READ_ERRORS, member.readErrors(), array, member.disk());
       arrays
           .disk(member.disk())
-          .ifPresent(disk -> addRequests(Metric.DISK_REQUESTS, disk, to, array, member.disk()));
+          .ifPresent(
+              disk -> addRequests(Metric.DISK_REQUESTS, disk, samples, array, member.disk()));
     }
-    counts.forEach((state, count) -> to.add(Metric.ARRAY_MEMBERS, count, array, state));
+    counts.forEach((state, count) -> samples.add(Metric.ARRAY_MEMBERS, count, array, state));
   }
 
   /**
@@ -176,64 +184,73 @@ final class NodeMetrics {
   static void addRequests(
       Metric.RequestMetrics metrics,
       MeteredDevice device,
-      MetricSampleCollector to,
+      MetricSampleCollector samples,
       String... labels) {
     MeteredDevice.Counts counts = device.counts();
-    to.add(metrics.reads, counts.reads(), labels);
-    to.add(metrics.readBytes, counts.readBytes(), labels);
-    to.add(metrics.writes, counts.writes(), labels);
-    to.add(metrics.writtenBytes, counts.writtenBytes(), labels);
-    to.add(metrics.flushes, counts.flushes(), labels);
-    to.add(metrics.failures, counts.failures(), labels);
+    samples.add(metrics.reads, counts.reads(), labels);
+    samples.add(metrics.readBytes, counts.readBytes(), labels);
+    samples.add(metrics.writes, counts.writes(), labels);
+    samples.add(metrics.writtenBytes, counts.writtenBytes(), labels);
+    samples.add(metrics.flushes, counts.flushes(), labels);
+    samples.add(metrics.failures, counts.failures(), labels);
     device
         .latencies()
-        .forEach(
-            (kind, times) -> to.add(metrics.duration, times, ObjectArrays.concat(labels, kind)));
-    Optional<InFlightRequests.Oldest> oldest = device.inFlight().oldest();
-    to.add(metrics.inFlight, oldest.map(InFlightRequests.Oldest::requests).orElse(0L), labels);
-    to.add(
+        .forEach((kind, times) ->
+            samples.add(metrics.duration, times, ObjectArrays.concat(labels, kind)));
+    Optional<InFlightRequests.Summary> oldest = device.inFlight().oldest();
+    samples.add(
+        metrics.inFlight, oldest.map(InFlightRequests.Summary::requests).orElse(0L), labels);
+    samples.add(
         metrics.oldest,
-        oldest.map(InFlightRequests.Oldest::atLeastMillis).orElse(0L) / 1000.0,
+        oldest.map(InFlightRequests.Summary::minAgeMillis).orElse(0L) / 1000.0,
         labels);
   }
 
-  private static void addSync(RunningArray array, ArrayStatus status, MetricSampleCollector to) {
+  private static void addSync(
+      RunningArray array, ArrayStatus status, MetricSampleCollector samples) {
     ArrayStatusReportBuilder.sync(status, array.sync())
         .ifPresent(sync -> {
           String[] labels = {array.name(), sync.action()};
-          to.add(Metric.ARRAY_SYNC_PROGRESS, sync.percent() / 100, labels);
-          to.add(Metric.ARRAY_SYNC_SPEED, sync.bytesPerSecond(), labels);
-          to.add(Metric.ARRAY_SYNC_PAUSED, sync.paused() ? 1 : 0, labels);
+          samples.add(Metric.ARRAY_SYNC_PROGRESS, sync.percent() / 100, labels);
+          samples.add(Metric.ARRAY_SYNC_SPEED, sync.bytesPerSecond(), labels);
+          samples.add(Metric.ARRAY_SYNC_PAUSED, sync.paused() ? 1 : 0, labels);
         });
   }
 
-  private void addCluster(ClusterMembership membership, MetricSampleCollector to) {
-    Optional<ClusterSnapshot> look = health.cluster();
+  private void addCluster(ClusterMembership membership, MetricSampleCollector samples) {
+    Optional<ClusterSnapshot> snapshot = health.cluster();
     String cluster = membership.cluster();
-    to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterSnapshot::view).isPresent() ? 1 : 0, cluster);
-    to.add(
+    samples.add(
+        Metric.CLUSTER_JOINED,
+        snapshot.flatMap(ClusterSnapshot::view).isPresent() ? 1 : 0,
+        cluster);
+    samples.add(
         Metric.CLUSTER_LEASE_REMAINING,
-        look.flatMap(ClusterSnapshot::lease).map(ClusterSnapshot.LeaseStatus::leftMillis).orElse(0L)
+        snapshot
+                .flatMap(ClusterSnapshot::lease)
+                .map(ClusterSnapshot.LeaseStatus::leftMillis)
+                .orElse(0L)
             / 1000.0,
         cluster);
-    to.add(Metric.CLUSTER_HEADS_WITHOUT_ADDRESS, iscsi.headsWithoutAddress().size(), cluster);
-    look.flatMap(ClusterSnapshot::view).ifPresent(view -> addView(view, cluster, to));
+    samples.add(Metric.CLUSTER_HEADS_WITHOUT_ADDRESS, iscsi.headsWithoutAddress().size(), cluster);
+    snapshot.flatMap(ClusterSnapshot::view).ifPresent(view -> addView(view, cluster, samples));
   }
 
-  private void addView(ClusterSnapshot.View view, String cluster, MetricSampleCollector to) {
-    to.add(Metric.CLUSTER_EPOCH, view.epoch(), cluster);
-    view.nodes().forEach((state, count) -> to.add(Metric.CLUSTER_NODES, count, cluster, state));
-    view.names().forEach(name -> to.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));
-    health.awayNodes().stream()
+  private void addView(ClusterSnapshot.View view, String cluster, MetricSampleCollector samples) {
+    samples.add(Metric.CLUSTER_EPOCH, view.epoch(), cluster);
+    view.nodes()
+        .forEach((state, count) -> samples.add(Metric.CLUSTER_NODES, count, cluster, state));
+    view.names().forEach(name -> samples.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));
+    health.offlineNodes().stream()
         .filter(OfflineNode::lost)
         .filter(node -> !view.names().contains(node.name()))
-        .forEach(node -> to.add(Metric.CLUSTER_NODE_UP, 0, cluster, node.name()));
+        .forEach(node -> samples.add(Metric.CLUSTER_NODE_UP, 0, cluster, node.name()));
     ClusterMembers.ZooKeeperUse use = view.zookeeper();
     Map.of(
             "commit", use.commits() - use.renewals(),
             "renewal", use.renewals(),
             "read", use.reads(),
             "change", use.changes())
-        .forEach((kind, count) -> to.add(Metric.ZOOKEEPER_OPERATIONS, count, kind));
+        .forEach((kind, count) -> samples.add(Metric.ZOOKEEPER_OPERATIONS, count, kind));
   }
 }

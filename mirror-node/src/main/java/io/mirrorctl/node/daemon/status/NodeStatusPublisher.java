@@ -37,49 +37,51 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   private final NodeConfig config;
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final RememberedArrays remembered;
   private final NodeMetrics metrics;
-  private final StatusPageFeed live;
+  private final StatusPageFeed statusFeed;
   private final NodeHealthMonitor health;
   private final EventFeed events;
   private final Env env;
   private volatile Future<?> pathChecks = CompletableFuture.completedFuture(null);
-  private volatile boolean serves;
+  private volatile boolean serving;
 
   public NodeStatusPublisher(
       NodeConfig config,
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
+      ArrayAutoAssembler autoAssembler,
       RememberedArrays remembered,
       IscsiFrontEnd iscsi,
-      LockAndWaitReportCollector insight,
+      LockAndWaitReportCollector waitReports,
       NodeHealthMonitor health,
       EventFeed events,
       Env env) {
     this.config = config;
     this.slots = slots;
     this.arrays = arrays;
-    this.scans = scans;
+    this.autoAssembler = autoAssembler;
     this.remembered = remembered;
     this.events = events;
     this.env = env;
     this.health = health;
-    this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, health);
-    this.live =
+    this.metrics = new NodeMetrics(arrays, autoAssembler, slots, iscsi, health);
+    this.statusFeed =
         new StatusPageFeed(
-            new StatusPageCollector(slots, arrays, scans, iscsi, events, insight, health, env)::now,
+            new StatusPageCollector(
+                    slots, arrays, autoAssembler, iscsi, events, waitReports, health, env)
+                ::collect,
             env);
   }
 
   /** The status of a node that has not joined its cluster yet. */
-  public record Joining(String name, Instant since) implements HttpEndpoint.Source {
+  public record JoiningStatus(String name, Instant since) implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
       var families = new MetricSampleCollector();
       NodeMetrics.addHealth(health(), families);
-      return families.all();
+      return families.build();
     }
 
     @Override
@@ -100,7 +102,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
     }
 
     @Override
-    public List<String> notReady() {
+    public List<String> notReadyReasons() {
       return List.of("node %s is not in its cluster yet".formatted(name));
     }
   }
@@ -109,8 +111,9 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   public void start() {
     health.start();
     pathChecks =
-        env.repeat("check the paths of members", DiskPathCheckCache.INTERVAL, this::checkPaths);
-    serves = true;
+        env.repeat(
+            "check the paths of members", DiskPathCheckCache.POLL_INTERVAL, this::checkPaths);
+    serving = true;
   }
 
   private void checkPaths() {
@@ -120,19 +123,19 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   /** Records that the node is stopping, and stops the periodic checks. */
   @Override
   public void close() {
-    serves = false;
+    serving = false;
     health.close();
     pathChecks.cancel(false);
   }
 
   @Override
   public MetricSnapshots metrics() {
-    return metrics.collect(notReady().isEmpty());
+    return metrics.collect(notReadyReasons().isEmpty());
   }
 
   @Override
-  public Optional<StatusPageFeed> live() {
-    return Optional.of(live);
+  public Optional<StatusPageFeed> statusFeed() {
+    return Optional.of(statusFeed);
   }
 
   @Override
@@ -146,8 +149,8 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
    * its cluster or has no valid lease.
    */
   @Override
-  public List<String> notReady() {
-    if (!serves) {
+  public List<String> notReadyReasons() {
+    if (!serving) {
       return List.of("node %s is starting or stopping".formatted(config.name()));
     }
     NodeRequest.Autostart.Names autostart = remembered.autostart();
@@ -155,36 +158,38 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
         Stream.concat(autostart.configured().stream(), autostart.remembered().stream())
             .distinct()
             .sorted()
-            .filter(array -> !arrays.runs(array))
-            .map(array -> "array %s is not in use: %s".formatted(array, reason(array)));
-    return Stream.concat(missing, slots.membership().flatMap(NodeStatusPublisher::missing).stream())
+            .filter(array -> !arrays.isRunning(array))
+            .map(array -> "array %s is not in use: %s".formatted(array, notRunningReason(array)));
+    return Stream.concat(
+            missing, slots.membership().flatMap(NodeStatusPublisher::membershipProblem).stream())
         .toList();
   }
 
-  private String reason(String array) {
-    return scans.absent().stream()
-        .filter(gone -> gone.array().equals(array))
+  private String notRunningReason(String array) {
+    return autoAssembler.notRunningArrays().stream()
+        .filter(notRunning -> notRunning.array().equals(array))
         .map(NotRunningArray::reason)
         .findFirst()
         .orElse("it was stopped");
   }
 
-  private static Optional<String> missing(ClusterMembership membership) {
-    ClusterSnapshot look;
+  private static Optional<String> membershipProblem(ClusterMembership membership) {
+    ClusterSnapshot snapshot;
     try {
-      look = membership.snapshot();
+      snapshot = membership.snapshot();
     } catch (IOException e) {
       return Optional.of(e.getMessage());
     }
-    if (look.out().isPresent()) {
+    if (snapshot.out().isPresent()) {
       return Optional.of(
-          "the node is not in cluster %s: %s".formatted(look.cluster(), look.out().get().reason()));
+          "the node is not in cluster %s: %s"
+              .formatted(snapshot.cluster(), snapshot.out().get().reason()));
     }
-    boolean leased = look.lease().filter(lease -> lease.leftMillis() > 0).isPresent();
+    boolean leased = snapshot.lease().filter(lease -> lease.leftMillis() > 0).isPresent();
     return leased
         ? Optional.empty()
         : Optional.of(
             "the lease has expired: ZooKeeper at %s has not renewed it"
-                .formatted(look.zookeeper()));
+                .formatted(snapshot.zookeeper()));
   }
 }

@@ -50,13 +50,13 @@ final class RequestRateTracker {
   List<Traffic> of(MeteredDevice device) {
     long now = env.millis();
     samples.values().removeIf(old -> now - old.getLast().millis() > WINDOW_MILLIS);
-    Deque<Sample> known = samples.computeIfAbsent(device, _ -> new ArrayDeque<>());
-    while (known.size() > 1 && now - known.getFirst().millis() > WINDOW_MILLIS) {
-      known.removeFirst();
+    Deque<Sample> history = samples.computeIfAbsent(device, _ -> new ArrayDeque<>());
+    while (history.size() > 1 && now - history.getFirst().millis() > WINDOW_MILLIS) {
+      history.removeFirst();
     }
     var sample = new Sample(now, device.counts(), device.latencies());
-    known.addLast(sample);
-    Sample first = known.getFirst();
+    history.addLast(sample);
+    Sample first = history.getFirst();
     double seconds = (now - first.millis()) / 1000.0;
     if (seconds <= 0) {
       return List.of();
@@ -70,13 +70,13 @@ final class RequestRateTracker {
 
   private static Traffic traffic(String request, Sample first, Sample last, long bytes) {
     double seconds = (last.millis() - first.millis()) / 1000.0;
-    LatencyHistogram.Counts lately =
+    LatencyHistogram.Counts recent =
         last.latencies().get(request).since(first.latencies().get(request));
     return new Traffic(
         request,
-        lately.requests() / seconds,
+        recent.requests() / seconds,
         bytes / seconds,
-        lately.quantile(0.5),
-        lately.quantile(0.99));
+        recent.quantile(0.5),
+        recent.quantile(0.99));
   }
 }

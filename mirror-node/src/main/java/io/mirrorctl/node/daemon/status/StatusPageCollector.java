@@ -18,9 +18,9 @@ import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
-import io.mirrorctl.node.daemon.status.StatusPageModel.Absent;
+import io.mirrorctl.node.daemon.status.StatusPageModel.AbsentArray;
+import io.mirrorctl.node.daemon.status.StatusPageModel.ArrayView;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
-import io.mirrorctl.node.daemon.status.StatusPageModel.Shown;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.IOException;
@@ -45,50 +45,54 @@ final class StatusPageCollector {
    * The name of an internal bookkeeping event, which the status page hides because it is of no
    * interest to operators.
    */
-  private static final String SUPERBLOCKS = "superblocks-written";
+  private static final String HIDDEN_EVENT = "superblocks-written";
 
-  private static final long CLUSTER_MILLIS = 500;
+  private static final long CLUSTER_TTL_MILLIS = 500;
 
-  private static final long MAPS_MILLIS = 2_000;
-  private static final long WAITS_MILLIS = 1_000;
+  private static final long MAPS_TTL_MILLIS = 2_000;
+  private static final long WAITS_TTL_MILLIS = 1_000;
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
+  private final ArrayAutoAssembler autoAssembler;
   private final EventFeed events;
   private final Env env;
-  private final RequestRateTracker requests;
+  private final RequestRateTracker requestRates;
   private final CachedLookup<Cluster> cluster;
   private final NodeHealthMonitor health;
   private final IscsiFrontEnd iscsi;
   private final CachedLookup<List<BlockedOperation>> waits;
-  private final Map<RunningArray, CachedLookup<List<DirtyChunkMap>>> maps = new HashMap<>();
+  private final Map<RunningArray, CachedLookup<List<DirtyChunkMap>>> dirtyMaps = new HashMap<>();
 
   /** The state of the cluster, as reported by this node's membership service. */
-  private record Cluster(Optional<ClusterSnapshot> look, List<ClusterMembers.Member> members) {}
+  private record Cluster(Optional<ClusterSnapshot> snapshot, List<ClusterMembers.Member> members) {}
 
   StatusPageCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
+      ArrayAutoAssembler autoAssembler,
       IscsiFrontEnd iscsi,
       EventFeed events,
-      LockAndWaitReportCollector insight,
+      LockAndWaitReportCollector waitReports,
       NodeHealthMonitor health,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
-    this.scans = scans;
+    this.autoAssembler = autoAssembler;
     this.events = events;
     this.env = env;
-    this.requests = new RequestRateTracker(env);
+    this.requestRates = new RequestRateTracker(env);
     this.cluster =
         new CachedLookup<>(
-            new Cluster(Optional.empty(), List.of()), this::queryCluster, CLUSTER_MILLIS, env);
+            new Cluster(Optional.empty(), List.of()), this::queryCluster, CLUSTER_TTL_MILLIS, env);
     this.health = health;
     this.iscsi = iscsi;
     this.waits =
-        new CachedLookup<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
+        new CachedLookup<>(
+            List.of(),
+            () -> waitReports.blockedOperations(Optional.empty()),
+            WAITS_TTL_MILLIS,
+            env);
   }
 
   private Cluster queryCluster() throws IOException {
@@ -99,55 +103,57 @@ final class StatusPageCollector {
         : new Cluster(Optional.empty(), List.of());
   }
 
-  StatusPageModel now() {
+  StatusPageModel collect() {
     long now = env.wallClock().millis();
     List<RunningArray> all = List.copyOf(arrays.all());
-    maps.keySet().retainAll(all);
+    dirtyMaps.keySet().retainAll(all);
     Health problems = health.current();
-    List<Shown> shown = new ArrayList<>();
-    slots.syncs(all).forEach((array, sync) -> shown.add(shown(array, sync, problems)));
-    List<Absent> absent = absent();
-    Cluster there = cluster.get();
-    List<Peer> nodes = nodes(there, now);
+    List<ArrayView> arrayViews = new ArrayList<>();
+    slots
+        .syncStates(all)
+        .forEach((array, sync) -> arrayViews.add(describeArray(array, sync, problems)));
+    List<AbsentArray> absent = absentArrays();
+    Cluster clusterState = cluster.get();
+    List<Peer> nodes = nodes(clusterState, now);
     return new StatusPageModel(
         slots.self(),
         slots.membership().map(ClusterMembership::cluster),
         problems,
-        shown,
+        arrayViews,
         absent,
         nodes,
         iscsi.list(),
         health.iscsiPaths(),
         waits.get(),
-        events.last().stream()
-            .filter(event -> !event.event().equals(SUPERBLOCKS))
+        events.recentEvents().stream()
+            .filter(event -> !event.event().equals(HIDDEN_EVENT))
             .limit(MAX_EVENTS)
             .map(event ->
                 new StatusPageModel.RecentEvent(event.time(), event.severity(), event.sentence()))
             .toList());
   }
 
-  private Shown shown(RunningArray array, Optional<SyncState> sync, Health problems) {
+  private ArrayView describeArray(RunningArray array, Optional<SyncState> sync, Health problems) {
     ArrayDetail detail = ArrayStatusReportBuilder.detail(array, slots, sync, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
         .mirror()
         .windows()
         .forEach((slot, ranges) -> windows.add(window(slots.nameOf(array, slot), ranges)));
-    return new Shown(
+    return new ArrayView(
         detail,
-        requests.of(array.clients()),
+        requestRates.of(array.clientDevice()),
         detail.members().stream()
-            .map(disk -> arrays.disk(disk.path()).map(requests::of).orElse(List.of()))
+            .map(disk -> arrays.disk(disk.path()).map(requestRates::of).orElse(List.of()))
             .toList(),
-        maps.computeIfAbsent(array, this::maps).latest(),
+        dirtyMaps.computeIfAbsent(array, this::newDirtyMapLookup).latest(),
         windows,
-        health.outage(array, problems).orElse(detail.state()));
+        health.outageState(array, problems).orElse(detail.state()));
   }
 
-  private CachedLookup<List<DirtyChunkMap>> maps(RunningArray array) {
+  private CachedLookup<List<DirtyChunkMap>> newDirtyMapLookup(RunningArray array) {
     return new CachedLookup<>(
-        List.of(), () -> DirtyChunkMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
+        List.of(), () -> DirtyChunkMap.of(array, slots.of(array), arrays), MAPS_TTL_MILLIS, env);
   }
 
   /**
@@ -162,27 +168,28 @@ final class StatusPageCollector {
             ranges.stream().mapToLong(SectorRange::end).max().orElseThrow()));
   }
 
-  private List<Absent> absent() {
-    return scans.absent().stream()
-        .map(gone -> new Absent(gone.array(), gone.cause().state(), gone.reason()))
-        .sorted(Comparator.comparing(Absent::name))
+  private List<AbsentArray> absentArrays() {
+    return autoAssembler.notRunningArrays().stream()
+        .map(offline -> new AbsentArray(offline.array(), offline.cause().state(), offline.reason()))
+        .sorted(Comparator.comparing(AbsentArray::name))
         .toList();
   }
 
-  private List<Peer> nodes(Cluster there, long now) {
+  private List<Peer> nodes(Cluster clusterState, long now) {
     Map<Integer, ClusterSnapshot.Peer> silent = new HashMap<>();
-    there
-        .look()
-        .ifPresent(look ->
-            look.peers().stream()
+    clusterState
+        .snapshot()
+        .ifPresent(snapshot ->
+            snapshot.peers().stream()
                 .filter(peer -> peer.isSilent() || peer.waiting().isPresent())
                 .forEach(peer -> silent.put(peer.number(), peer)));
     return Stream.concat(
-            there.members().stream()
+            clusterState.members().stream()
                 .map(node -> peer(node, Optional.ofNullable(silent.get(node.number())), now)),
-            health.awayNodes().stream()
-                .filter(gone ->
-                    there.members().stream().noneMatch(node -> node.number() == gone.number()))
+            health.offlineNodes().stream()
+                .filter(offline ->
+                    clusterState.members().stream()
+                        .noneMatch(node -> node.number() == offline.number()))
                 .map(StatusPageCollector::peer))
         .sorted(Comparator.comparingInt(Peer::number))
         .toList();
@@ -198,12 +205,12 @@ final class StatusPageCollector {
         node.waiting());
   }
 
-  private static Peer peer(OfflineNode gone) {
+  private static Peer peer(OfflineNode offline) {
     return new Peer(
-        gone.name(),
-        gone.number(),
-        gone.lost() ? "lost" : "left",
-        Optional.of(gone.sinceMillis()).filter(millis -> millis > 0),
+        offline.name(),
+        offline.number(),
+        offline.lost() ? "lost" : "left",
+        Optional.of(offline.sinceMillis()).filter(millis -> millis > 0),
         Optional.empty());
   }
 }

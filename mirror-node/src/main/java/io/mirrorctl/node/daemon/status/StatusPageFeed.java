@@ -9,7 +9,7 @@ import com.google.common.io.Resources;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
-import io.mirrorctl.node.daemon.status.HttpConnection.Page;
+import io.mirrorctl.node.daemon.status.HttpConnection.Response;
 import io.mirrorctl.node.daemon.status.HttpConnection.ResponseStream;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -29,19 +29,19 @@ import java.util.stream.Stream;
  * <p>Threading: thread-safe.
  */
 final class StatusPageFeed {
-  private static final Duration PAUSE = Duration.ofSeconds(1);
+  private static final Duration EVENT_INTERVAL = Duration.ofSeconds(1);
 
   /**
    * How long the collected node state is cached. The cache time is slightly shorter than the
    * interval between server-sent events, so that each event carries fresh data.
    */
-  private static final long FRESH_MILLIS = 900;
+  private static final long CACHE_TTL_MILLIS = 900;
 
   /**
    * How long a request for the status page waits for up-to-date data. The wait is worthwhile
    * because a browser without JavaScript keeps showing the data that it first received.
    */
-  private static final long PAGE_MILLIS = 5_000;
+  private static final long PAGE_TIMEOUT_MILLIS = 5_000;
 
   private final CachedLookup<Optional<Snapshot>> state;
   private final Env env;
@@ -49,17 +49,17 @@ final class StatusPageFeed {
   /**
    * Creates the feed.
    *
-   * @param look returns the current state; never called concurrently
+   * @param source returns the current state; never called concurrently
    */
-  StatusPageFeed(Supplier<StatusPageModel> look, Env env) {
+  StatusPageFeed(Supplier<StatusPageModel> source, Env env) {
     this.state =
         new CachedLookup<>(
-            Optional.empty(), () -> Optional.of(Snapshot.at(look.get())), FRESH_MILLIS, env);
+            Optional.empty(), () -> Optional.of(Snapshot.of(source.get())), CACHE_TTL_MILLIS, env);
     this.env = env;
   }
 
   private record Snapshot(StatusPageModel state, String json) {
-    static Snapshot at(StatusPageModel state) {
+    static Snapshot of(StatusPageModel state) {
       return new Snapshot(state, ControlSocketJsonSettings.MAPPER.writeValueAsString(state));
     }
   }
@@ -69,14 +69,14 @@ final class StatusPageFeed {
    * page's own script. The page uses relative links, so that it also works behind a proxy that adds
    * a path prefix.
    */
-  Page page() {
+  Response page() {
     String first =
         state
-            .fresh(PAGE_MILLIS)
-            .flatMap(look -> look)
+            .awaitFresh(PAGE_TIMEOUT_MILLIS)
+            .flatMap(source -> source)
             .map(this::header)
             .orElse("<h1>Connecting</h1>");
-    return Page.of(
+    return Response.of(
         200,
         "text/html; charset=utf-8",
         Document.HTML.replace("<!-- first state -->", first),
@@ -87,27 +87,28 @@ final class StatusPageFeed {
    * Renders the problems for browsers without scripts, and embeds the complete state for the
    * script.
    */
-  private String header(Snapshot look) {
-    StatusPageModel now = look.state();
+  private String header(Snapshot source) {
+    StatusPageModel now = source.state();
     var html = new StringBuilder();
     html.append(
         "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
             .formatted(
-                env.wallClock().millis(), htmlEscaper().escape(look.json()), text(now.node())));
+                env.wallClock().millis(), htmlEscaper().escape(source.json()), escape(now.node())));
     List<String> lines =
         now.health().problems().stream()
             .flatMap(problem -> Stream.of(problem.message(), problem.remedy()))
             .toList();
-    String fine = now.arrays().isEmpty() ? "No array is in use" : "All is well";
-    html.append("<h1>%s</h1>".formatted(text(lines.isEmpty() ? fine : lines.getFirst())));
-    lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
-    now.health().stale().forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    String healthyHeadline = now.arrays().isEmpty() ? "No array is in use" : "All is well";
+    html.append(
+        "<h1>%s</h1>".formatted(escape(lines.isEmpty() ? healthyHeadline : lines.getFirst())));
+    lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(escape(line))));
+    now.health().stale().forEach(line -> html.append("<p>%s</p>".formatted(escape(line))));
     return html.toString();
   }
 
   /** Escapes text for HTML. Names come from users and must not be interpreted as markup. */
-  private static String text(String text) {
-    return htmlEscaper().escape(TerminalTextEscaper.of(text));
+  private static String escape(String text) {
+    return htmlEscaper().escape(TerminalTextEscaper.escape(text));
   }
 
   /** The HTML document, which is loaded on first use. */
@@ -142,8 +143,8 @@ final class StatusPageFeed {
   }
 
   /** Returns the event stream for one viewer. */
-  Page eventStream() {
-    return new Page(
+  Response eventStream() {
+    return new Response(
         200,
         "text/event-stream",
         "retry: 2000\n\n",
@@ -153,14 +154,14 @@ final class StatusPageFeed {
 
   private final class Events implements ResponseStream {
     private String lastSent = "";
-    private boolean begun;
+    private boolean started;
 
     @Override
     public String next() throws InterruptedException {
-      if (begun) {
-        env.sleep(PAUSE);
+      if (started) {
+        env.sleep(EVENT_INTERVAL);
       }
-      begun = true;
+      started = true;
       String clock = "event: now\ndata: %d\n\n".formatted(env.wallClock().millis());
       String now = state.get().map(Snapshot::json).orElse("");
       if (now.equals(lastSent)) {

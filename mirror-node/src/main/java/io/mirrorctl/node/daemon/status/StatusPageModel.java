@@ -26,8 +26,8 @@ record StatusPageModel(
     String node,
     Optional<String> cluster,
     Health health,
-    List<Shown> arrays,
-    List<Absent> absent,
+    List<ArrayView> arrays,
+    List<AbsentArray> absent,
     List<Peer> nodes,
     List<TargetStatus> targets,
     List<TargetRegistry.HeadPath> paths,
@@ -46,7 +46,7 @@ record StatusPageModel(
    * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
    */
-  record Shown(
+  record ArrayView(
       ArrayDetail detail,
       List<Traffic> traffic,
       List<List<Traffic>> disks,
@@ -65,7 +65,7 @@ record StatusPageModel(
   }
 
   /** An array that is not running on this node. */
-  record Absent(String name, String state, String reason) {}
+  record AbsentArray(String name, String state, String reason) {}
 
   /**
    * A node of the cluster.

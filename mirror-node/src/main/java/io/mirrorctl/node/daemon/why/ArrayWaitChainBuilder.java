@@ -37,32 +37,33 @@ final class ArrayWaitChainBuilder {
     this.locks =
         array
             .shared()
-            .flatMap(BlockedIoStateSnapshot.Shared::locks)
+            .flatMap(BlockedIoStateSnapshot.ClusterState::locks)
             .map(ArrayLockReport::locks)
             .orElse(List.of());
   }
 
-  List<BlockedOperation> all() {
+  List<BlockedOperation> build() {
     List<BlockedOperation> all = new ArrayList<>();
-    List<BlockedOperation> reasons = reasons();
+    List<BlockedOperation> reasons = requestBlockers();
     if (array.clients().isPresent()) {
-      InFlightRequests.Oldest oldest = array.clients().get();
+      InFlightRequests.Summary oldest = array.clients().get();
       all.add(
           BlockedOperation.of(
-                  first(oldest.requests(), "client request", "client requests"), "a response")
-              .atLeast(oldest.atLeastMillis())
+                  firstOfPhrase(oldest.requests(), "client request", "client requests"),
+                  "a response")
+              .atLeast(oldest.minAgeMillis())
               .because(reasons));
     } else {
       all.addAll(reasons);
     }
-    commands(all);
+    addCommandWaits(all);
     array
         .shared()
         .ifPresent(shared -> {
-          shared.left().forEach(left -> all.add(takeover(left)));
-          all.addAll(waits(lock -> true));
+          shared.pendingTakeovers().forEach(pending -> all.add(takeoverWait(pending)));
+          all.addAll(lockWaits(lock -> true));
         });
-    array.searched().forEach(disk -> all.add(searched(disk)));
+    array.pendingDisks().forEach(disk -> all.add(pendingDiskWait(disk)));
     if (array.paused()) {
       all.add(
           BlockedOperation.of("the sync", "an operator to resume it")
@@ -71,7 +72,7 @@ final class ArrayWaitChainBuilder {
     return all.stream().map(waiter -> waiter.in(array.name())).toList();
   }
 
-  private BlockedOperation searched(PeerAddedDiskLocator.PendingDisk disk) {
+  private BlockedOperation pendingDiskWait(PeerAddedDiskLocator.PendingDisk disk) {
     return BlockedOperation.of(
             "disk %s, which another node is adding".formatted(disk.name()),
             node.self() + " to find it here")
@@ -83,23 +84,23 @@ final class ArrayWaitChainBuilder {
                 .formatted(array.name(), disk.deviceUuid(), array.name()));
   }
 
-  private static String first(long count, String one, String several) {
+  private static String firstOfPhrase(long count, String one, String several) {
     return count == 1 ? "a " + one : "the first of %d %s".formatted(count, several);
   }
 
-  private void commands(List<BlockedOperation> all) {
+  private void addCommandWaits(List<BlockedOperation> all) {
     Optional<String> before = Optional.empty();
     for (BlockedIoStateSnapshot.Command command : node.commandsOf(array.name())) {
       if (isRunningScan(command)) {
         continue;
       }
-      List<BlockedOperation> because =
+      List<BlockedOperation> causes =
           before.isPresent()
               ? List.of(
                   BlockedOperation.of("this command", "the previous command: " + before.get())
                       .since(command.millis()))
-              : reasonsOfChanges();
-      all.add(node.command(command, because));
+              : changeBlockers();
+      all.add(node.commandWait(command, causes));
       before = Optional.of(command.text());
     }
   }
@@ -109,12 +110,12 @@ final class ArrayWaitChainBuilder {
    * repair takes a long time but is not blocked.
    */
   private boolean isRunningScan(BlockedIoStateSnapshot.Command command) {
-    return array.working().filter(action -> command.text().startsWith(action + " ")).isPresent();
+    return array.syncAction().filter(action -> command.text().startsWith(action + " ")).isPresent();
   }
 
-  private List<BlockedOperation> reasonsOfChanges() {
-    List<BlockedOperation> reasons = new ArrayList<>(ownWaits());
-    array.inside().stream()
+  private List<BlockedOperation> changeBlockers() {
+    List<BlockedOperation> reasons = new ArrayList<>(ownLockWaits());
+    array.internalWaits().stream()
         .filter(wait -> wait instanceof ArrayWait.Held held && held.inFlight() > 0)
         .forEach(wait -> reasons.add(internalWait(wait)));
     reasons.addAll(node.clusterProblems());
@@ -122,12 +123,12 @@ final class ArrayWaitChainBuilder {
   }
 
   /** Returns the conditions that block requests. */
-  private List<BlockedOperation> reasons() {
+  private List<BlockedOperation> requestBlockers() {
     List<BlockedOperation> reasons = new ArrayList<>();
     if (array.shared().isPresent()) {
       reasons.addAll(node.clusterProblems());
     }
-    array.inside().stream()
+    array.internalWaits().stream()
         .map(this::internalWait)
         .filter(wait -> wait.hasLasted(WaitChainBuilder.MIN_REPORTED_MILLIS))
         .forEach(reasons::add);
@@ -141,15 +142,19 @@ final class ArrayWaitChainBuilder {
 
   private BlockedOperation internalWait(ArrayWait wait) {
     return switch (wait) {
-      case ArrayWait.Held held -> held(held);
+      case ArrayWait.Held held -> memberChangeWait(held);
       case ArrayWait.Suspended(int slot, int requests, long millis) ->
-          of(slot, first(requests, "write", "writes"), "%s to finish copying that range", millis);
+          waitForSlotOwner(
+              slot,
+              firstOfPhrase(requests, "write", "writes"),
+              "%s to finish copying that range",
+              millis);
       case ArrayWait.Unrecorded(var disks, long millis) ->
           BlockedOperation.of(
                   "each new write",
                   "the other disks to record that %s failed".formatted(String.join(", ", disks)))
               .since(millis)
-              .because(ownWaits());
+              .because(ownLockWaits());
       case ArrayWait.OtherDisk(String disk, String found, long millis) ->
           BlockedOperation.of(
                   "disk " + disk,
@@ -159,22 +164,23 @@ final class ArrayWaitChainBuilder {
               .advising(
                   canContinueWithout(disk)
                       ? "serve the correct disk at that address. To use an empty replacement there, run mirrorctl add %1$s %2$s. To continue with one copy fewer, run mirrorctl fail %1$s %2$s"
-                          .formatted(array.name(), ShellQuoter.of(disk))
+                          .formatted(array.name(), ShellQuoter.quote(disk))
                       : "serve the correct disk at that address, because no other in-sync disk responds");
       case ArrayWait.BitmapWritesInFlight(int requests, long millis) ->
           BlockedOperation.of(
-                  first(requests, "write", "writes"), "bitmap pages to be written to all disks")
+                  firstOfPhrase(requests, "write", "writes"),
+                  "bitmap pages to be written to all disks")
               .since(millis)
               .because(unresponsiveDisks());
     };
   }
 
-  private BlockedOperation of(int slot, String who, String what, long millis) {
+  private BlockedOperation waitForSlotOwner(int slot, String who, String what, long millis) {
     String holder = nodeOf(slot);
     return BlockedOperation.of(who, what.formatted(holder))
         .by(holder)
         .since(millis)
-        .because(node.peer(holder).stream().toList());
+        .because(node.peerProblem(holder).stream().toList());
   }
 
   private String nodeOf(int slot) {
@@ -184,39 +190,41 @@ final class ArrayWaitChainBuilder {
         .orElse("the node of slot " + slot);
   }
 
-  private BlockedOperation held(ArrayWait.Held held) {
+  private BlockedOperation memberChangeWait(ArrayWait.Held held) {
     Optional<ArrayLockReport.Entry> holder =
         locks.stream()
             .filter(lock -> lock.resource().equals(TOKEN))
             .filter(lock -> lock.granted().equals(Optional.of("EX")))
             .findFirst();
-    List<BlockedOperation> because = new ArrayList<>();
+    List<BlockedOperation> causes = new ArrayList<>();
     if (held.inFlight() > 0) {
-      because.add(
+      causes.add(
           BlockedOperation.of(
                   "the change", "disk requests to complete; in flight: " + held.inFlight())
               .since(held.millis())
               .because(unresponsiveDisks()));
     }
-    holder.flatMap(ArrayLockReport.Entry::node).ifPresent(name -> because.addAll(reasonsOf(name)));
+    holder.flatMap(ArrayLockReport.Entry::node).ifPresent(name -> causes.addAll(blockersOf(name)));
     BlockedOperation waiter =
         BlockedOperation.of(
-                held.requests() == 0 ? "member I/O" : first(held.requests(), "request", "requests"),
+                held.requests() == 0
+                    ? "member I/O"
+                    : firstOfPhrase(held.requests(), "request", "requests"),
                 "a member change to finish")
             .since(held.millis())
-            .because(because);
+            .because(causes);
     return holder.flatMap(ArrayLockReport.Entry::node).map(waiter::by).orElse(waiter);
   }
 
   private List<BlockedOperation> unresponsiveDisks() {
     return array.disks().stream()
-        .filter(disk -> disk.requests().atLeastMillis() >= WaitChainBuilder.MIN_REPORTED_MILLIS)
+        .filter(disk -> disk.requests().minAgeMillis() >= WaitChainBuilder.MIN_REPORTED_MILLIS)
         .map(disk ->
             BlockedOperation.of(
-                    first(disk.requests().requests(), "request", "requests"),
+                    firstOfPhrase(disk.requests().requests(), "request", "requests"),
                     "disk %s to respond".formatted(disk.name()))
                 .by(disk.name())
-                .atLeast(disk.requests().atLeastMillis())
+                .atLeast(disk.requests().minAgeMillis())
                 .advising(advice(disk.name())))
         .toList();
   }
@@ -224,7 +232,7 @@ final class ArrayWaitChainBuilder {
   private String advice(String disk) {
     return canContinueWithout(disk)
         ? "check whether the disk still works; if it does not, continue with one copy fewer: mirrorctl fail %s %s"
-            .formatted(array.name(), ShellQuoter.of(disk))
+            .formatted(array.name(), ShellQuoter.quote(disk))
         : "restore the disk or its connection, because no other in-sync disk responds";
   }
 
@@ -232,33 +240,35 @@ final class ArrayWaitChainBuilder {
     return array.workingCopies().stream().anyMatch(other -> !other.equals(disk));
   }
 
-  private BlockedOperation takeover(BlockedIoStateSnapshot.SlotAwaitingTakeover left) {
-    List<BlockedOperation> because = new ArrayList<>();
-    left.trouble()
-        .ifPresent(trouble ->
-            because.add(
-                BlockedOperation.of(node.self(), "another attempt to take it over: " + trouble)
-                    .atLeast(left.atLeastMillis())));
-    node.peer(left.node()).ifPresent(because::add);
-    because.addAll(ownWaits());
+  private BlockedOperation takeoverWait(BlockedIoStateSnapshot.SlotAwaitingTakeover pending) {
+    List<BlockedOperation> causes = new ArrayList<>();
+    pending
+        .lastFailure()
+        .ifPresent(failure ->
+            causes.add(
+                BlockedOperation.of(node.self(), "another attempt to take it over: " + failure)
+                    .atLeast(pending.minWaitMillis())));
+    node.peerProblem(pending.node()).ifPresent(causes::add);
+    causes.addAll(ownLockWaits());
     return BlockedOperation.of(
-            "slot %d of %s".formatted(left.slot(), left.node()), "a node to take over its bitmap")
-        .atLeast(left.atLeastMillis())
-        .because(because);
+            "slot %d of %s".formatted(pending.slot(), pending.node()),
+            "a node to take over its bitmap")
+        .atLeast(pending.minWaitMillis())
+        .because(causes);
   }
 
   // Lock waits
 
-  private List<BlockedOperation> ownWaits() {
-    int own = array.shared().map(BlockedIoStateSnapshot.Shared::slot).orElse(-1);
-    return waits(lock -> lock.slot() == own);
+  private List<BlockedOperation> ownLockWaits() {
+    int own = array.shared().map(BlockedIoStateSnapshot.ClusterState::slot).orElse(-1);
+    return lockWaits(lock -> lock.slot() == own);
   }
 
-  private List<BlockedOperation> waits(Predicate<ArrayLockReport.Entry> filter) {
+  private List<BlockedOperation> lockWaits(Predicate<ArrayLockReport.Entry> filter) {
     return locks.stream()
-        .filter(ArrayWaitChainBuilder::isWait)
+        .filter(ArrayWaitChainBuilder::isBlocked)
         .filter(filter)
-        .map(lock -> wait(lock, new HashSet<>()))
+        .map(lock -> lockWait(lock, new HashSet<>()))
         .toList();
   }
 
@@ -267,43 +277,43 @@ final class ArrayWaitChainBuilder {
    * node normally keeps a request queued on its own acknowledgment lock. That standby request does
    * not mean that the node is blocked, so it is ignored.
    */
-  private static boolean isWait(ArrayLockReport.Entry lock) {
-    return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));
+  private static boolean isBlocked(ArrayLockReport.Entry lock) {
+    return lock.place().isPresent() && !lock.resource().equals(ackLockName(lock.slot()));
   }
 
-  private static String ackOf(int slot) {
+  private static String ackLockName(int slot) {
     return String.format(Locale.ROOT, "%s%04d", ACK, slot);
   }
 
-  private BlockedOperation wait(ArrayLockReport.Entry lock, Set<ArrayLockReport.Entry> path) {
+  private BlockedOperation lockWait(ArrayLockReport.Entry lock, Set<ArrayLockReport.Entry> path) {
     path.add(lock);
-    List<BlockedOperation> because = new ArrayList<>();
+    List<BlockedOperation> causes = new ArrayList<>();
     for (String holder : lock.behind()) {
-      node.peer(holder).ifPresent(because::add);
+      node.peerProblem(holder).ifPresent(causes::add);
       if (path.size() < MAX_DEPTH) {
-        because.addAll(reasonsOf(holder, path));
+        causes.addAll(blockersOf(holder, path));
       }
     }
     path.remove(lock);
     BlockedOperation waiter =
         BlockedOperation.of(nameOf(lock), describeResource(lock.resource()))
             .since(lock.waitMillis().orElse(0))
-            .because(because);
+            .because(causes);
     return lock.behind().isEmpty() ? waiter : waiter.by(String.join(", ", lock.behind()));
   }
 
-  private List<BlockedOperation> reasonsOf(String holder) {
-    List<BlockedOperation> because = new ArrayList<>(reasonsOf(holder, new HashSet<>()));
-    node.peer(holder).ifPresent(because::add);
-    return because;
+  private List<BlockedOperation> blockersOf(String holder) {
+    List<BlockedOperation> causes = new ArrayList<>(blockersOf(holder, new HashSet<>()));
+    node.peerProblem(holder).ifPresent(causes::add);
+    return causes;
   }
 
   /** Returns the locks for which the given node is itself waiting. */
-  private List<BlockedOperation> reasonsOf(String holder, Set<ArrayLockReport.Entry> path) {
+  private List<BlockedOperation> blockersOf(String holder, Set<ArrayLockReport.Entry> path) {
     return locks.stream()
-        .filter(lock -> isWait(lock) && !path.contains(lock))
+        .filter(lock -> isBlocked(lock) && !path.contains(lock))
         .filter(lock -> lock.node().equals(Optional.of(holder)))
-        .map(lock -> wait(lock, path))
+        .map(lock -> lockWait(lock, path))
         .toList();
   }
 
@@ -324,16 +334,16 @@ final class ArrayWaitChainBuilder {
     if (resource.equals("message")) {
       return "its message to be written";
     }
-    return number(resource, ACK)
+    return numericSuffix(resource, ACK)
         .map(slot -> "%s to acknowledge a message".formatted(nodeOf(slot)))
-        .or(() -> number(resource, "bitmap").map("slot %d"::formatted))
+        .or(() -> numericSuffix(resource, "bitmap").map("slot %d"::formatted))
         .or(() ->
-            number(resource, "range")
+            numericSuffix(resource, "range")
                 .map("range %d of the array, to read or write there"::formatted))
         .orElse("the lock " + resource);
   }
 
-  private static Optional<Integer> number(String resource, String prefix) {
+  private static Optional<Integer> numericSuffix(String resource, String prefix) {
     String rest = resource.startsWith(prefix) ? resource.substring(prefix.length()) : "";
     return rest.matches("[0-9]{4,6}") ? Optional.of(Integer.parseInt(rest)) : Optional.empty();
   }

@@ -16,44 +16,44 @@ import java.util.Optional;
  * @param self the name of the node
  * @param cluster the state of the cluster, or empty if the node is standalone or its membership
  *     service does not respond
- * @param silence the reason why the membership service does not respond
+ * @param membershipFailure the reason why the membership service does not respond
  * @param arrays the running arrays
- * @param away the shared arrays that are temporarily not running
+ * @param notRunning the shared arrays that are temporarily not running
  * @param commands the commands that are being executed, in order of arrival
  */
 record BlockedIoStateSnapshot(
     String self,
     Optional<ClusterSnapshot> cluster,
-    Optional<String> silence,
+    Optional<String> membershipFailure,
     List<ArraySnapshot> arrays,
-    List<NotRunningArray> away,
+    List<NotRunningArray> notRunning,
     List<Command> commands) {
 
   /**
    * The state of one array.
    *
    * @param clients the client requests in flight
-   * @param inside the conditions within the array that block requests
+   * @param internalWaits the conditions within the array that block requests
    * @param disks the disks that have requests in flight
    * @param workingCopies the in-sync disks that respond
-   * @param working the running sync action: resync, recovery, check, repair or checksums
+   * @param syncAction the running sync action: resync, recovery, check, repair or checksums
    * @param paused whether copying is paused while data remains to be copied
-   * @param searched the disks that other nodes are adding
+   * @param pendingDisks the disks that other nodes are adding
    * @param shared the cluster state of the array, if the array is shared
    */
   record ArraySnapshot(
       String name,
-      Optional<InFlightRequests.Oldest> clients,
-      List<ArrayWait> inside,
+      Optional<InFlightRequests.Summary> clients,
+      List<ArrayWait> internalWaits,
       List<Disk> disks,
       List<String> workingCopies,
-      Optional<String> working,
+      Optional<String> syncAction,
       boolean paused,
-      List<PeerAddedDiskLocator.PendingDisk> searched,
-      Optional<Shared> shared) {}
+      List<PeerAddedDiskLocator.PendingDisk> pendingDisks,
+      Optional<ClusterState> shared) {}
 
   /** A member that has requests in flight. */
-  record Disk(String name, InFlightRequests.Oldest requests) {}
+  record Disk(String name, InFlightRequests.Summary requests) {}
 
   /**
    * The cluster state of a shared array.
@@ -61,23 +61,23 @@ record BlockedIoStateSnapshot(
    * @param slot this node's slot
    * @param nodes the name of the node that holds, or held, each slot
    * @param locks the array's locks, or empty if ZooKeeper does not respond
-   * @param left the slots of departed nodes that have not been taken over yet
+   * @param pendingTakeovers the slots of departed nodes that have not been taken over yet
    */
-  record Shared(
+  record ClusterState(
       int slot,
       Map<Integer, String> nodes,
       Optional<ArrayLockReport> locks,
-      List<SlotAwaitingTakeover> left) {}
+      List<SlotAwaitingTakeover> pendingTakeovers) {}
 
   /**
    * A slot that is waiting for a takeover.
    *
    * @param node the node that held the slot
-   * @param atLeastMillis the time since this node first saw the slot waiting
-   * @param trouble the reason why this node's last takeover attempt failed
+   * @param minWaitMillis the time since this node first saw the slot waiting
+   * @param lastFailure the reason why this node's last takeover attempt failed
    */
   record SlotAwaitingTakeover(
-      int slot, String node, long atLeastMillis, Optional<String> trouble) {}
+      int slot, String node, long minWaitMillis, Optional<String> lastFailure) {}
 
   /**
    * An operator command that is being executed.

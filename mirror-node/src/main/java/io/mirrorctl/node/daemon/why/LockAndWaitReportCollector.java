@@ -50,8 +50,8 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler scans;
-  private final PeerAddedDiskLocator announcements;
+  private final ArrayAutoAssembler autoAssembler;
+  private final PeerAddedDiskLocator peerDiskLocator;
   private final RunningAdminCommandTracker commands;
   private final Env env;
 
@@ -65,12 +65,12 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   public LockAndWaitReportCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler scans,
-      PeerAddedDiskLocator announcements,
+      ArrayAutoAssembler autoAssembler,
+      PeerAddedDiskLocator peerDiskLocator,
       Env env) {
     this.slots = slots;
-    this.announcements = announcements;
-    this.scans = scans;
+    this.peerDiskLocator = peerDiskLocator;
+    this.autoAssembler = autoAssembler;
     this.arrays = arrays;
     this.commands = new RunningAdminCommandTracker(env);
     this.env = env;
@@ -101,22 +101,22 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   }
 
   private void sampleAll() {
-    arrays.turn();
-    Set<AbandonedSlot> now = new HashSet<>();
+    arrays.advanceInFlightGenerations();
+    Set<AbandonedSlot> abandoned = new HashSet<>();
     for (ClusterArray array : shared()) {
       List<SlotState> states = array.lockspace().view().slots();
       for (int slot = 0; slot < states.size(); slot++) {
-        if (states.get(slot) instanceof SlotState.NeedsTakeover gone) {
-          now.add(new AbandonedSlot(array.name(), slot, gone.generation()));
+        if (states.get(slot) instanceof SlotState.NeedsTakeover dead) {
+          abandoned.add(new AbandonedSlot(array.name(), slot, dead.generation()));
         }
       }
     }
-    awaitingTakeoverSince.keySet().retainAll(now);
-    now.forEach(slot -> awaitingTakeoverSince.putIfAbsent(slot, env.millis()));
+    awaitingTakeoverSince.keySet().retainAll(abandoned);
+    abandoned.forEach(slot -> awaitingTakeoverSince.putIfAbsent(slot, env.millis()));
   }
 
   /** Registers the request as running until the returned object is closed. */
-  public RunningAdminCommandTracker.Running begin(NodeRequest<?> request) {
+  public RunningAdminCommandTracker.RunningCommand trackCommand(NodeRequest<?> request) {
     return commands.begin(request);
   }
 
@@ -150,33 +150,35 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
    * Returns the blocked operations and their causes. If a name is given, the result covers only the
    * named array. Without a name, the result covers all arrays and the node.
    */
-  public List<BlockedOperation> why(Optional<String> name) throws IOException {
-    List<NotRunningArray> away =
-        scans.absent().stream().filter(gone -> isSelected(gone.array(), name)).toList();
+  public List<BlockedOperation> blockedOperations(Optional<String> name) throws IOException {
+    List<NotRunningArray> notRunning =
+        autoAssembler.notRunningArrays().stream()
+            .filter(stopped -> isSelected(stopped.array(), name))
+            .toList();
     List<RunningArray> all =
         name.isEmpty()
             ? List.copyOf(arrays.all())
-            : away.isEmpty() ? List.of(arrays.find(name.get())) : List.of();
+            : notRunning.isEmpty() ? List.of(arrays.find(name.get())) : List.of();
     Optional<ClusterSnapshot> cluster = Optional.empty();
-    Optional<String> silence = Optional.empty();
+    Optional<String> membershipFailure = Optional.empty();
     if (slots.membership().isPresent()) {
       try {
         cluster = Optional.of(slots.membership().get().snapshot());
       } catch (IOException e) {
-        silence = Optional.of(e.getMessage());
+        membershipFailure = Optional.of(e.getMessage());
       }
     }
-    List<BlockedIoStateSnapshot.ArraySnapshot> seen = new ArrayList<>();
+    List<BlockedIoStateSnapshot.ArraySnapshot> snapshots = new ArrayList<>();
     for (RunningArray array : all) {
-      seen.add(source(array, cluster));
+      snapshots.add(snapshot(array, cluster));
     }
     return WaitChainBuilder.of(
         new BlockedIoStateSnapshot(
             slots.self(),
             cluster,
-            silence,
-            seen,
-            away,
+            membershipFailure,
+            snapshots,
+            notRunning,
             commands.all().stream()
                 .filter(command -> command.array.isEmpty() || isSelected(command.array.get(), name))
                 .map(command ->
@@ -184,7 +186,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
                         command.text,
                         command.array,
                         command.array.flatMap(this::diskWithPendingWrites),
-                        env.millis() - command.sinceMillis))
+                        env.millis() - command.startMillis))
                 .toList()));
   }
 
@@ -210,11 +212,11 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
     return name.isEmpty() || name.get().equals(array);
   }
 
-  private BlockedIoStateSnapshot.ArraySnapshot source(
+  private BlockedIoStateSnapshot.ArraySnapshot snapshot(
       RunningArray array, Optional<ClusterSnapshot> cluster) {
     return new BlockedIoStateSnapshot.ArraySnapshot(
         array.name(),
-        array.clients().inFlight().oldest(),
+        array.clientDevice().inFlight().oldest(),
         array.mirror().waits(),
         array.status().members().stream().flatMap(m -> disk(m.disk()).stream()).toList(),
         array.status().members().stream()
@@ -224,8 +226,8 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
             .toList(),
         array.sync().progress().map(SyncProgress::action),
         array.sync().isPaused() && !array.sync().isSettled(),
-        announcements.pendingDisks(array.name()),
-        array.shared().map(shared -> source(shared, cluster)));
+        peerDiskLocator.pendingDisks(array.name()),
+        array.shared().map(shared -> snapshot(shared, cluster)));
   }
 
   private boolean responds(String name) {
@@ -244,16 +246,16 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
         .map(oldest -> new BlockedIoStateSnapshot.Disk(name, oldest));
   }
 
-  private BlockedIoStateSnapshot.Shared source(
+  private BlockedIoStateSnapshot.ClusterState snapshot(
       ClusterArray array, Optional<ClusterSnapshot> cluster) {
     ClusterMembership membership = slots.membership().orElseThrow();
-    boolean answers =
+    boolean zooKeeperResponds =
         cluster
             .flatMap(ClusterSnapshot::lease)
             .filter(lease -> !lease.zookeeperSilent())
             .isPresent();
     Map<Integer, String> nodes = new HashMap<>();
-    List<BlockedIoStateSnapshot.SlotAwaitingTakeover> gone = new ArrayList<>();
+    List<BlockedIoStateSnapshot.SlotAwaitingTakeover> pendingTakeovers = new ArrayList<>();
     List<SlotState> states = array.lockspace().view().slots();
     for (int slot = 0; slot < states.size(); slot++) {
       switch (states.get(slot)) {
@@ -265,14 +267,17 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
           long since =
               awaitingTakeoverSince.getOrDefault(
                   new AbandonedSlot(array.name(), slot, generation), now);
-          gone.add(
+          pendingTakeovers.add(
               new BlockedIoStateSnapshot.SlotAwaitingTakeover(
                   slot, nodes.get(slot), now - since, array.takeoverFailure()));
         }
       }
     }
-    return new BlockedIoStateSnapshot.Shared(
-        array.slot(), nodes, answers ? locks(array, membership) : Optional.empty(), gone);
+    return new BlockedIoStateSnapshot.ClusterState(
+        array.slot(),
+        nodes,
+        zooKeeperResponds ? locks(array, membership) : Optional.empty(),
+        pendingTakeovers);
   }
 
   /**

@@ -10,47 +10,50 @@ import java.util.Optional;
  * Builds the wait chains that concern the node as a whole and therefore affect all its arrays; see
  * {@link WaitChainBuilder}.
  */
-record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
+record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   String self() {
-    return seen.self();
+    return snapshot.self();
   }
 
   List<BlockedIoStateSnapshot.Command> commandsOf(String array) {
-    return seen.commands().stream()
+    return snapshot.commands().stream()
         .filter(command -> command.array().equals(Optional.of(array)))
         .toList();
   }
 
-  BlockedOperation command(BlockedIoStateSnapshot.Command command, List<BlockedOperation> because) {
+  BlockedOperation commandWait(
+      BlockedIoStateSnapshot.Command command, List<BlockedOperation> causes) {
     BlockedOperation waiter =
         BlockedOperation.of("the command " + command.text(), self() + " to execute it")
             .since(command.millis())
-            .because(because);
+            .because(causes);
     return command.array().map(waiter::in).orElse(waiter);
   }
 
   /** Returns the problems with this node's cluster membership or with other nodes. */
   List<BlockedOperation> clusterProblems() {
     List<BlockedOperation> found = new ArrayList<>();
-    seen.silence()
+    snapshot
+        .membershipFailure()
         .ifPresent(why ->
             found.add(
                 BlockedOperation.of(self(), "its membership service to respond: " + why)
                     .advising(
                         "check its log for details; if the problem persists, restart the node")));
-    seen.cluster()
+    snapshot
+        .cluster()
         .ifPresent(cluster -> {
-          cluster.out().map(out -> out(cluster, out)).ifPresent(found::add);
-          hold(cluster).ifPresent(found::add);
+          cluster.out().map(out -> readmissionWait(cluster, out)).ifPresent(found::add);
+          ioPauseWait(cluster).ifPresent(found::add);
           if (cluster.hold().isEmpty()) {
-            silentServers(cluster).ifPresent(found::add);
-            found.addAll(dying(cluster));
+            zooKeeperWait(cluster).ifPresent(found::add);
+            found.addAll(pendingTakeover(cluster));
           }
         });
     return found;
   }
 
-  private BlockedOperation out(ClusterSnapshot cluster, ClusterSnapshot.Out out) {
+  private BlockedOperation readmissionWait(ClusterSnapshot cluster, ClusterSnapshot.Absence out) {
     BlockedOperation waiter =
         BlockedOperation.of(
                 self(),
@@ -58,7 +61,7 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
                     .formatted(cluster.cluster(), cluster.zookeeper(), out.reason()))
             .since(out.millis());
     return waiter.advising(
-        out.returns()
+        out.rejoining()
             ? "check that ZooKeeper is up and reachable from this host; the node"
                 + " keeps retrying and logs why it cannot rejoin"
             : "restart the node to rejoin the cluster");
@@ -68,12 +71,13 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
    * Explains why this node's I/O is paused, as an entry for the report of {@code mirrorctl why}.
    * Returns empty if the I/O is not paused.
    */
-  private Optional<BlockedOperation> hold(ClusterSnapshot cluster) {
+  private Optional<BlockedOperation> ioPauseWait(ClusterSnapshot cluster) {
     return cluster
         .hold()
         .map(hold -> {
           BlockedOperation waiter =
-              BlockedOperation.of("the I/O of " + self(), what(cluster, hold)).since(hold.millis());
+              BlockedOperation.of("the I/O of " + self(), describePause(cluster, hold))
+                  .since(hold.millis());
           return switch (hold.cause()) {
             case LEASE ->
                 waiter.advising(
@@ -81,14 +85,14 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
                         + " session expires, the node halts and later rejoins automatically");
             case REGROUP ->
                 waiter
-                    .because(dying(cluster))
+                    .because(pendingTakeover(cluster))
                     .advising("nodes that do not respond in time are ejected by the others");
             case JOINING, LEAVING -> waiter;
           };
         });
   }
 
-  private static String what(ClusterSnapshot cluster, ClusterSnapshot.Hold hold) {
+  private static String describePause(ClusterSnapshot cluster, ClusterSnapshot.IoPause hold) {
     return switch (hold.cause()) {
       case LEASE -> "ZooKeeper at %s to renew its lease".formatted(cluster.zookeeper());
       case REGROUP -> "the nodes to agree on the membership";
@@ -97,7 +101,7 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
     };
   }
 
-  private Optional<BlockedOperation> silentServers(ClusterSnapshot cluster) {
+  private Optional<BlockedOperation> zooKeeperWait(ClusterSnapshot cluster) {
     return cluster
         .lease()
         .filter(ClusterSnapshot.LeaseStatus::zookeeperSilent)
@@ -114,11 +118,11 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
    * Returns a blocked operation for each node that is presumed down but has not been declared dead
    * yet.
    */
-  private static List<BlockedOperation> dying(ClusterSnapshot cluster) {
-    return cluster.peers().stream().flatMap(peer -> dying(peer).stream()).toList();
+  private static List<BlockedOperation> pendingTakeover(ClusterSnapshot cluster) {
+    return cluster.peers().stream().flatMap(peer -> pendingTakeover(peer).stream()).toList();
   }
 
-  private static Optional<BlockedOperation> dying(ClusterSnapshot.Peer peer) {
+  private static Optional<BlockedOperation> pendingTakeover(ClusterSnapshot.Peer peer) {
     return peer.waiting()
         .map(why ->
             BlockedOperation.of(
@@ -135,15 +139,15 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
   }
 
   /** Returns the known problem with the named node, if there is one. */
-  Optional<BlockedOperation> peer(String name) {
-    return seen.cluster().stream()
+  Optional<BlockedOperation> peerProblem(String name) {
+    return snapshot.cluster().stream()
         .flatMap(cluster -> cluster.peers().stream())
         .filter(peer -> peer.name().equals(name))
-        .flatMap(peer -> dying(peer).or(() -> silent(peer)).stream())
+        .flatMap(peer -> pendingTakeover(peer).or(() -> heartbeatWait(peer)).stream())
         .findFirst();
   }
 
-  private static Optional<BlockedOperation> silent(ClusterSnapshot.Peer peer) {
+  private static Optional<BlockedOperation> heartbeatWait(ClusterSnapshot.Peer peer) {
     return peer.isSilent()
         ? Optional.of(
             BlockedOperation.of("the cluster", "a heartbeat from " + peer.name())

@@ -15,7 +15,7 @@ import tools.jackson.databind.JsonNode;
  * <p>Threading: may be used from any thread.
  */
 public final class RunningAdminCommandTracker {
-  private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
+  private final ConcurrentLinkedQueue<RunningCommand> running = new ConcurrentLinkedQueue<>();
   private final Env env;
 
   RunningAdminCommandTracker(Env env) {
@@ -23,16 +23,16 @@ public final class RunningAdminCommandTracker {
   }
 
   /** A command that is being executed. Closing this object marks the command as finished. */
-  public final class Running implements AutoCloseable {
+  public final class RunningCommand implements AutoCloseable {
     /** The command, approximately as the operator typed it. */
     final String text;
 
     /** The array to which the command applies, if any. */
     final Optional<String> array;
 
-    final long sinceMillis = env.millis();
+    final long startMillis = env.millis();
 
-    private Running(String text, Optional<String> array) {
+    private RunningCommand(String text, Optional<String> array) {
       this.text = text;
       this.array = array;
     }
@@ -44,27 +44,28 @@ public final class RunningAdminCommandTracker {
   }
 
   /** Registers the request as running, unless it is a query. */
-  Running begin(NodeRequest<?> request) {
+  RunningCommand begin(NodeRequest<?> request) {
     JsonNode json = ControlSocketJsonSettings.MAPPER.valueToTree(request);
-    String word = json.path("do").asString("");
-    var text = new StringJoiner(" ").add(typed(request, word));
+    String verb = json.path("do").asString("");
+    var text = new StringJoiner(" ").add(commandName(request, verb));
     for (String key : List.of("array", "disk", "node")) {
       if (json.path(key).isString()) {
         text.add(json.get(key).asString());
       }
     }
-    var one = new Running(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
+    var command =
+        new RunningCommand(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
     if (!(request instanceof NodeRequest.Query)) {
-      running.add(one);
+      running.add(command);
     }
-    return one;
+    return command;
   }
 
-  private static String typed(NodeRequest<?> request, String word) {
+  private static String commandName(NodeRequest<?> request, String verb) {
     return switch (request) {
       case NodeRequest.Scrub scrub -> scrub(scrub);
       case NodeRequest.ChangeTarget change -> change.target().typed();
-      default -> word;
+      default -> verb;
     };
   }
 
@@ -73,7 +74,7 @@ public final class RunningAdminCommandTracker {
   }
 
   /** Returns the running commands in order of arrival. */
-  List<Running> all() {
+  List<RunningCommand> all() {
     return List.copyOf(running);
   }
 }

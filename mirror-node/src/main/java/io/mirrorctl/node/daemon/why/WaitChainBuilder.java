@@ -21,33 +21,34 @@ final class WaitChainBuilder {
    */
   static final long MIN_REPORTED_MILLIS = 1000;
 
-  private final BlockedIoStateSnapshot seen;
+  private final BlockedIoStateSnapshot snapshot;
   private final NodeWaitChainBuilder node;
 
-  private WaitChainBuilder(BlockedIoStateSnapshot seen) {
-    this.seen = seen;
-    this.node = new NodeWaitChainBuilder(seen);
+  private WaitChainBuilder(BlockedIoStateSnapshot snapshot) {
+    this.snapshot = snapshot;
+    this.node = new NodeWaitChainBuilder(snapshot);
   }
 
   /**
    * Returns all blocked operations. The list is empty if no operation has waited for a second or
    * longer.
    */
-  static List<BlockedOperation> of(BlockedIoStateSnapshot seen) {
-    return new WaitChainBuilder(seen).all();
+  static List<BlockedOperation> of(BlockedIoStateSnapshot snapshot) {
+    return new WaitChainBuilder(snapshot).build();
   }
 
-  private List<BlockedOperation> all() {
+  private List<BlockedOperation> build() {
     List<BlockedOperation> all = new ArrayList<>();
-    seen.arrays().forEach(array -> all.addAll(new ArrayWaitChainBuilder(array, node).all()));
-    seen.away().forEach(away -> all.add(away(away)));
-    seen.commands().stream()
-        .filter(command -> isOfNode(command))
-        .map(command -> node.command(command, reasons(command)))
+    snapshot.arrays().forEach(array -> all.addAll(new ArrayWaitChainBuilder(array, node).build()));
+    snapshot.notRunning().forEach(notRunning -> all.add(notRunningWait(notRunning)));
+    snapshot.commands().stream()
+        .filter(command -> isNodeWide(command))
+        .map(command -> node.commandWait(command, reasons(command)))
         .forEach(all::add);
     all.addAll(node.clusterProblems());
-    long shortest = isWithoutLease() ? 0 : MIN_REPORTED_MILLIS;
-    return withoutDuplicates(all.stream().filter(waiter -> waiter.hasLasted(shortest)).toList());
+    long thresholdMillis = isWithoutLease() ? 0 : MIN_REPORTED_MILLIS;
+    return withoutDuplicates(
+        all.stream().filter(waiter -> waiter.hasLasted(thresholdMillis)).toList());
   }
 
   /**
@@ -56,7 +57,8 @@ final class WaitChainBuilder {
    * whenever the node halts or rejoins.
    */
   private boolean isWithoutLease() {
-    return seen.cluster()
+    return snapshot
+        .cluster()
         .filter(cluster ->
             cluster.out().isPresent()
                 || cluster.hold().filter(hold -> hold.cause() == HoldCause.LEASE).isPresent())
@@ -67,36 +69,37 @@ final class WaitChainBuilder {
   private static List<BlockedOperation> withoutDuplicates(List<BlockedOperation> all) {
     List<BlockedOperation> kept = new ArrayList<>();
     for (BlockedOperation waiter : all) {
-      boolean told =
+      boolean alreadyReported =
           kept.stream()
-              .filter(before -> waiter.array().isEmpty() || waiter.array().equals(before.array()))
-              .anyMatch(before -> isReportedForArray(waiter, before) || isReason(waiter, before));
-      if (!told) {
+              .filter(earlier -> waiter.array().isEmpty() || waiter.array().equals(earlier.array()))
+              .anyMatch(
+                  earlier -> isReportedForArray(waiter, earlier) || isCauseOf(waiter, earlier));
+      if (!alreadyReported) {
         kept.add(waiter);
       }
     }
     return kept;
   }
 
-  private static boolean isReason(BlockedOperation waiter, BlockedOperation of) {
-    return of.because().stream()
-        .anyMatch(reason -> isSame(waiter, reason) || isReason(waiter, reason));
+  private static boolean isCauseOf(BlockedOperation waiter, BlockedOperation parent) {
+    return parent.because().stream()
+        .anyMatch(reason -> isSame(waiter, reason) || isCauseOf(waiter, reason));
   }
 
   /**
    * Returns whether an earlier entry already lists the same node-wide wait under one of the arrays.
    */
-  private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
-    return !before.array().equals(waiter.array()) && isSame(waiter, before);
+  private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation earlier) {
+    return !earlier.array().equals(waiter.array()) && isSame(waiter, earlier);
   }
 
   private static boolean isSame(BlockedOperation one, BlockedOperation other) {
     return one.who().equals(other.who()) && one.what().equals(other.what());
   }
 
-  private boolean isOfNode(BlockedIoStateSnapshot.Command command) {
+  private boolean isNodeWide(BlockedIoStateSnapshot.Command command) {
     return command.array().isEmpty()
-        || seen.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
+        || snapshot.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
   }
 
   private List<BlockedOperation> reasons(BlockedIoStateSnapshot.Command command) {
@@ -105,7 +108,7 @@ final class WaitChainBuilder {
         .disk()
         .map(disk ->
             BlockedOperation.of(
-                    seen.self(),
+                    snapshot.self(),
                     "disk %s to complete earlier writes, which could still change it"
                         .formatted(disk))
                 .by(disk)
@@ -117,14 +120,15 @@ final class WaitChainBuilder {
     return reasons;
   }
 
-  private BlockedOperation away(NotRunningArray away) {
+  private BlockedOperation notRunningWait(NotRunningArray notRunning) {
     BlockedOperation waiter =
         BlockedOperation.of(
-                "a client of " + away.array(), "it to start on this node: " + away.reason())
-            .in(away.array());
+                "a client of " + notRunning.array(),
+                "it to start on this node: " + notRunning.reason())
+            .in(notRunning.array());
     BlockedOperation timed =
-        away.millis().isPresent() ? waiter.since(away.millis().getAsLong()) : waiter;
-    return switch (away.cause()) {
+        notRunning.millis().isPresent() ? waiter.since(notRunning.millis().getAsLong()) : waiter;
+    return switch (notRunning.cause()) {
       case HALTED -> timed.because(node.clusterProblems());
       case PATH_LOST ->
           timed.advising(

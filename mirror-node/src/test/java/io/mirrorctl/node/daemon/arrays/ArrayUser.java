@@ -18,7 +18,7 @@ public final class ArrayUser implements AutoCloseable {
   public ArrayUser(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/users-of-an-array", number);
     JoinOutcome joined =
-        Await.answer(
+        Await.response(
             Lockspace.join(
                 member.node(),
                 "md-1",

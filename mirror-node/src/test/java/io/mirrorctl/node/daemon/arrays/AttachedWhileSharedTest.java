@@ -54,7 +54,7 @@ class AttachedWhileSharedTest {
     zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
     one = start("one");
     two = start("two");
-    var _ = one.ask(vol);
+    var _ = one.execute(vol);
   }
 
   private NodeDaemon start(String name) throws Exception {
@@ -73,7 +73,7 @@ class AttachedWhileSharedTest {
 
   private static void bitmap(NodeDaemon node, BitmapKind kind) throws IOException {
     var _ =
-        node.ask(
+        node.execute(
             new NodeRequest.ChangeBitmap(
                 "vol", kind, OptionalLong.empty(), OptionalInt.empty(), false));
   }
@@ -89,7 +89,7 @@ class AttachedWhileSharedTest {
    * writes.
    */
   @Test
-  void aHostBetweenTwoConnectionsKeepsTheBitmapAsItIs() throws Exception {
+  void aReconnectingHostPreventsABitmapChange() throws Exception {
     for (BitmapKind next : List.of(BitmapKind.CLUSTERED, BitmapKind.INTERNAL)) {
       attach(one, H1, false).close();
 
@@ -107,17 +107,17 @@ class AttachedWhileSharedTest {
   @Test
   void aHostThatReturnsAfterTheArrayWasSharedIsRefused() throws Exception {
     attach(one, H1, false).close();
-    var _ = one.ask(new NodeRequest.Stop("vol"));
-    var _ = two.ask(vol);
+    var _ = one.execute(new NodeRequest.Stop("vol"));
+    var _ = two.execute(vol);
     bitmap(two, BitmapKind.CLUSTERED); // This node does not know of any attached host.
-    var _ = one.ask(vol);
+    var _ = one.execute(vol);
     attach(two, H2, false).detach();
-    var _ = two.ask(new NodeRequest.Stop("vol"));
+    var _ = two.execute(new NodeRequest.Stop("vol"));
     bitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
 
     assertThatThrownBy(() -> attach(one, H1, true))
         .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     attach(one, H2, false).detach();
-    assertThat(one.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
+    assertThat(one.execute(new NodeRequest.Detail("vol")).members()).hasSize(2);
   }
 }

@@ -21,7 +21,8 @@ class DiskFailureFileStoreTest {
 
   private static DiskFailureRecord fail(DiskFailureRecordStore store, DiskFailureCause cause)
       throws IOException {
-    return store.update(record -> record.failed(DISK, new DiskFailure(cause, 1, 2), Instant.EPOCH));
+    return store.update(
+        record -> record.withFailure(DISK, new DiskFailure(cause, 1, 2), Instant.EPOCH));
   }
 
   private static DiskFailureRecord afterRestart(Path file) throws IOException {

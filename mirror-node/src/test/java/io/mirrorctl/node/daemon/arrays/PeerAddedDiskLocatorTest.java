@@ -71,7 +71,7 @@ class PeerAddedDiskLocatorTest {
     }
   }
 
-  private PeerAddedDiskLocator looking(Path... patterns) {
+  private PeerAddedDiskLocator locator(Path... patterns) {
     return new PeerAddedDiskLocator(
         DiskOpener.DEFAULT,
         new MemberDiskScanner(
@@ -103,13 +103,13 @@ class PeerAddedDiskLocatorTest {
 
   @Test
   void aDiskIsFoundUnderTheNameItHasOnTheOtherNode() throws IOException {
-    assertThat(find(looking(), disk)).isInstanceOf(DiskFinder.Found.class);
+    assertThat(find(locator(), disk)).isInstanceOf(DiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
   }
 
   @Test
   void aDiskIsFoundUnderAnotherNameAmongThoseTheNodeScans() throws IOException {
-    assertThat(find(looking(directory.resolve("*.img")), "/dev/elsewhere"))
+    assertThat(find(locator(directory.resolve("*.img")), "/dev/elsewhere"))
         .isInstanceOf(DiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
   }
@@ -117,32 +117,32 @@ class PeerAddedDiskLocatorTest {
   @Test
   void onlyANewAndUniqueBlockDeviceIsFoundAmongAllDevicesOfTheHost() throws IOException {
     hostDevices.add(disk.toString());
-    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
 
-    Superblock member = DiskOpener.DEFAULT.superblock(disk.toString()).orElseThrow();
+    Superblock member = DiskOpener.DEFAULT.readSuperblock(disk.toString()).orElseThrow();
     Superblock announced = member.toBuilder().events(0).devRoles(ImmutableIntArray.of()).build();
     try (BlockDevice open = FileDevice.open(disk, new DeviceAccess.Exclusive())) {
       open.write(member.superOffset() * 512, SuperblockCodec.encode(announced), WriteOption.NONE);
     }
-    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
-    assertThat(find(looking(), directory.resolve("file"))).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
+    assertThat(find(locator(), directory.resolve("file"))).isInstanceOf(DiskFinder.NotFound.class);
 
     hostDevices.add(Files.copy(disk, directory.resolve("second-path")).toString());
-    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
   }
 
   @Test
-  void anotherDiskOfThatNameIsNotTaken() throws IOException {
+  void aDifferentDiskWithTheSameNameIsNotUsed() throws IOException {
     Path other = directory.resolve("other.img");
     Files.write(other, new byte[1 << 20]);
-    assertThat(find(looking(), other)).isEqualTo(new DiskFinder.NotFound());
-    assertThat(find(looking(), "nbd://[")).isEqualTo(new DiskFinder.NotFound());
+    assertThat(find(locator(), other)).isEqualTo(new DiskFinder.NotFound());
+    assertThat(find(locator(), "nbd://[")).isEqualTo(new DiskFinder.NotFound());
     assertThat(opened).isEmpty();
   }
 
   @Test
   void aDiskThatIsNotFoundIsReportedOnceAndUsedAtTheConfirmedPath() throws Exception {
-    PeerAddedDiskLocator node = looking();
+    PeerAddedDiskLocator node = locator();
     try (EventFeed.Subscription told = events.subscribe()) {
       assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
       assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
@@ -166,7 +166,7 @@ class PeerAddedDiskLocatorTest {
 
   @Test
   void aConfirmationOfAnotherDiskIsRefused() throws IOException {
-    PeerAddedDiskLocator node = looking();
+    PeerAddedDiskLocator node = locator();
     device = UUID.randomUUID();
     var _ = find(node, "/dev/elsewhere");
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
@@ -181,19 +181,21 @@ class PeerAddedDiskLocatorTest {
 
   @Test
   void aDiskThatNoNodeIsAddingCannotBeConfirmed() throws IOException {
-    PeerAddedDiskLocator node = looking();
+    PeerAddedDiskLocator node = locator();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
         .hasMessageContaining("no disk that is being added to m");
-    assertThatThrownBy(() -> node.missing("m")).hasMessageContaining("no disk that is being added");
+    assertThatThrownBy(() -> node.markMissing("m"))
+        .hasMessageContaining("no disk that is being added");
     assertThat(find(node, disk)).isInstanceOf(DiskFinder.Found.class);
-    assertThatThrownBy(() -> node.missing("m")).hasMessageContaining("no disk that is being added");
+    assertThatThrownBy(() -> node.markMissing("m"))
+        .hasMessageContaining("no disk that is being added");
   }
 
   @Test
-  void aDiskThatIsSaidToBeMissingMakesTheOtherNodeGiveUpOnce() throws IOException {
-    PeerAddedDiskLocator node = looking();
+  void aDiskDeclaredMissingIsReportedAsMissingOnce() throws IOException {
+    PeerAddedDiskLocator node = locator();
     var _ = find(node, "/dev/elsewhere");
-    node.missing("m");
+    node.markMissing("m");
     assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.Missing());
     assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
   }

@@ -48,7 +48,7 @@ class RestartStateRecorderTest {
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       var array = new RunningArray(request, false, mirror, List.of(), real.ticker());
-      next.changed(array);
+      next.onDisksChanged(array);
       ExclusiveClientAttachLock lock = next.attachLock(array);
       assertThat(lock.acquire(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
           .isEmpty();
@@ -58,7 +58,7 @@ class RestartStateRecorderTest {
 
   /** Otherwise, the array would be in use without its node having any record of it. */
   @Test
-  void disksAreKeptAsSoonAsThereIsAThreadForThat() throws Exception {
+  void disksAreRecordedOnceAThreadIsAvailable() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Env real = Env.system();
@@ -80,7 +80,7 @@ class RestartStateRecorderTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      next.changed(new RunningArray(request, false, mirror, List.of(), real.ticker()));
+      next.onDisksChanged(new RunningArray(request, false, mirror, List.of(), real.ticker()));
       Awaitility.await().until(() -> last.of("vol").isPresent());
     }
   }

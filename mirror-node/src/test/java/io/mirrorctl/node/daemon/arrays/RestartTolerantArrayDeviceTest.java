@@ -46,17 +46,17 @@ class RestartTolerantArrayDeviceTest {
 
         @Override
         public long sizeBytes() {
-          return now.clients().sizeBytes();
+          return now.clientDevice().sizeBytes();
         }
 
         @Override
         public BlockSizes blockSizes() {
-          return now.clients().blockSizes();
+          return now.clientDevice().blockSizes();
         }
 
         @Override
         public Set<DeviceFeature> features() {
-          return now.clients().features();
+          return now.clientDevice().features();
         }
       };
 
@@ -82,7 +82,7 @@ class RestartTolerantArrayDeviceTest {
   }
 
   @Test
-  void aFlushFailsIfTheArrayWasReplacedWithoutOne() throws IOException {
+  void aFlushFailsIfTheArrayWasReplacedWithUnflushedWrites() throws IOException {
     assertThat(device.ranges().adoptWrite()).isTrue();
 
     now = second;
@@ -95,7 +95,7 @@ class RestartTolerantArrayDeviceTest {
   }
 
   @Test
-  void anArrayThatStopsAnswersOnlyForEarlierWrites() throws IOException {
+  void aStoppedArrayAdoptsNoFurtherWrites() throws IOException {
     SharedRanges ranges = device.ranges();
     assertThat(ranges.adoptWrite()).isTrue();
 

@@ -45,7 +45,7 @@ class RunningArrayRegistryTest {
     }
 
     @Override
-    public String readyWords() {
+    public String readyLineFields() {
       return "";
     }
 
@@ -93,17 +93,17 @@ class RunningArrayRegistryTest {
     try {
       RunningArray listed = arrays.assemble(request, Optional.empty());
       UUID uuid = listed.uuid();
-      assertThat(listed.wasMeantToInclude(a, nowhere)).isTrue();
-      assertThat(listed.wasMeantToInclude(b, everywhere)).isFalse();
+      assertThat(listed.wasAssemblyCandidate(a, nowhere)).isTrue();
+      assertThat(listed.wasAssemblyCandidate(b, everywhere)).isFalse();
       arrays.stop("vol");
 
       RunningArray found = arrays.assemble(request, Optional.of(uuid));
-      assertThat(found.wasMeantToInclude(b, everywhere)).isTrue();
-      assertThat(found.wasMeantToInclude(b, nowhere)).isFalse();
+      assertThat(found.wasAssemblyCandidate(b, everywhere)).isTrue();
+      assertThat(found.wasAssemblyCandidate(b, nowhere)).isFalse();
       nowhere.setRememberedDisks(List.of(b));
-      assertThat(found.wasMeantToInclude(b, nowhere)).isTrue();
+      assertThat(found.wasAssemblyCandidate(b, nowhere)).isTrue();
     } finally {
-      arrays.end();
+      arrays.shutDown();
     }
   }
 
@@ -114,7 +114,7 @@ class RunningArrayRegistryTest {
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     RunningArrayRegistry arrays = arrays();
-    arrays.offerThrough(new RefusingFrontEnd());
+    arrays.addFrontEnd(new RefusingFrontEnd());
 
     assertThatThrownBy(() -> arrays.assemble(request, Optional.empty()))
         .isInstanceOf(IllegalArgumentException.class);

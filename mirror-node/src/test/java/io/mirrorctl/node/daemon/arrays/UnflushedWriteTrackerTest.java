@@ -12,55 +12,55 @@ class UnflushedWriteTrackerTest {
       new UnflushedWriteTracker<>("stopped well"::equals, own::get);
 
   private boolean fails(long begun, String now) {
-    boolean _ = unflushed.take(now);
-    return unflushed.reportsLoss(begun);
+    boolean _ = unflushed.clearDirty(now);
+    return unflushed.mustReportLoss(begun);
   }
 
   @Test
   void aLossIsReportedOnce() {
-    unflushed.wrote("old");
-    assertThat(fails(unflushed.begin(), "new")).isTrue();
-    assertThat(fails(unflushed.begin(), "new")).isFalse();
+    unflushed.recordWrite("old");
+    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
+    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
   void everyFlushInFlightReportsALoss() {
-    unflushed.wrote("old");
-    long one = unflushed.begin();
-    long other = unflushed.begin();
+    unflushed.recordWrite("old");
+    long one = unflushed.beginFlush();
+    long other = unflushed.beginFlush();
     assertThat(fails(one, "new")).isTrue();
     assertThat(fails(other, "new")).isTrue();
   }
 
   @Test
-  void whatWasFlushedInTimeIsNotLost() {
-    unflushed.wrote("old");
-    assertThat(fails(unflushed.begin(), "old")).isFalse();
-    assertThat(fails(unflushed.begin(), "new")).isFalse();
+  void writesFlushedBeforeARestartAreNotLost() {
+    unflushed.recordWrite("old");
+    assertThat(fails(unflushed.beginFlush(), "old")).isFalse();
+    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
-  void whatWasFlushedAtItsEndIsNotLost() {
-    unflushed.wrote("stopped well");
-    assertThat(fails(unflushed.begin(), "new")).isFalse();
-    unflushed.wrote("stopped well");
-    unflushed.wrote("new");
-    assertThat(fails(unflushed.begin(), "new")).isFalse();
+  void writesFlushedByACleanStopAreNotLost() {
+    unflushed.recordWrite("stopped well");
+    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
+    unflushed.recordWrite("stopped well");
+    unflushed.recordWrite("new");
+    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
   void aLossIsReportedEvenAfterFurtherWrites() {
-    unflushed.wrote("old");
-    unflushed.wrote("new");
-    assertThat(fails(unflushed.begin(), "new")).isTrue();
+    unflushed.recordWrite("old");
+    unflushed.recordWrite("new");
+    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
   }
 
   @Test
-  void whatAFailedFlushGivesBackIsLostWithWhatHadIt() {
-    unflushed.wrote("old");
-    assertThat(unflushed.take("old")).isTrue();
-    unflushed.wrote("old");
-    assertThat(fails(unflushed.begin(), "new")).isTrue();
+  void writesOfAFailedFlushAreLostWhenTheArrayRestarts() {
+    unflushed.recordWrite("old");
+    assertThat(unflushed.clearDirty("old")).isTrue();
+    unflushed.recordWrite("old");
+    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
   }
 
   @Test
@@ -72,7 +72,7 @@ class UnflushedWriteTrackerTest {
     assertThat(unflushed.losses("new")).isEqualTo(4);
     assertThat(unflushed.losses("new")).isEqualTo(4);
 
-    unflushed.wrote("new");
+    unflushed.recordWrite("new");
     assertThat(unflushed.losses("newest")).as("with what was not flushed").isEqualTo(5);
     assertThat(unflushed.losses()).isEqualTo(5);
   }
@@ -80,8 +80,8 @@ class UnflushedWriteTrackerTest {
   @Test
   void aFlushThatFailsAsItsNodeHaltsHasLostNothingThatWasFlushedBefore() {
     own.put("old", 2L);
-    unflushed.wrote("old");
-    assertThat(unflushed.take("old")).isTrue();
+    unflushed.recordWrite("old");
+    assertThat(unflushed.clearDirty("old")).isTrue();
     assertThat(unflushed.losses("old")).isEqualTo(2);
     own.put("old", 3L);
     assertThat(unflushed.losses("new")).isEqualTo(2);

@@ -86,7 +86,7 @@ class ControlSocketTest {
   }
 
   @Test
-  void aFileThatIsNoSocketIsLeftAlone() throws IOException {
+  void aFileThatIsNotASocketIsLeftUnchanged() throws IOException {
     Files.createDirectories(socket().getParent());
     Files.writeString(socket(), "precious");
 
@@ -115,7 +115,7 @@ class ControlSocketTest {
             }
           });
 
-      assertThatThrownBy(() -> new NodeClient(socket()).ask(new NodeRequest.Members()))
+      assertThatThrownBy(() -> new NodeClient(socket()).call(new NodeRequest.Members()))
           .hasMessage(
               "the node at %s runs an older release, which does not support this request; restart the node with the current"
                   + " release",
@@ -126,7 +126,7 @@ class ControlSocketTest {
 
   /** Otherwise, a client that wants to wait for the next node, as the monitor does, would fail. */
   @Test
-  void aNodeThatEndsBeforeItHasReadARequestHasEnded() throws Exception {
+  void aNodeThatExitsBeforeReadingARequestIsReportedAsDisconnected() throws Exception {
     Files.createDirectories(socket().getParent());
     try (var starting = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       starting.bind(UnixDomainSocketAddress.of(socket()));
@@ -139,13 +139,13 @@ class ControlSocketTest {
             }
           });
 
-      assertThatThrownBy(this::status).isInstanceOf(NodeClient.NodeEnded.class);
+      assertThatThrownBy(this::status).isInstanceOf(NodeClient.NodeDisconnectedException.class);
       ended.join();
     }
   }
 
   @Test
-  void aPlaceWhereNothingCanBeMadeIsNamed() {
+  void aSocketThatCannotBeCreatedIsReportedWithItsPath() {
     Path nowhere = Path.of("/proc/mirrorctl/node.sock");
 
     assertThatThrownBy(() -> ControlSocket.open(nowhere))
@@ -154,7 +154,7 @@ class ControlSocketTest {
   }
 
   @Test
-  void aPathTheKernelCannotTakeIsNamed() {
+  void aPathThatIsTooLongIsReported() {
     Path path = directory.resolve("x".repeat(120));
 
     assertThatThrownBy(() -> ControlSocket.open(path)).hasMessageContaining("shorter one");
@@ -183,7 +183,7 @@ class ControlSocketTest {
       })
   void anInvalidRequestGetsAnErrorResponse(String line) throws IOException, InterruptedException {
     try (var _ = node("n")) {
-      String answer = say(line + "\n");
+      String answer = exchange(line + "\n");
 
       NodeReply reply = ControlSocketJsonSettings.MAPPER.readValue(answer, NodeReply.class);
       assertThat(reply)
@@ -198,7 +198,7 @@ class ControlSocketTest {
   }
 
   private JsonNode answer(String request) throws IOException {
-    return ControlSocketJsonSettings.MAPPER.readTree(say(request + "\n")).get("value");
+    return ControlSocketJsonSettings.MAPPER.readTree(exchange(request + "\n")).get("value");
   }
 
   /** Those clients reject unknown keys. */
@@ -252,7 +252,7 @@ class ControlSocketTest {
         silent.add(SocketChannel.open(UnixDomainSocketAddress.of(socket())));
         byte[] garbage = new byte[random.nextInt(1, 2000)];
         random.nextBytes(garbage);
-        sayAndLeave(garbage);
+        sendAndClose(garbage);
       }
       assertThat(status()).isEmpty();
       for (SocketChannel channel : silent) {
@@ -262,9 +262,9 @@ class ControlSocketTest {
   }
 
   @Test
-  void aRequestWithoutEndIsCutOff() throws IOException, InterruptedException {
+  void anUnterminatedRequestIsRejected() throws IOException, InterruptedException {
     try (var _ = node("n")) {
-      String answer = say("x".repeat(ControlSocketJsonSettings.MAX_REQUEST_BYTES));
+      String answer = exchange("x".repeat(ControlSocketJsonSettings.MAX_REQUEST_BYTES));
 
       assertThat(answer).contains("longer than");
       assertThat(status()).isEmpty();
@@ -272,10 +272,10 @@ class ControlSocketTest {
   }
 
   @Test
-  void aMonitorThatGoesAwayIsForgotten() throws IOException, InterruptedException {
+  void theNodeKeepsRespondingAfterMonitorsDisconnect() throws IOException, InterruptedException {
     try (var _ = node("n")) {
       for (int i = 0; i < 3; i++) {
-        sayAndLeave("{\"do\":\"monitor\"}\n".getBytes(UTF_8));
+        sendAndClose("{\"do\":\"monitor\"}\n".getBytes(UTF_8));
       }
       assertThat(status()).isEmpty();
     }
@@ -323,14 +323,14 @@ class ControlSocketTest {
     }
   }
 
-  private String say(String text) throws IOException {
+  private String exchange(String text) throws IOException {
     try (var channel = SocketChannel.open(UnixDomainSocketAddress.of(socket()))) {
       channel.write(ByteBuffer.wrap(text.getBytes(UTF_8)));
       return new String(Channels.newInputStream(channel).readAllBytes(), UTF_8);
     }
   }
 
-  private void sayAndLeave(byte[] bytes) throws IOException {
+  private void sendAndClose(byte[] bytes) throws IOException {
     try (var channel = SocketChannel.open(UnixDomainSocketAddress.of(socket()))) {
       channel.write(ByteBuffer.wrap(bytes));
     }

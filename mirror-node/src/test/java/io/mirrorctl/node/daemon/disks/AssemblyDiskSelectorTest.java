@@ -37,7 +37,7 @@ class AssemblyDiskSelectorTest {
 
   @TempDir Path directory;
 
-  private final MemberDiskScanner search =
+  private final MemberDiskScanner scanner =
       new MemberDiskScanner(List.of(), new DiskOpener(NbdClientTls.DEFAULT), Env.system());
 
   private List<Path> create(String array) throws IOException {
@@ -84,7 +84,7 @@ class AssemblyDiskSelectorTest {
 
   /** Returns the names of the arrays to which the disks that would be opened belong. */
   private List<String> owners(AssemblyDiskSelector chosen) {
-    return ScannedDiskSet.among(search.probe(chosen.disks())).list().stream()
+    return ScannedDiskSet.fromProbes(scanner.probe(chosen.disks())).list().stream()
         .map(found -> found.superblock().arrayName())
         .distinct()
         .toList();
@@ -106,14 +106,14 @@ class AssemblyDiskSelectorTest {
       rename(names, gone, random);
       var catalog =
           new DiskCatalog(
-              search,
+              scanner,
               new StartupAssemblyList(wanted, ScanConfig.NONE),
               new LastKnownDisks(Optional.empty()),
               List::of);
 
       for (NodeRequest.Assemble request : wanted) {
         try {
-          AssemblyDiskSelector chosen = catalog.decide(request, Optional.empty(), Set.of());
+          AssemblyDiskSelector chosen = catalog.selectDisks(request, Optional.empty(), Set.of());
           List<String> owners = owners(chosen);
           if (owners.size() == 1) { // Otherwise, assembly refuses the disks.
             assertThat(owners).as("round %d: %s", round, chosen).containsExactly(request.array());
@@ -134,14 +134,14 @@ class AssemblyDiskSelectorTest {
    * Returns the catalog of a node that last used the array on the given disks, on a host that now
    * has the given devices.
    */
-  private DiskCatalog after(String array, List<Path> disks, List<Path> devices) {
+  private DiskCatalog catalogAfterUse(String array, List<Path> disks, List<Path> devices) {
     var last = new LastKnownDisks(Optional.empty());
-    last.keep(
+    last.record(
         array,
-        new LastKnownDisks.Last(
+        new LastKnownDisks.ArrayDisks(
             uuid(devices.getFirst()), ImmutableList.copyOf(paths(disks)), ImmutableList.of()));
     return new DiskCatalog(
-        search,
+        scanner,
         new StartupAssemblyList(List.of(request(array, disks, false)), ScanConfig.NONE),
         last,
         () -> paths(devices));
@@ -157,8 +157,8 @@ class AssemblyDiskSelectorTest {
     }
 
     AssemblyDiskSelector chosen =
-        after("one", disks, devices)
-            .decide(request("one", disks, false), Optional.empty(), Set.of());
+        catalogAfterUse("one", disks, devices)
+            .selectDisks(request("one", disks, false), Optional.empty(), Set.of());
 
     assertThat(chosen.disks()).containsExactlyElementsOf(paths(devices));
     assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have been swapped"));
@@ -166,19 +166,19 @@ class AssemblyDiskSelectorTest {
 
   /** The array was used after the copy was made. */
   @Test
-  void anOlderCopyIsNoMember() throws Exception {
+  void anOlderCopyIsNotUsedAsAMember() throws Exception {
     List<Path> disks = create("one");
     Path copy = Files.copy(disks.get(1), directory.resolve("copy"));
     LocalMirror.assemble(disks.toArray(Path[]::new)).close();
     Path moved = Files.move(disks.get(0), directory.resolve("moved"));
     Files.delete(disks.get(1));
-    DiskCatalog catalog = after("one", disks, List.of(copy, moved));
+    DiskCatalog catalog = catalogAfterUse("one", disks, List.of(copy, moved));
 
     assertThat(catalog.scan(List.of(uuid(moved))).members())
         .extracting(MemberDiskScanner.FoundMember::disk)
         .containsExactly(moved.toString());
     assertThatThrownBy(
-            () -> catalog.decide(request("one", disks, false), Optional.empty(), Set.of()))
+            () -> catalog.selectDisks(request("one", disks, false), Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .message()
         .doesNotContain("--force");
@@ -190,14 +190,14 @@ class AssemblyDiskSelectorTest {
    */
   private DiskCatalog afterTheFirstDiskFailed(List<Path> disks) {
     var last = new LastKnownDisks(Optional.empty());
-    last.keep(
+    last.record(
         "one",
-        new LastKnownDisks.Last(
+        new LastKnownDisks.ArrayDisks(
             uuid(disks.get(0)),
             ImmutableList.of(disks.get(1).toString()),
             ImmutableList.of(superblock(disks.get(1)).deviceUuid())));
     return new DiskCatalog(
-        search, new StartupAssemblyList(List.of(), ScanConfig.NONE), last, List::of);
+        scanner, new StartupAssemblyList(List.of(), ScanConfig.NONE), last, List::of);
   }
 
   @ParameterizedTest
@@ -208,7 +208,7 @@ class AssemblyDiskSelectorTest {
     Files.delete(disks.get(1));
     NodeRequest.Assemble request = request("one", List.of(disks.get(0)), true);
 
-    assertThatThrownBy(() -> catalog.decide(request, Optional.empty(), Set.of()))
+    assertThatThrownBy(() -> catalog.selectDisks(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining("when the array was last in use here, ")
         .hasMessageContaining(
@@ -228,7 +228,8 @@ class AssemblyDiskSelectorTest {
 
     assertThat(
             catalog
-                .decide(request("one", List.of(disks.get(0)), true), Optional.empty(), Set.of())
+                .selectDisks(
+                    request("one", List.of(disks.get(0)), true), Optional.empty(), Set.of())
                 .disks())
         .containsExactly(disks.get(0).toString());
   }
@@ -239,15 +240,15 @@ class AssemblyDiskSelectorTest {
     Path copy = Files.copy(disks.get(1), directory.resolve("copy"));
     List<Path> devices = List.of(disks.get(0), disks.get(1), copy);
 
-    assertThat(after("one", disks, devices).scan(List.of(uuid(copy))).members())
+    assertThat(catalogAfterUse("one", disks, devices).scan(List.of(uuid(copy))).members())
         .extracting(MemberDiskScanner.FoundMember::disk)
         .containsExactly(disks.get(0).toString());
   }
 
   @Test
-  void aSpareAloneIsRefusedWithTheMemberThatIsGone() throws Exception {
+  void aSpareAloneIsRefusedAndTheMissingMemberIsNamed() throws Exception {
     List<Path> disks = create("one");
-    try (OpenDiskSet open = OpenDiskSet.toOverwrite(DiskOpener.DEFAULT, paths(disks))) {
+    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(DiskOpener.DEFAULT, paths(disks))) {
       List<BlockDevice> devices = open.devices();
       ArrayCreation.plan(
               new ArrayCreation.Request(
@@ -267,11 +268,11 @@ class AssemblyDiskSelectorTest {
           .overwrite();
     }
     assertThat(superblock(disks.get(1)).isActive()).isFalse();
-    DiskCatalog catalog = after("one", disks, disks);
+    DiskCatalog catalog = catalogAfterUse("one", disks, disks);
     Files.delete(disks.get(0));
 
     assertThatThrownBy(
-            () -> catalog.decide(request("one", disks, false), Optional.empty(), Set.of()))
+            () -> catalog.selectDisks(request("one", disks, false), Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining(disks.get(0).toString());
   }
@@ -285,17 +286,20 @@ class AssemblyDiskSelectorTest {
   }
 
   private Superblock superblock(Path disk) {
-    return ScannedDiskSet.among(search.probe(paths(List.of(disk)))).list().getFirst().superblock();
+    return ScannedDiskSet.fromProbes(scanner.probe(paths(List.of(disk))))
+        .list()
+        .getFirst()
+        .superblock();
   }
 
   @Test
-  void aDiskThatComesUpMeanwhileIsNotSaidToBeLeftOut() throws Exception {
+  void aDiskThatAppearsAfterTheScanIsNotReportedAsExcluded() throws Exception {
     List<Path> disks = create(ARRAYS.getFirst());
     NodeRequest.Assemble request = request(ARRAYS.getFirst(), disks, false);
     Path away = Files.move(disks.getLast(), directory.resolve("away"));
     DiskCatalog.Survey early =
         new DiskCatalog(
-                search,
+                scanner,
                 new StartupAssemblyList(List.of(request), ScanConfig.NONE),
                 new LastKnownDisks(Optional.empty()),
                 List::of)

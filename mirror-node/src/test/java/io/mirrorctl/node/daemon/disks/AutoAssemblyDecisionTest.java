@@ -34,28 +34,28 @@ class AutoAssemblyDecisionTest {
   }
 
   private static List<AutoAssemblyDecision> found(
-      AutoAssemblyDecision.ScanningNode looker,
+      AutoAssemblyDecision.ScanningNode scanningNode,
       Map<String, UUID> running,
       MemberDiskScanner.FoundMember... members) {
-    return AutoAssemblyDecision.found(
+    return AutoAssemblyDecision.forDiscoveredArrays(
         new MemberDiskScanner.Result(
             members.length, ImmutableList.copyOf(members), ImmutableList.of()),
         running,
-        looker);
+        scanningNode);
   }
 
-  private static NodeRequest.Assemble request(AutoAssemblyDecision choice) {
-    assertThat(choice.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Start.class);
-    return ((AutoAssemblyDecision.Verdict.Start) choice.verdict()).request();
+  private static NodeRequest.Assemble request(AutoAssemblyDecision decision) {
+    assertThat(decision.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Start.class);
+    return ((AutoAssemblyDecision.Verdict.Start) decision.verdict()).request();
   }
 
-  private static String foreign(AutoAssemblyDecision choice) {
-    assertThat(choice.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Foreign.class);
-    return ((AutoAssemblyDecision.Verdict.Foreign) choice.verdict()).reason();
+  private static String foreign(AutoAssemblyDecision decision) {
+    assertThat(decision.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Foreign.class);
+    return ((AutoAssemblyDecision.Verdict.Foreign) decision.verdict()).reason();
   }
 
   @Test
-  void disksOfOneUuidAreOneArrayUnderTheNameInTheirSuperblocks() {
+  void disksWithTheSameUuidFormOneArrayNamedByTheirSuperblocks() {
     List<AutoAssemblyDecision> choices =
         found(
             ALONE,
@@ -71,7 +71,7 @@ class AutoAssemblyDecisionTest {
   }
 
   @Test
-  void anArrayInUseIsKnownByItsUuidUnderWhateverName() {
+  void aRunningArrayIsRecognizedByItsUuidUnderAnyName() {
     List<AutoAssemblyDecision> choices =
         found(ALONE, Map.of("mine", ONE), member("/a", ONE, "here:vol"));
 
@@ -81,13 +81,13 @@ class AutoAssemblyDecisionTest {
                 "mine", Optional.of(ONE), new AutoAssemblyDecision.Verdict.Running()));
   }
 
-  private static String missing(AutoAssemblyDecision choice) {
-    assertThat(choice.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Missing.class);
-    return ((AutoAssemblyDecision.Verdict.Missing) choice.verdict()).reason();
+  private static String missing(AutoAssemblyDecision decision) {
+    assertThat(decision.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Missing.class);
+    return ((AutoAssemblyDecision.Verdict.Missing) decision.verdict()).reason();
   }
 
   @Test
-  void ofTwoArraysOfOneNameNoneIsTakenForItsPlace() {
+  void neitherOfTwoArraysWithTheSameNameIsAssembled() {
     List<AutoAssemblyDecision> choices =
         found(ALONE, Map.of(), member("/a", ONE, "here:vol"), member("/my b", TWO, "here:vol"));
 
@@ -98,11 +98,11 @@ class AutoAssemblyDecisionTest {
   }
 
   @Test
-  void aNameThatIsInUseNeedsAnother() {
-    AutoAssemblyDecision choice =
+  void anArrayWhoseNameIsInUseNeedsAnotherName() {
+    AutoAssemblyDecision decision =
         found(ALONE, Map.of("vol", TWO), member("/a", ONE, "here:vol")).getFirst();
 
-    assertThat(missing(choice)).contains(MdUuid.format(TWO), "mirrorctl assemble OTHER-NAME /a");
+    assertThat(missing(decision)).contains(MdUuid.format(TWO), "mirrorctl assemble OTHER-NAME /a");
   }
 
   @Test
@@ -121,7 +121,7 @@ class AutoAssemblyDecisionTest {
   }
 
   @Test
-  void aHostIsKnownByItsNameHoweverLongThatIs() {
+  void aLongHostNameIsRecognizedInItsShortenedForm() {
     String host = "ip-10-0-12-217.eu-central-1.compute.internal";
     var there = new AutoAssemblyDecision.ScanningNode(Optional.empty(), host);
     for (String array : List.of("v", "data", "twenty-three-characters")) {
@@ -139,13 +139,13 @@ class AutoAssemblyDecisionTest {
   }
 
   @Test
-  void anArrayOfAnotherHostIsNotTaken() {
+  void anotherHostsArrayIsNotAssembled() {
     assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "there:vol")).getFirst()))
         .contains("created on host there");
   }
 
   @Test
-  void aClusteredArrayIsForTheNodesOfItsCluster() {
+  void aClusteredArrayIsAssembledOnlyByNodesOfItsCluster() {
     var shared = member("/a", ONE, "lab:vol", BitmapKind.CLUSTERED, "lab");
     var strange = member("/b", TWO, "other:vol", BitmapKind.CLUSTERED, "other");
 
@@ -156,22 +156,22 @@ class AutoAssemblyDecisionTest {
   }
 
   @Test
-  void aNameThatCannotBeOneHereIsSaidToNeedAnother() {
+  void anArrayWithAnInvalidNameIsNotAssembled() {
     assertThat(found(ALONE, Map.of(), member("/a", ONE, "here:my disk")).getFirst().verdict())
         .isInstanceOf(AutoAssemblyDecision.Verdict.Missing.class);
   }
 
   @Test
-  void aConfiguredArrayWithoutDisksSaysWhatWasNotRead() {
+  void aConfiguredArrayWithoutDisksReportsTheUnreadableDisks() {
     var wanted = new WantedArray("vol", List.of(), Optional.of(ONE), true, false, false);
     var look =
         new MemberDiskScanner.Result(
             3, ImmutableList.of(member("/b", TWO, "vol")), ImmutableList.of("nbd://h/x: away"));
 
-    AutoAssemblyDecision choice =
-        AutoAssemblyDecision.configured(List.of(wanted), look, Map.of()).getFirst();
+    AutoAssemblyDecision decision =
+        AutoAssemblyDecision.forConfiguredArrays(List.of(wanted), look, Map.of()).getFirst();
 
-    assertThat(choice.verdict())
+    assertThat(decision.verdict())
         .isEqualTo(
             new AutoAssemblyDecision.Verdict.Missing(
                 "none of the 3 scanned disks, and no block device of this host, is a member of"

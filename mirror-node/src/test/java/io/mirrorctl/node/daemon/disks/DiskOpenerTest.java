@@ -22,20 +22,23 @@ class DiskOpenerTest {
   void aPathIsTheSameFromEveryDirectory() {
     String here = Path.of("").toAbsolutePath().toString();
 
-    assertThat(DiskOpener.name("a.img")).isEqualTo(here + "/a.img");
-    assertThat(DiskOpener.name("/dev/../dev/sda")).isEqualTo("/dev/sda");
-    assertThat(DiskOpener.name("nbd://host/export")).isEqualTo("nbd://host/export");
-    assertThat(DiskOpener.name("nbd+unix:///e?socket=/s")).isEqualTo("nbd+unix:///e?socket=/s");
+    assertThat(DiskOpener.canonicalName("a.img")).isEqualTo(here + "/a.img");
+    assertThat(DiskOpener.canonicalName("/dev/../dev/sda")).isEqualTo("/dev/sda");
+    assertThat(DiskOpener.canonicalName("nbd://host/export")).isEqualTo("nbd://host/export");
+    assertThat(DiskOpener.canonicalName("nbd+unix:///e?socket=/s"))
+        .isEqualTo("nbd+unix:///e?socket=/s");
   }
 
   @Test
-  void noNameIsNoDisk() {
-    assertThatThrownBy(() -> DiskOpener.name(" ")).isInstanceOf(IllegalArgumentException.class);
-    assertThatThrownBy(() -> DiskOpener.name("a\0b")).isInstanceOf(IllegalArgumentException.class);
+  void aBlankOrInvalidNameIsRejected() {
+    assertThatThrownBy(() -> DiskOpener.canonicalName(" "))
+        .isInstanceOf(IllegalArgumentException.class);
+    assertThatThrownBy(() -> DiskOpener.canonicalName("a\0b"))
+        .isInstanceOf(IllegalArgumentException.class);
   }
 
   @Test
-  void aNameThatTheLocaleDoesNotHaveIsADiskThatCannotBeOpened() {
+  void aNameThatTheLocaleCannotEncodeFailsToOpen() {
     // In a UTF-8 locale, NUL is the only such character.
     assertThatThrownBy(() -> DiskOpener.DEFAULT.open("/a\0b", new DeviceAccess.ReadOnly()))
         .isInstanceOf(IOException.class)
@@ -49,14 +52,15 @@ class DiskOpenerTest {
       grown.setLength(1 << 20);
     }
     try (var disk =
-        DiskOpener.DEFAULT.open(DiskOpener.name(file.toString()), new DeviceAccess.Exclusive())) {
+        DiskOpener.DEFAULT.open(
+            DiskOpener.canonicalName(file.toString()), new DeviceAccess.Exclusive())) {
       assertThat(disk.name()).isEqualTo(file.toString());
       assertThat(disk.sizeBytes()).isEqualTo(1 << 20);
     }
   }
 
   @Test
-  void aServerThatTakesOnlyLargeBlocksServesNoDisk(@TempDir Path directory) throws IOException {
+  void aServerThatRequiresLargeBlocksIsRejected(@TempDir Path directory) throws IOException {
     Path socket = directory.resolve("socket");
     var exports = new NbdExports();
     exports.add("coarse", new SimDisk("coarse", 1 << 20, 1 << 16), "");

@@ -51,13 +51,13 @@ class MemberDiskScannerTest {
     new NewFiles(List.of(files), BYTES, 64 << 10).make("host:m", kind, "lab", 4, Env.system());
   }
 
-  private MemberDiskScanner search(Object... patterns) {
+  private MemberDiskScanner scanner(Object... patterns) {
     return new MemberDiskScanner(
         Arrays.stream(patterns).map(Object::toString).toList(), DiskOpener.DEFAULT, Env.system());
   }
 
-  private static List<String> disks(MemberDiskScanner.Result look) {
-    return look.members().stream().map(MemberDiskScanner.FoundMember::disk).toList();
+  private static List<String> disks(MemberDiskScanner.Result scanResult) {
+    return scanResult.members().stream().map(MemberDiskScanner.FoundMember::disk).toList();
   }
 
   @Test
@@ -72,20 +72,20 @@ class MemberDiskScannerTest {
   }
 
   @Test
-  void membersAreFoundAmongTheDisksThatAPatternFits() throws IOException {
+  void membersAreFoundAmongTheDisksThatMatchAPattern() throws IOException {
     Path b = file("b.img");
     Path a = file("a.img");
     members(BitmapKind.CLUSTERED, a, b);
     file("c.img");
     members(BitmapKind.INTERNAL, file("d.raw"));
 
-    MemberDiskScanner.Result look = search(directory.resolve("*.img")).probe();
+    MemberDiskScanner.Result scanResult = scanner(directory.resolve("*.img")).probe();
 
-    assertThat(look.looked()).isEqualTo(3);
-    assertThat(look.leftOut()).isEmpty();
-    assertThat(disks(look)).containsExactly(a.toString(), b.toString());
-    assertThat(look.members().getFirst().kind()).isEqualTo(BitmapKind.CLUSTERED);
-    assertThat(look.members().getFirst().cluster()).isEqualTo("lab");
+    assertThat(scanResult.probedCount()).isEqualTo(3);
+    assertThat(scanResult.exclusions()).isEmpty();
+    assertThat(disks(scanResult)).containsExactly(a.toString(), b.toString());
+    assertThat(scanResult.members().getFirst().kind()).isEqualTo(BitmapKind.CLUSTERED);
+    assertThat(scanResult.members().getFirst().cluster()).isEqualTo("lab");
   }
 
   @Test
@@ -93,7 +93,7 @@ class MemberDiskScannerTest {
     Path a = file("x/1/a.img");
     Path b = file("x/2/b.img");
     members(BitmapKind.INTERNAL, a, b);
-    var search = search(directory.resolve("x/?/*"));
+    var search = scanner(directory.resolve("x/?/*"));
     UUID second = search.probe().members().get(1).superblock().deviceUuid();
 
     assertThat(search.find(second)).contains(b.toString());
@@ -101,13 +101,13 @@ class MemberDiskScannerTest {
   }
 
   @Test
-  void ofTwoCopiesOfADiskNeitherIsTaken() throws IOException {
+  void neitherOfTwoCopiesOfADiskIsChosen() throws IOException {
     Path a = file("a.img");
     members(BitmapKind.INTERNAL, a);
-    UUID uuid = search(a).probe().members().getFirst().superblock().deviceUuid();
+    UUID uuid = scanner(a).probe().members().getFirst().superblock().deviceUuid();
     Files.copy(a, directory.resolve("copy.img"));
 
-    assertThat(search(directory.resolve("*.img")).find(uuid)).isEmpty();
+    assertThat(scanner(directory.resolve("*.img")).find(uuid)).isEmpty();
   }
 
   @Test
@@ -116,8 +116,8 @@ class MemberDiskScannerTest {
     members(BitmapKind.INTERNAL, a);
     Path link = Files.createSymbolicLink(directory.resolve("by-id"), a);
 
-    assertThat(disks(search(link, a).probe())).containsExactly(link.toString());
-    assertThat(disks(search(a, link).probe())).containsExactly(a.toString());
+    assertThat(disks(scanner(link, a).probe())).containsExactly(link.toString());
+    assertThat(disks(scanner(a, link).probe())).containsExactly(a.toString());
   }
 
   @Test
@@ -127,16 +127,18 @@ class MemberDiskScannerTest {
     assertThat(new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor()).isZero();
     Files.createDirectory(directory.resolve("directory.img"));
 
-    assertThat(search(directory.resolve("*.img"), pipe, "/dev/zero").probe().looked()).isZero();
+    assertThat(scanner(directory.resolve("*.img"), pipe, "/dev/zero").probe().probedCount())
+        .isZero();
   }
 
   @Test
-  void hiddenFilesAndDirectoriesThatAreNotThereFitNothing() throws IOException {
+  void hiddenFilesAndMissingDirectoriesMatchNothing() throws IOException {
     members(BitmapKind.INTERNAL, file(".a.img"));
 
-    assertThat(search(directory.resolve("*"), directory.resolve("no/*/such")).probe().looked())
+    assertThat(
+            scanner(directory.resolve("*"), directory.resolve("no/*/such")).probe().probedCount())
         .isZero();
-    assertThat(search(directory.resolve(".*")).probe().members()).hasSize(1);
+    assertThat(scanner(directory.resolve(".*")).probe().members()).hasSize(1);
   }
 
   @Test
@@ -145,7 +147,7 @@ class MemberDiskScannerTest {
     members(BitmapKind.INTERNAL, a);
 
     try (var _ = FileDevice.open(a, new DeviceAccess.Exclusive())) {
-      assertThat(search(a).probe().members()).hasSize(1);
+      assertThat(scanner(a).probe().members()).hasSize(1);
     }
   }
 
@@ -167,10 +169,10 @@ class MemberDiskScannerTest {
     String away = "nbd+unix:///a?socket=" + directory.resolve("away.sock");
 
     try (var _ = DiskServer.start(config, Env.system())) {
-      MemberDiskScanner.Result look = search(away, there).probe();
+      MemberDiskScanner.Result scanResult = scanner(away, there).probe();
 
-      assertThat(disks(look)).containsExactly(there);
-      assertThat(look.leftOut()).singleElement().asString().contains("away.sock");
+      assertThat(disks(scanResult)).containsExactly(there);
+      assertThat(scanResult.exclusions()).singleElement().asString().contains("away.sock");
     }
   }
 
@@ -194,7 +196,7 @@ class MemberDiskScannerTest {
     var search = new MemberDiskScanner(patterns, opener, Duration.ofSeconds(2), Env.system());
 
     for (int i = 0; i < 3; i++) {
-      assertThat(search.probe().leftOut()).contains(hanging + ": it does not answer");
+      assertThat(search.probe().exclusions()).contains(hanging + ": it does not answer");
     }
     assertThat(opened).hasValue(1); // Each further attempt would block another thread.
     answers.countDown();
@@ -202,11 +204,11 @@ class MemberDiskScannerTest {
   }
 
   @Test
-  void aRelativePathIsNoPattern() {
-    assertThatThrownBy(() -> search("a.img"))
+  void aRelativePatternIsRejected() {
+    assertThatThrownBy(() -> scanner("a.img"))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("absolute path");
-    assertThatThrownBy(() -> search("/dev/[a"))
+    assertThatThrownBy(() -> scanner("/dev/[a"))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("/dev/[a");
   }

@@ -30,7 +30,7 @@ class PersistentDeviceNameResolverTest {
   }
 
   @Test
-  void theNameOfTheDiskItselfComesBeforeThatOfItsModel() throws IOException {
+  void theDisksUniqueIdIsPreferredToItsModelName() throws IOException {
     link("ata-Model_123", "sdb");
     link("wwn-0x5000c500a1b2c3d4", "sdb");
     link("wwn-0x1", "sdc");
@@ -42,11 +42,11 @@ class PersistentDeviceNameResolverTest {
 
   /** A copy of the disk would have the same link. */
   @Test
-  void aLinkThatIsMadeOfTheContentsIsNoNameOfTheDisk() throws IOException {
+  void aLinkDerivedFromDiskContentIsNotAPersistentName() throws IOException {
     link("md-uuid-447f425b:21f8c7b7:7413fd5d:9af5dfdb", "sdb");
 
     assertThat(names.persistent(at("sdb"))).isEmpty();
-    assertThat(names.best(at("sdb"))).isEqualTo(at("sdb"));
+    assertThat(names.preferredName(at("sdb"))).isEqualTo(at("sdb"));
   }
 
   @ParameterizedTest
@@ -59,7 +59,7 @@ class PersistentDeviceNameResolverTest {
     "dm-3, dm*",
     "mmcblk0, mmcblk*"
   })
-  void withoutALinkAllDevicesOfItsKindAreMeant(String device, String pattern) {
+  void withoutALinkThePatternMatchesAllDevicesOfTheSameKind(String device, String pattern) {
     assertThat(names.pattern(at(device))).isEqualTo(at(pattern));
   }
 

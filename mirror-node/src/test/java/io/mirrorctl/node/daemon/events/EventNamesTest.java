@@ -35,18 +35,19 @@ class EventNamesTest {
   private static final Instant NOW = Instant.EPOCH;
 
   /** The keys that every event has. */
-  private static final Set<String> ALWAYS = Set.of("time", "array", "event", "severity", "message");
+  private static final Set<String> COMMON_KEYS =
+      Set.of("time", "array", "event", "severity", "message");
 
   @Test
-  void everyEventThatTheCodeMakesIsListedWithItsKeysAndNoOther() throws Exception {
+  void exactlyTheEmittedEventsAreListedWithTheirKeys() throws Exception {
     Map<String, Set<String>> made = new TreeMap<>();
     for (Class<?> kind : ArrayEvent.class.getPermittedSubclasses()) {
       add(NodeEventFactory.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
     }
-    for (Object event : madeBy(ClusterEvent.class, ClusterEvent.class)) {
+    for (Object event : factoryResults(ClusterEvent.class, ClusterEvent.class)) {
       add(NodeEventFactory.of(NOW, (ClusterEvent) event), made);
     }
-    for (Object event : madeBy(NodeEventFactory.class, NodeEvent.class)) {
+    for (Object event : factoryResults(NodeEventFactory.class, NodeEvent.class)) {
       add((NodeEvent) event, made);
     }
     add(NodeEvent.lost(NOW, 1), made);
@@ -88,7 +89,7 @@ class EventNamesTest {
 
   /** Clients of the first release reject unknown keys. */
   @Test
-  void whatIsSentToClientsHasNoSeverity() {
+  void eventsOnTheControlSocketOmitTheSeverity() {
     NodeEvent event = NodeEventFactory.assembled(NOW, "m");
 
     assertThat(ControlSocketJsonSettings.MAPPER.writeValueAsString(event))
@@ -103,8 +104,8 @@ class EventNamesTest {
   private static void add(NodeEvent event, Map<String, Set<String>> to) {
     JsonNode json = JsonMapper.shared().readTree(event.toJson());
     Set<String> keys = new TreeSet<>(json.propertyNames());
-    assertThat(keys).as(event.event()).containsAll(ALWAYS);
-    keys.removeAll(ALWAYS);
+    assertThat(keys).as(event.event()).containsAll(COMMON_KEYS);
+    keys.removeAll(COMMON_KEYS);
     to.put(event.event(), keys);
   }
 
@@ -112,7 +113,7 @@ class EventNamesTest {
    * Returns the results of the class's static factory methods, except those that need another
    * event, an array or a problem as input.
    */
-  private static List<Object> madeBy(Class<?> maker, Class<?> type) {
+  private static List<Object> factoryResults(Class<?> maker, Class<?> type) {
     return Arrays.stream(maker.getDeclaredMethods())
         .filter(method -> Modifier.isStatic(method.getModifiers()) && !method.isSynthetic())
         .filter(method -> !Modifier.isPrivate(method.getModifiers()))

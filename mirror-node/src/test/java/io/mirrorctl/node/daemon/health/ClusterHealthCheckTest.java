@@ -11,8 +11,8 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class ClusterHealthCheckTest {
-  private static ClusterSnapshot look(
-      Optional<ClusterSnapshot.Hold> hold, ClusterSnapshot.Peer... peers) {
+  private static ClusterSnapshot snapshot(
+      Optional<ClusterSnapshot.IoPause> hold, ClusterSnapshot.Peer... peers) {
     return new ClusterSnapshot(
         "c",
         "zk:2181",
@@ -23,29 +23,30 @@ class ClusterHealthCheckTest {
         Optional.empty());
   }
 
-  private static List<String> find(ClusterSnapshot look) {
+  private static List<String> find(ClusterSnapshot snapshot) {
     List<String> found = new ArrayList<>();
-    new ClusterHealthCheck("n1", look, List.of(new OfflineNode("stopped", 3, 1, false)), true)
-        .find(0, finding -> found.add(finding.key().code() + " " + finding.key().subject()));
+    new ClusterHealthCheck("n1", snapshot, List.of(new OfflineNode("stopped", 3, 1, false)), true)
+        .findProblems(
+            0, finding -> found.add(finding.key().code() + " " + finding.key().subject()));
     return found;
   }
 
   @Test
   void aDeadNodeIsNamedUntilTheRegroupHasEnded() {
     ClusterSnapshot silent =
-        look(
+        snapshot(
             Optional.empty(),
             new ClusterSnapshot.Peer("n2", 2, 2, 9000, true, Optional.empty(), false));
     assertThat(find(silent)).containsExactly("takeover-pending n2");
     ClusterSnapshot regroup =
         ClusterHealthCheck.withDepartingPeers(
-            look(Optional.of(new ClusterSnapshot.Hold(HoldCause.REGROUP, 6000))),
+            snapshot(Optional.of(new ClusterSnapshot.IoPause(HoldCause.REGROUP, 6000))),
             Optional.of(silent));
     assertThat(find(regroup)).containsExactly("takeover-pending n2", "io-stalled n1");
     assertThat(
             find(
                 ClusterHealthCheck.withDepartingPeers(
-                    look(Optional.empty()), Optional.of(regroup))))
+                    snapshot(Optional.empty()), Optional.of(regroup))))
         .isEmpty();
   }
 }

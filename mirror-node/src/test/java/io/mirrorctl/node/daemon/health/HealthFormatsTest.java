@@ -23,7 +23,7 @@ class HealthFormatsTest {
               "vol", "disk", "its server", HostResourceStatus.decode(report.replace('\'', '"'))));
     }
     List<ProblemCode> codes = new ArrayList<>();
-    DiskSpaceAndCertExpiryCheck.find(
+    DiskSpaceAndCertExpiryCheck.findProblems(
         sources, Instant.EPOCH, finding -> codes.add(finding.key().code()));
     return codes;
   }
@@ -59,7 +59,7 @@ class HealthFormatsTest {
   }
 
   private static List<String> reporters(String shared, String code) {
-    return new ClusterHealthExchange.Others(Map.of(2L, report("n2", shared, code)), List.of())
+    return new ClusterHealthExchange.PeerReports(Map.of(2L, report("n2", shared, code)), List.of())
         .mergeWith(report("n1", shared, code)).stream()
             .map(problem -> String.join("+", problem.nodes()))
             .toList();

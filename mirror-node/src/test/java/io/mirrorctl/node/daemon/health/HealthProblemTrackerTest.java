@@ -50,7 +50,7 @@ class HealthProblemTrackerTest {
   private List<Problem> after(Duration time, HealthFinding... findings) {
     nanos.addAndGet(time.toNanos());
     List<Problem> problems = tracker.update(() -> List.of(findings));
-    tracker.announce();
+    tracker.flushAnnouncements();
     return problems;
   }
 
@@ -119,14 +119,16 @@ class HealthProblemTrackerTest {
     var check = new ZooKeeperHealthCheck(() -> serving, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
-    assertThat(after(Duration.ZERO, check.find().toArray(HealthFinding[]::new)))
+    assertThat(after(Duration.ZERO, check.findProblems().toArray(HealthFinding[]::new)))
         .extracting(Problem::subject, Problem::severity)
         .containsExactly(tuple("b:2181", Severity.INFO));
     assertThat(
-            after(NodeHealthMonitor.PLANNED_WORK_LIMIT, check.find().toArray(HealthFinding[]::new)))
+            after(
+                NodeHealthMonitor.PLANNED_WORK_LIMIT,
+                check.findProblems().toArray(HealthFinding[]::new)))
         .extracting(Problem::severity)
         .containsExactly(Severity.WARNING);
     serving.put("b:2181", true);
-    assertThat(check.find()).isEmpty();
+    assertThat(check.findProblems()).isEmpty();
   }
 }

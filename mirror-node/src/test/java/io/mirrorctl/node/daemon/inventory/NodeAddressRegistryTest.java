@@ -27,8 +27,8 @@ class NodeAddressRegistryTest {
                     ":4",
                     "0.0.0.0:5",
                     "192.0.2.1:6")
-                .flatMap(
-                    address -> NodeAddressRegistry.fromOtherHosts(Endpoint.parse(address)).stream())
+                .flatMap(address ->
+                    NodeAddressRegistry.advertisedAddress(Endpoint.parse(address)).stream())
                 .map(Endpoint::toString))
         .containsExactly(HostName.local() + ":4", HostName.local() + ":5", "192.0.2.1:6");
   }

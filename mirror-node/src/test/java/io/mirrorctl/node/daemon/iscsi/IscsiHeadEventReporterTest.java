@@ -14,7 +14,7 @@ class IscsiHeadEventReporterTest {
 
   private Instant now = START;
   private final EventFeed events = new EventFeed(() -> now);
-  private final IscsiHeadEventReporter news = new IscsiHeadEventReporter(events);
+  private final IscsiHeadEventReporter reporter = new IscsiHeadEventReporter(events);
 
   private static IscsiHeadsStatus status(Optional<String> master, String link) {
     return status(master, link, "n2");
@@ -38,41 +38,41 @@ class IscsiHeadEventReporterTest {
             new IscsiHeadsStatus.Link(link, START, Optional.of("silence"), Optional.of(linked))));
   }
 
-  private void look(IscsiHeadsStatus status) {
-    news.poll(status, false);
+  private void poll(IscsiHeadsStatus status) {
+    reporter.poll(status, false);
   }
 
-  private List<String> told() {
-    return events.last().reversed().stream()
+  private List<String> reported() {
+    return events.recentEvents().reversed().stream()
         .map(event -> event.event() + ": " + event.sentence())
         .toList();
   }
 
   @Test
   void reportsAChangeOfMaster() {
-    look(status(Optional.of("n1"), "up"));
-    look(status(Optional.empty(), "up"));
-    look(status(Optional.of("n1"), "up"));
-    assertThat(told()).isEmpty();
+    poll(status(Optional.of("n1"), "up"));
+    poll(status(Optional.empty(), "up"));
+    poll(status(Optional.of("n1"), "up"));
+    assertThat(reported()).isEmpty();
 
-    look(status(Optional.empty(), "up"));
-    look(status(Optional.of("n2"), "up"));
-    assertThat(told()).containsExactly("master-changed: vol n2 is now the master of its LUN");
+    poll(status(Optional.empty(), "up"));
+    poll(status(Optional.of("n2"), "up"));
+    assertThat(reported()).containsExactly("master-changed: vol n2 is now the master of its LUN");
   }
 
   @Test
   void reportsAnInterlinkThatStaysDownOnce() {
-    look(status(Optional.of("n1"), "down"));
+    poll(status(Optional.of("n1"), "down"));
     now = START.plusSeconds(1);
-    look(status(Optional.of("n1"), "down"));
-    look(status(Optional.of("n1"), "up"));
-    assertThat(told()).isEmpty();
+    poll(status(Optional.of("n1"), "down"));
+    poll(status(Optional.of("n1"), "up"));
+    assertThat(reported()).isEmpty();
 
     now = START.plusSeconds(3);
-    look(status(Optional.of("n1"), "down"));
-    look(status(Optional.of("n1"), "down"));
-    look(status(Optional.of("n1"), "up"));
-    assertThat(told())
+    poll(status(Optional.of("n1"), "down"));
+    poll(status(Optional.of("n1"), "down"));
+    poll(status(Optional.of("n1"), "up"));
+    assertThat(reported())
         .containsExactly(
             "interlink-down: n2 is not connected over the interlink: silence",
             "interlink-up: n2 is connected over the interlink again");
@@ -80,11 +80,11 @@ class IscsiHeadEventReporterTest {
 
   @Test
   void namesTheHeadThatTheInterlinkConnectsAmongSeveral() {
-    look(status(Optional.of("n1"), "down", "n3"));
+    poll(status(Optional.of("n1"), "down", "n3"));
     now = START.plusSeconds(3);
-    look(status(Optional.of("n1"), "down", "n3"));
-    look(status(Optional.of("n1"), "up", "n4"));
-    assertThat(told())
+    poll(status(Optional.of("n1"), "down", "n3"));
+    poll(status(Optional.of("n1"), "up", "n4"));
+    assertThat(reported())
         .containsExactly(
             "interlink-down: n3 is not connected over the interlink: silence",
             "interlink-up: n4 is connected over the interlink again");
@@ -93,32 +93,32 @@ class IscsiHeadEventReporterTest {
   @Test
   void doesNotReportAnInterlinkThatHasNoPeerYet() {
     now = START.plusSeconds(60);
-    look(status(Optional.of("n1"), "down")); // Node n2 has just started.
+    poll(status(Optional.of("n1"), "down")); // Node n2 has just started.
     now = START.plusSeconds(61);
-    look(status(Optional.of("n1"), "down"));
-    assertThat(told()).isEmpty();
+    poll(status(Optional.of("n1"), "down"));
+    assertThat(reported()).isEmpty();
     now = START.plusSeconds(63);
-    look(status(Optional.of("n1"), "down"));
-    assertThat(told()).hasSize(1);
+    poll(status(Optional.of("n1"), "down"));
+    assertThat(reported()).hasSize(1);
   }
 
   @Test
   void doesNotReportTheInterlinkOfAHeadInReserve() {
     for (int i = 0; i < 10; i++) {
       now = START.plusSeconds(i);
-      news.poll(status(Optional.of("n1"), "down"), true);
+      reporter.poll(status(Optional.of("n1"), "down"), true);
     }
-    assertThat(told()).isEmpty();
+    assertThat(reported()).isEmpty();
   }
 
   @Test
   void namesEachHeadWithoutAnAddressOnceUntilThatIsFixed() {
-    news.pollPaths(List.of());
-    news.pollPaths(List.of("n2"));
-    news.pollPaths(List.of("n1", "n2"));
-    news.pollPaths(List.of("n1"));
-    news.pollPaths(List.of("n1", "n2"));
-    assertThat(told())
+    reporter.pollPaths(List.of());
+    reporter.pollPaths(List.of("n2"));
+    reporter.pollPaths(List.of("n1", "n2"));
+    reporter.pollPaths(List.of("n1"));
+    reporter.pollPaths(List.of("n1", "n2"));
+    assertThat(reported())
         .allMatch(
             line -> line.endsWith("only one path; start it with an address of its own in --iscsi"))
         .map(line -> line.substring(0, line.indexOf(" listens")))

@@ -18,12 +18,12 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(TestTimeout.SECONDS)
 class RevocableLunDeviceTest {
   private final CountDownLatch begun = new CountDownLatch(1);
-  private final CountDownLatch goOn = new CountDownLatch(1);
+  private final CountDownLatch proceed = new CountDownLatch(1);
   private final CountDownLatch closed = new CountDownLatch(1);
 
   /** A device that blocks a write until the test releases it. */
-  private final class Slow extends ForwardingDevice {
-    private Slow() {
+  private final class BlockingDevice extends ForwardingDevice {
+    private BlockingDevice() {
       super(new SimDisk("disk", 1 << 20));
     }
 
@@ -31,7 +31,7 @@ class RevocableLunDeviceTest {
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
       begun.countDown();
       try {
-        goOn.await();
+        proceed.await();
       } catch (InterruptedException e) {
         throw new AssertionError(e);
       }
@@ -46,7 +46,7 @@ class RevocableLunDeviceTest {
 
   @Test
   void isClosedWhenTheLastWriteOfAnInitiatorHasReturned() throws Exception {
-    var medium = new RevocableLunDevice(new Slow(), Env.system());
+    var medium = new RevocableLunDevice(new BlockingDevice(), Env.system());
     CompletableFuture<Void> write =
         CompletableFuture.runAsync(() -> {
           try {
@@ -67,7 +67,7 @@ class RevocableLunDeviceTest {
         });
     closed.await();
     assertThat(sawItsEnd).as("a write is under way").isNotDone();
-    goOn.countDown();
+    proceed.countDown();
     assertThat(sawItsEnd.join()).isTrue();
     write.join();
   }

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Test;
 
 class InFlightRequestsTest {
   private final AtomicLong nanos = new AtomicLong(1);
-  private final InFlightRequests underWay =
+  private final InFlightRequests inFlight =
       new InFlightRequests(
           new Ticker() {
             @Override
@@ -21,47 +21,47 @@ class InFlightRequestsTest {
   private void secondsPass(int seconds) {
     for (int i = 0; i < seconds; i++) {
       nanos.addAndGet(TimeUnit.SECONDS.toNanos(1));
-      underWay.advanceGeneration();
+      inFlight.advanceGeneration();
     }
   }
 
   @Test
   void nothingIsInFlightBeforeTheFirstRequestAndAfterTheLast() {
-    assertThat(underWay.oldest()).isEmpty();
-    int first = underWay.begin();
-    int second = underWay.begin();
-    assertThat(underWay.oldest()).contains(new InFlightRequests.Oldest(2, 0));
-    underWay.end(first);
-    underWay.end(second);
+    assertThat(inFlight.oldest()).isEmpty();
+    int first = inFlight.begin();
+    int second = inFlight.begin();
+    assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(2, 0));
+    inFlight.end(first);
+    inFlight.end(second);
     secondsPass(3);
-    assertThat(underWay.oldest()).isEmpty();
+    assertThat(inFlight.oldest()).isEmpty();
   }
 
   @Test
   void theAgeOfARequestIsNeverOverstatedAndAtMostATurnBehind() {
     secondsPass(5);
-    int stuck = underWay.begin();
+    int stuck = inFlight.begin();
     secondsPass(10);
-    assertThat(underWay.oldest()).contains(new InFlightRequests.Oldest(1, 9000));
-    underWay.end(stuck);
-    assertThat(underWay.oldest()).isEmpty();
+    assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 9000));
+    inFlight.end(stuck);
+    assertThat(inFlight.oldest()).isEmpty();
   }
 
   @Test
-  void requestsThatComeAndGoDoNotHideOneThatStays() {
-    int stuck = underWay.begin();
+  void shortRequestsDoNotHideAStuckOne() {
+    int stuck = inFlight.begin();
     for (int i = 0; i < 20; i++) {
-      int passing = underWay.begin();
+      int passing = inFlight.begin();
       secondsPass(1);
-      underWay.end(passing);
+      inFlight.end(passing);
     }
-    assertThat(underWay.oldest()).contains(new InFlightRequests.Oldest(1, 19_000));
-    int next = underWay.begin();
-    underWay.end(stuck);
-    assertThat(underWay.oldest()).contains(new InFlightRequests.Oldest(1, 0));
+    assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 19_000));
+    int next = inFlight.begin();
+    inFlight.end(stuck);
+    assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 0));
     secondsPass(2);
-    assertThat(underWay.oldest())
-        .hasValueSatisfying(oldest -> assertThat(oldest.atLeastMillis()).isBetween(1000L, 2000L));
-    underWay.end(next);
+    assertThat(inFlight.oldest())
+        .hasValueSatisfying(oldest -> assertThat(oldest.minAgeMillis()).isBetween(1000L, 2000L));
+    inFlight.end(next);
   }
 }

@@ -58,7 +58,7 @@ class MeteredDeviceTest {
   }
 
   @Test
-  void latenciesOfEachKindAreThoseOfTheDeviceAndNotOfWhatFailed() throws IOException {
+  void latenciesAreMeasuredPerKindAndExcludeFailedRequests() throws IOException {
     var nanos = new AtomicLong();
     Ticker ticker =
         new Ticker() {
@@ -69,7 +69,7 @@ class MeteredDeviceTest {
         };
     var disk = new SimDisk("disk", 1 << 20);
     var metered = new MeteredDevice(disk, ticker);
-    disk.hook(_ -> nanos.addAndGet(3_000_000));
+    disk.setHook(_ -> nanos.addAndGet(3_000_000));
 
     metered.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
     metered.read(0, ByteBuffer.allocate(512));
@@ -89,8 +89,8 @@ class MeteredDeviceTest {
     var disk = new SimDisk("disk", 1 << 20);
     var metered = new MeteredDevice(disk, Env.system().ticker());
     List<Long> seen = new ArrayList<>();
-    disk.hook(_ ->
-        metered.inFlight().oldest().map(InFlightRequests.Oldest::requests).ifPresent(seen::add));
+    disk.setHook(_ ->
+        metered.inFlight().oldest().map(InFlightRequests.Summary::requests).ifPresent(seen::add));
 
     metered.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
 
@@ -103,7 +103,7 @@ class MeteredDeviceTest {
     var metered = new MeteredDisk(new SimDisk("disk", 1 << 20), Env.system().ticker(), closed::add);
 
     assertThat(metered.isConnected()).isTrue();
-    assertThat(metered.fence(Map.of(1, 1L))).isEqualTo(FenceableDevice.Fence.NOT_POSSIBLE);
+    assertThat(metered.fence(Map.of(1, 1L))).isEqualTo(FenceableDevice.FenceResult.NOT_POSSIBLE);
     metered.close();
 
     assertThat(closed).containsExactly(metered);

@@ -28,7 +28,7 @@ class LunNbdWriteGuardTest {
 
   @TempDir private Path directory;
   private final NbdExports exports = new NbdExports();
-  private final LunNbdWriteGuard claims = new LunNbdWriteGuard(exports);
+  private final LunNbdWriteGuard guard = new LunNbdWriteGuard(exports);
   private NbdServer server;
 
   @BeforeEach
@@ -43,11 +43,11 @@ class LunNbdWriteGuardTest {
   }
 
   private void export(String name) {
-    claims.export(
+    guard.export(
         VOL,
         name,
         new SimDisk("disk", 1 << 20),
-        ExclusiveClientAttachLock.ofThisProcess(),
+        ExclusiveClientAttachLock.processLocal(),
         Optional.empty());
   }
 
@@ -63,62 +63,62 @@ class LunNbdWriteGuardTest {
     return NbdUri.parse("nbd+unix:///vol?socket=" + socket());
   }
 
-  private void assertOnlyRead() {
+  private void assertReadOnly() {
     assertThatThrownBy(this::connect).hasMessageContaining("the export is read-only");
   }
 
   @Test
   void checkingWhetherAnArrayIsReservedForInitiatorsBlocksNoClient() throws IOException {
-    claims.claim(VOL);
-    assertThat(claims.isExclusive(VOL)).isTrue();
-    assertOnlyRead();
+    guard.claim(VOL);
+    assertThat(guard.isExclusive(VOL)).isTrue();
+    assertReadOnly();
 
-    claims.release(VOL);
-    assertThat(claims.isExclusive(VOL)).isFalse();
+    guard.release(VOL);
+    assertThat(guard.isExclusive(VOL)).isFalse();
     connect().close();
   }
 
   @Test
-  void anArrayIsKeptOnceItsLastWriterHasGone() throws IOException {
+  void anArrayIsReservedOnceItsLastWriterDisconnects() throws IOException {
     try (NbdDevice _ = connect()) {
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
-      assertThat(claims.claimElsewhere(VOL)).hasSize(1);
-      assertThat(claims.isExclusive(VOL)).isFalse();
+      assertThatThrownBy(() -> guard.claim(VOL)).hasMessageContaining("vol is writable by");
+      assertThat(guard.claimElsewhere(VOL)).hasSize(1);
+      assertThat(guard.isExclusive(VOL)).isFalse();
     }
-    await().until(() -> claims.isExclusive(VOL));
+    await().until(() -> guard.isExclusive(VOL));
   }
 
   @Test
-  void anAttachedArrayIsToBeDetachedFirst() throws IOException {
+  void anAttachedArrayMustBeDetachedFirst() throws IOException {
     var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     NbdDevice device = NbdDevice.attach(uri(), NbdClientConfig.DEFAULT, host, false, Env.system());
-    assertThatThrownBy(() -> claims.claim(VOL))
+    assertThatThrownBy(() -> guard.claim(VOL))
         .hasMessageContaining("host h1 has attached it: run mirrorctl detach vol there");
     device.detach();
-    claims.claim(VOL);
+    guard.claim(VOL);
   }
 
   @Test
-  void anArrayThatComesBackAsALunCanOnlyBeRead() throws Exception {
-    claims.claim(VOL);
+  void anArrayThatRestartsAsALunIsReadOnly() throws Exception {
+    guard.claim(VOL);
     assertThat(exports.remove("vol")).isTrue();
     export("vol");
-    assertOnlyRead();
+    assertReadOnly();
   }
 
   @Test
-  void writersKeepAnArrayFromInitiatorsEvenIfItIsOpenUnderAnotherName() throws Exception {
+  void writersPreventMappingEvenIfTheArrayIsOpenUnderAnotherName() throws Exception {
     export("look");
     try (NbdDevice _ = connect()) {
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
+      assertThatThrownBy(() -> guard.claim(VOL)).hasMessageContaining("vol is writable by");
       assertThat(exports.remove("look")).isTrue();
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
-      assertThat(claims.claimElsewhere(VOL)).hasSize(1);
-      assertThat(claims.isExclusive(VOL)).isFalse();
+      assertThatThrownBy(() -> guard.claim(VOL)).hasMessageContaining("vol is writable by");
+      assertThat(guard.claimElsewhere(VOL)).hasSize(1);
+      assertThat(guard.isExclusive(VOL)).isFalse();
     }
-    await().until(() -> claims.isExclusive(VOL));
+    await().until(() -> guard.isExclusive(VOL));
 
-    claims.release(VOL);
+    guard.release(VOL);
     connect().close();
   }
 }

@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.server.ExportWriteAccessLock.Answer;
+import io.mirrorctl.nbd.server.ExportWriteAccessLock.Decision;
 import io.mirrorctl.node.daemon.arrays.ArrayUser;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -45,29 +45,29 @@ class NbdIscsiExclusionLockTest {
 
   @Test
   void disconnectedClientsDoNotBlockALun() throws Exception {
-    assertThat(a.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(a.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
     a.leave();
     b.leave();
 
     a.reserveForLun();
     await().atMost(TestTimeout.AFTER).until(a::isReserved);
     b.reserveForLun();
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.NO);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.DENIED);
 
     b.release();
     a.release();
     await().atMost(TestTimeout.AFTER).until(() -> !a.isReserved());
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
   }
 
   @Test
-  void allNodesKeepALunOnceTheLastWriterHasGone() throws Exception {
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+  void allNodesReserveALunOnceTheLastWriterDisconnects() throws Exception {
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
     a.reserveForLun();
     b.reserveForLun();
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.NO);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.DENIED);
     b.leave();
     assertThat(a.awaitReserved()).containsExactly("n2");
 
@@ -78,34 +78,34 @@ class NbdIscsiExclusionLockTest {
   @Test
   void aClientThatConnectsWhileALunIsRefusedMayWriteAfterwards() throws Exception {
     NbdIscsiExclusionLock c = lock(3);
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
     a.reserveForLun();
     assertThat(a.awaitReserved()).containsExactly("n2");
-    var client = new FutureTask<>(() -> c.enter(TestTimeout.AFTER));
+    var client = new FutureTask<>(() -> c.acquire(TestTimeout.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
     await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
 
     a.release();
-    assertThat(client.get()).isEqualTo(Answer.YES);
+    assertThat(client.get()).isEqualTo(Decision.GRANTED);
   }
 
   @Test
-  void aNodeThatDiesBeforeItHasMadeALunKeepsNoClientFromWriting() throws Exception {
+  void aNodeThatDiesBeforeMappingALunBlocksNoWriter() throws Exception {
     a.reserveForLun();
     await().atMost(TestTimeout.AFTER).until(a::isReserved);
     nodes.getFirst().die();
-    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.acquire(TestTimeout.AFTER)).isEqualTo(Decision.GRANTED);
   }
 
   @Test
   void aWaitingClientLearnsOfALunWhenTheNodeDoes() throws Exception {
     a.reserveForLun();
     await().atMost(TestTimeout.AFTER).until(a::isReserved);
-    var client = new FutureTask<>(() -> b.enter(TestTimeout.AFTER));
+    var client = new FutureTask<>(() -> b.acquire(TestTimeout.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
     await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
 
     b.reserveForLun();
-    assertThat(client.get()).isEqualTo(Answer.NO);
+    assertThat(client.get()).isEqualTo(Decision.DENIED);
   }
 }

@@ -51,9 +51,9 @@ class HealthWhileJoiningTest {
       await()
           .atMost(TestTimeout.AFTER)
           .ignoreException(ConnectException.class)
-          .until(() -> ask(port, "/health").statusCode() == 200);
-      assertThat(ask(port, "/health").body()).startsWith("critical");
-      HttpResponse<String> ready = ask(port, "/ready");
+          .until(() -> httpGet(port, "/health").statusCode() == 200);
+      assertThat(httpGet(port, "/health").body()).startsWith("critical");
+      HttpResponse<String> ready = httpGet(port, "/ready");
       assertThat(ready.statusCode()).isEqualTo(503);
       assertThat(ready.body()).contains("node n1 is not in its cluster yet");
 
@@ -64,7 +64,8 @@ class HealthWhileJoiningTest {
     }
   }
 
-  private HttpResponse<String> ask(int port, String path) throws IOException, InterruptedException {
+  private HttpResponse<String> httpGet(int port, String path)
+      throws IOException, InterruptedException {
     URI uri = URI.create("http://127.0.0.1:%d%s".formatted(port, path));
     return client.send(HttpRequest.newBuilder(uri).build(), BodyHandlers.ofString());
   }

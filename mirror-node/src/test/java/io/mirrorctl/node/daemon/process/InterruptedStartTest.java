@@ -65,7 +65,7 @@ class InterruptedStartTest {
   }
 
   private static boolean isUp(NodeDaemon by, String node) throws IOException {
-    return by.ask(new NodeRequest.Members()).nodes().stream()
+    return by.execute(new NodeRequest.Members()).nodes().stream()
         .anyMatch(member -> member.name().equals(node) && member.state().equals("up"));
   }
 
@@ -73,7 +73,7 @@ class InterruptedStartTest {
   private boolean eject(NodeDaemon by, String node) {
     try {
       if (ejections.get() < TIMES && isUp(by, node)) {
-        var _ = by.ask(new NodeRequest.Eject(node, false));
+        var _ = by.execute(new NodeRequest.Eject(node, false));
         ejections.incrementAndGet();
       }
     } catch (CommandException e) {
@@ -85,7 +85,7 @@ class InterruptedStartTest {
   }
 
   @Test
-  void startsAgainUntilItIsInTheClusterWithItsArrays() throws Exception {
+  void retriesUntilTheNodeHasJoinedAndStartedItsArrays() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 64 << 10)
         .make("c:vol", BitmapKind.CLUSTERED, "c", 4, Env.system());
@@ -99,8 +99,8 @@ class InterruptedStartTest {
                 Env.system(),
                 () -> eject(stays, "starts"))) {
       assertThat(ejections).hasValue(TIMES);
-      assertThat(starts.ask(new NodeRequest.Members()).nodes()).hasSize(2);
-      assertThat(starts.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
+      assertThat(starts.execute(new NodeRequest.Members()).nodes()).hasSize(2);
+      assertThat(starts.execute(new NodeRequest.Detail("vol")).members()).hasSize(2);
     }
   }
 
@@ -142,10 +142,10 @@ class InterruptedStartTest {
       if (!isUp(by, node)) {
         return false;
       }
-      var _ = by.ask(new NodeRequest.Unreachable(node));
+      var _ = by.execute(new NodeRequest.Unreachable(node));
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> by.ask(new NodeRequest.Members()).nodes().size() == 1);
+          .until(() -> by.execute(new NodeRequest.Members()).nodes().size() == 1);
       return true;
     } catch (IOException e) {
       throw new UncheckedIOException(e);
@@ -203,7 +203,7 @@ class InterruptedStartTest {
 
   private static void awaitInSync(NodeDaemon node) throws IOException {
     var _ =
-        node.ask(
+        node.execute(
             new NodeRequest.Wait(
                 "vol",
                 NodeRequest.Wait.Until.IN_SYNC,
@@ -249,21 +249,21 @@ class InterruptedStartTest {
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
       exports.add("b", disk, "");
-      var _ = stays.ask(vol);
-      var _ = stays.ask(new NodeRequest.Fail("vol", vol.disks().getLast()));
+      var _ = stays.execute(vol);
+      var _ = stays.execute(new NodeRequest.Fail("vol", vol.disks().getLast()));
       write(stays, OLD);
-      var _ = stays.ask(NodeRequest.Sync.pausing("vol"));
-      var _ = stays.ask(new NodeRequest.Remove("vol", vol.disks().getLast()));
-      var _ = stays.ask(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
-      var _ = stays.ask(new NodeRequest.Stop("vol"));
+      var _ = stays.execute(NodeRequest.Sync.pausing("vol"));
+      var _ = stays.execute(new NodeRequest.Remove("vol", vol.disks().getLast()));
+      var _ = stays.execute(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
+      var _ = stays.execute(new NodeRequest.Stop("vol"));
       disk.holds.set(true);
       BooleanSupplier meanwhile =
           () -> {
             try {
               if (disk.used && disk.free.getCount() > 0) {
                 Uninterruptibles.awaitUninterruptibly(disk.reached);
-                var _ = stays.ask(new NodeRequest.Eject("starts", false));
-                var _ = stays.ask(vol);
+                var _ = stays.execute(new NodeRequest.Eject("starts", false));
+                var _ = stays.execute(vol);
                 awaitInSync(stays);
                 write(stays, NEW);
                 disk.free.countDown();

@@ -10,20 +10,20 @@ class JavaCommandLineTest {
   private static final List<String> NODE = List.of("node");
 
   @Test
-  void theCollectorOfTheUserIsTheOnlyOne() {
-    List<String> serial = List.of(JavaCommandLine.SERIAL, "-Xlog:disable");
+  void aUserSelectedCollectorReplacesTheDefault() {
+    List<String> serial = List.of(JavaCommandLine.SERIAL_GC, "-Xlog:disable");
     String other = "-XX:+UseParallelGC";
 
     assertThat(JavaCommandLine.command(serial, NODE, Map.of("JAVA_TOOL_OPTIONS", "-Xmx1g")))
-        .contains(JavaCommandLine.SERIAL, "-Xlog:disable")
+        .contains(JavaCommandLine.SERIAL_GC, "-Xlog:disable")
         .endsWith("io.mirrorctl.cli.Main", "node");
     for (String variable : List.of("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")) {
       assertThat(JavaCommandLine.command(serial, NODE, Map.of(variable, "-Xmx1g " + other)))
           .contains("-Xlog:disable")
-          .doesNotContain(JavaCommandLine.SERIAL);
+          .doesNotContain(JavaCommandLine.SERIAL_GC);
     }
-    assertThat(JavaCommandLine.command(List.of(JavaCommandLine.SERIAL, other), NODE, Map.of()))
+    assertThat(JavaCommandLine.command(List.of(JavaCommandLine.SERIAL_GC, other), NODE, Map.of()))
         .contains(other)
-        .doesNotContain(JavaCommandLine.SERIAL);
+        .doesNotContain(JavaCommandLine.SERIAL_GC);
   }
 }

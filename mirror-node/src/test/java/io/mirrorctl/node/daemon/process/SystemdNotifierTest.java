@@ -43,7 +43,7 @@ class SystemdNotifierTest {
 
   @TempDir Path directory;
   private Process manager;
-  private BufferedReader heard;
+  private BufferedReader notifications;
 
   @AfterEach
   void stop() {
@@ -55,8 +55,8 @@ class SystemdNotifierTest {
   private SystemdNotifier listen(String name) throws IOException {
     HostPrerequisites.require(Files.isExecutable(PYTHON), PYTHON.toString());
     manager = new ProcessBuilder(PYTHON.toString(), "-c", MANAGER, name).start();
-    heard = manager.inputReader(UTF_8);
-    assertThat(heard.readLine()).isEqualTo("listening");
+    notifications = manager.inputReader(UTF_8);
+    assertThat(notifications.readLine()).isEqualTo("listening");
     return new SystemdNotifier(Optional.of(name), Optional.of(Duration.ofMillis(30)));
   }
 
@@ -64,13 +64,13 @@ class SystemdNotifierTest {
   void theManagerIsNotifiedThatTheProcessIsReadyAndThatItStops() throws IOException {
     SystemdNotifier notice = listen(directory.resolve("notify").toString());
 
-    notice.ready("ready name=n1\nREADY=0");
-    notice.stopping();
+    notice.notifyReady("ready name=n1\nREADY=0");
+    notice.notifyStopping();
 
-    assertThat(heard.readLine())
+    assertThat(notifications.readLine())
         .startsWith("READY=1|STATUS=ready name=n1")
         .doesNotContain("|READY");
-    assertThat(heard.readLine()).isEqualTo("STOPPING=1|EXTEND_TIMEOUT_USEC=150000000");
+    assertThat(notifications.readLine()).isEqualTo("STOPPING=1|EXTEND_TIMEOUT_USEC=150000000");
   }
 
   @Test
@@ -83,8 +83,8 @@ class SystemdNotifierTest {
           .startWatchdog(
               new Env(system.ticker(), system.wallClock(), system.random(), threads, timer));
 
-      assertThat(heard.readLine()).isEqualTo("WATCHDOG=1");
-      assertThat(heard.readLine()).isEqualTo("WATCHDOG=1");
+      assertThat(notifications.readLine()).isEqualTo("WATCHDOG=1");
+      assertThat(notifications.readLine()).isEqualTo("WATCHDOG=1");
     } finally {
       timer.shutdownNow();
       threads.shutdownNow();
@@ -102,13 +102,13 @@ class SystemdNotifierTest {
               Duration.ofMillis(5),
               () -> {
                 if (checks.incrementAndGet() == 5) {
-                  notice.ready("fifth check");
+                  notice.notifyReady("fifth check");
                 }
                 return checks.get() <= 2;
               },
               new Env(system.ticker(), system.wallClock(), system.random(), thread, thread));
 
-      assertThat(heard.lines().limit(3))
+      assertThat(notifications.lines().limit(3))
           .containsExactly(
               "EXTEND_TIMEOUT_USEC=150000000",
               "EXTEND_TIMEOUT_USEC=150000000",
@@ -134,19 +134,19 @@ class SystemdNotifierTest {
 
   @Test
   void aSocketMayHaveAnAbstractName() throws IOException {
-    listen("@mirrorctl-test-" + ProcessHandle.current().pid()).stopping();
+    listen("@mirrorctl-test-" + ProcessHandle.current().pid()).notifyStopping();
 
-    assertThat(heard.readLine()).isEqualTo("STOPPING=1|EXTEND_TIMEOUT_USEC=150000000");
+    assertThat(notifications.readLine()).isEqualTo("STOPPING=1|EXTEND_TIMEOUT_USEC=150000000");
   }
 
   @Test
   void anUnreachableManagerIsIgnored() {
     assertThatCode(
             () -> {
-              silent(Optional.empty()).ready("x");
-              silent(Optional.of(directory.resolve("nobody").toString())).ready("x");
-              silent(Optional.of("vsock:2:1")).ready("x");
-              silent(Optional.of("/" + "x".repeat(200))).stopping();
+              silent(Optional.empty()).notifyReady("x");
+              silent(Optional.of(directory.resolve("nobody").toString())).notifyReady("x");
+              silent(Optional.of("vsock:2:1")).notifyReady("x");
+              silent(Optional.of("/" + "x".repeat(200))).notifyStopping();
             })
         .doesNotThrowAnyException();
   }

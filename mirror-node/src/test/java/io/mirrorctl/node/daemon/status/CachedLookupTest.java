@@ -9,14 +9,14 @@ import org.junit.jupiter.api.Test;
 
 class CachedLookupTest {
   @Test
-  void anOldAnswerIsNotPassedOffAsFresh() {
+  void aStaleResultIsNotReportedAsFresh() {
     var answer = new CompletableFuture<String>();
     var cached = new CachedLookup<>("old", answer::join, 0, Env.system());
 
-    assertThat(cached.fresh(1)).isEmpty();
+    assertThat(cached.awaitFresh(1)).isEmpty();
     assertThat(cached.get()).isEqualTo("old");
 
     answer.complete("new");
-    assertThat(cached.fresh(TestTimeout.AFTER.toMillis())).contains("new");
+    assertThat(cached.awaitFresh(TestTimeout.AFTER.toMillis())).contains("new");
   }
 }

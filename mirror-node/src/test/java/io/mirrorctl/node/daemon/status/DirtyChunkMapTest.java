@@ -14,7 +14,7 @@ class DirtyChunkMapTest {
   }
 
   @Test
-  void manyChunksShareACellAndOneOfThemShows() {
+  void aSingleDirtyChunkIsVisibleInASharedCell() {
     long chunks = 1_000_003;
 
     assertThat(DirtyChunkMap.cells(chunks, List.of(new ChunkRange(0, chunks - 1))))

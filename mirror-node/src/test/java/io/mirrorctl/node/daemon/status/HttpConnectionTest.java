@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 
 class HttpConnectionTest {
   /** The socket of a client that sends a request but does not read the response. */
-  private static final class Stuffed extends Socket {
+  private static final class StalledSocket extends Socket {
     final CountDownLatch sending = new CountDownLatch(1);
     private final CountDownLatch closed = new CountDownLatch(1);
 
@@ -59,14 +59,14 @@ class HttpConnectionTest {
             return TimeUnit.MILLISECONDS.toNanos(millis.get());
           }
         };
-    var socket = new Stuffed();
+    var socket = new StalledSocket();
     var connection =
         new HttpConnection(
             socket,
             new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer()));
     Thread server =
         Thread.ofPlatform()
-            .start(() -> connection.serve(_ -> HttpConnection.Page.text(200, "much")));
+            .start(() -> connection.serve(_ -> HttpConnection.Response.text(200, "much")));
     socket.sending.await();
 
     millis.set(999);

@@ -36,7 +36,7 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(TestTimeout.SECONDS)
 class HttpEndpointTest {
-  private static final int TIMEOUT_MILLIS = 3 * 1000 * HttpEndpoint.LIMIT_SECONDS;
+  private static final int TIMEOUT_MILLIS = 3 * 1000 * HttpEndpoint.CLIENT_TIMEOUT_SECONDS;
 
   private final HttpClient client = HttpClient.newHttpClient();
   private List<String> missing = List.of();
@@ -59,17 +59,17 @@ class HttpEndpointTest {
         List.of());
   }
 
-  private final class Told implements HttpEndpoint.Source {
+  private final class FakeSource implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
       var families = new MetricSampleCollector();
       families.add(Metric.ISCSI_LUNS, 2, "a \"b\"\n\\");
       families.add(Metric.ZOOKEEPER_OPERATIONS, 3, "read");
-      return families.all();
+      return families.build();
     }
 
     @Override
-    public List<String> notReady() {
+    public List<String> notReadyReasons() {
       return missing;
     }
 
@@ -79,14 +79,14 @@ class HttpEndpointTest {
     }
 
     @Override
-    public Optional<StatusPageFeed> live() {
+    public Optional<StatusPageFeed> statusFeed() {
       return Optional.of(feed);
     }
   }
 
   @BeforeEach
   void start() throws IOException {
-    endpoint = HttpEndpoint.start(HttpAddress.parse(":0"), new Told(), Env.system());
+    endpoint = HttpEndpoint.start(HttpAddress.parse(":0"), new FakeSource(), Env.system());
   }
 
   @AfterEach
@@ -131,7 +131,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void readyIsFiveHundredAndThreeWithWhatIsMissing() throws Exception {
+  void readyReturns503WithTheReasons() throws Exception {
     assertThat(send("GET", "/ready").statusCode()).isEqualTo(200);
     missing = List.of("array m is not in use", "the lease is over");
 
@@ -143,7 +143,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void nothingElseIsThereAndNothingCanBeChanged() throws Exception {
+  void otherPathsAndMethodsAreRejected() throws Exception {
     assertThat(send("GET", "/").statusCode()).isEqualTo(404);
     assertThat(send("GET", "/metricsx").statusCode()).isEqualTo(404);
     assertThat(send("GET", "/metrics/x").statusCode()).isEqualTo(404);
@@ -180,7 +180,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void thePageComesWithAStateInWhichNamesStayText() {
+  void namesAreEscapedInTheStateEmbeddedInThePage() {
     node = "\"><b>$1";
     problems =
         List.of(
@@ -197,7 +197,7 @@ class HttpEndpointTest {
                 .doesNotContain("<b>", "<h1>Connecting"));
   }
 
-  private BufferedReader look(Socket viewer) throws IOException {
+  private BufferedReader openLiveFeed(Socket viewer) throws IOException {
     viewer.getOutputStream().write("GET /live HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
     return new BufferedReader(new InputStreamReader(viewer.getInputStream(), UTF_8));
   }
@@ -212,7 +212,7 @@ class HttpEndpointTest {
   @Test
   void aViewerReceivesUpdates() throws Exception {
     try (Socket viewer = connect()) {
-      BufferedReader news = look(viewer);
+      BufferedReader news = openLiveFeed(viewer);
       readUntil("text/event-stream", news);
       readUntil("data: {\"node\":\"n1\"", news);
       node = "n2";
@@ -227,14 +227,14 @@ class HttpEndpointTest {
       for (int i = 0; i < 3 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket viewer = connect();
         viewers.add(viewer);
-        BufferedReader news = look(viewer);
+        BufferedReader news = openLiveFeed(viewer);
         if (i % 2 == 0) {
           readUntil("event: now", news);
         }
       }
       assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
       assertThat(send("GET", "/metrics").statusCode()).isEqualTo(200);
-      readUntil("event: now", look(viewers.getLast()));
+      readUntil("event: now", openLiveFeed(viewers.getLast()));
     } finally {
       for (Socket viewer : viewers) {
         viewer.close();
@@ -244,7 +244,7 @@ class HttpEndpointTest {
 
   @Test
   void anAddressInUseIsNamed() {
-    assertThatThrownBy(() -> HttpEndpoint.start(endpoint.address(), new Told(), Env.system()))
+    assertThatThrownBy(() -> HttpEndpoint.start(endpoint.address(), new FakeSource(), Env.system()))
         .isInstanceOf(IOException.class)
         .hasMessageContaining("cannot listen on %s for HTTP".formatted(endpoint.address()))
         .hasMessageContaining("--http");

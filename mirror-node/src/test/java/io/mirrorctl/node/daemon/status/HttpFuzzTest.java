@@ -20,7 +20,7 @@ class HttpFuzzTest {
     try {
       HttpRequest request = HttpRequest.read(new ByteArrayInputStream(input));
       assertThat(request.method()).isNotEmpty();
-    } catch (HttpRequest.Malformed | IOException e) {
+    } catch (HttpRequest.MalformedRequestException | IOException e) {
       assertThat(e.getMessage()).isNotBlank();
     }
   }

@@ -17,7 +17,7 @@ class MetricSampleCollectorTest {
     families.add(Metric.ARRAY_STATE, 1, "m", "clean");
     families.add(Metric.ARRAY_STATE, 0, "m", "clean");
 
-    var gauge = (GaugeSnapshot) families.all().get(0);
+    var gauge = (GaugeSnapshot) families.build().get(0);
 
     assertThat(gauge.getDataPoints())
         .singleElement()
@@ -34,7 +34,7 @@ class MetricSampleCollectorTest {
     families.add(Metric.ARRAY_REQUESTS.duration, latencies.counts(), "m", "read");
     var text = new ByteArrayOutputStream();
 
-    PrometheusTextFormatWriter.create().write(text, families.all());
+    PrometheusTextFormatWriter.create().write(text, families.build());
 
     assertThat(text.toString(UTF_8).lines())
         .contains(

@@ -42,7 +42,7 @@ class WaitChainBuilderTest {
   }
 
   private static ClusterSnapshot cluster(
-      Optional<ClusterSnapshot.Hold> hold,
+      Optional<ClusterSnapshot.IoPause> hold,
       ClusterSnapshot.LeaseStatus lease,
       ClusterSnapshot.Peer... peers) {
     return new ClusterSnapshot(
@@ -59,7 +59,7 @@ class WaitChainBuilderTest {
     return new ClusterSnapshot(
         "c",
         "zk:2181",
-        Optional.of(new ClusterSnapshot.Out("its session was lost", millis, true)),
+        Optional.of(new ClusterSnapshot.Absence("its session was lost", millis, true)),
         Optional.empty(),
         Optional.empty(),
         List.of(),
@@ -97,16 +97,16 @@ class WaitChainBuilderTest {
         List.of(behind));
   }
 
-  private static BlockedIoStateSnapshot.Shared shared(ArrayLockReport.Entry... locks) {
-    return new BlockedIoStateSnapshot.Shared(
+  private static BlockedIoStateSnapshot.ClusterState shared(ArrayLockReport.Entry... locks) {
+    return new BlockedIoStateSnapshot.ClusterState(
         0, NODES, Optional.of(new ArrayLockReport("m", "md-x", 3, List.of(locks))), List.of());
   }
 
   private static BlockedIoStateSnapshot.ArraySnapshot array(
-      long clients, List<ArrayWait> inside, Optional<BlockedIoStateSnapshot.Shared> shared) {
+      long clients, List<ArrayWait> inside, Optional<BlockedIoStateSnapshot.ClusterState> shared) {
     return new BlockedIoStateSnapshot.ArraySnapshot(
         "m",
-        clients == 0 ? Optional.empty() : Optional.of(new InFlightRequests.Oldest(3, clients)),
+        clients == 0 ? Optional.empty() : Optional.of(new InFlightRequests.Summary(3, clients)),
         inside,
         List.of(),
         List.of("/a"),
@@ -132,11 +132,11 @@ class WaitChainBuilderTest {
   /** Returns one line per waiter, with its causes indented below it. */
   private static List<String> render(BlockedIoStateSnapshot seen) {
     List<String> lines = new ArrayList<>();
-    WaitChainBuilder.of(seen).forEach(waiter -> tell(waiter, "", lines));
+    WaitChainBuilder.of(seen).forEach(waiter -> appendLines(waiter, "", lines));
     return lines;
   }
 
-  private static void tell(BlockedOperation waiter, String indent, List<String> lines) {
+  private static void appendLines(BlockedOperation waiter, String indent, List<String> lines) {
     lines.add(
         "%s%s < %s%s %s%s"
             .formatted(
@@ -146,7 +146,7 @@ class WaitChainBuilderTest {
                 waiter.by().map(by -> " [" + by + "]").orElse(""),
                 waiter.atLeast() ? ">=" : "",
                 waiter.millis().isPresent() ? waiter.millis().getAsLong() : "?"));
-    waiter.because().forEach(reason -> tell(reason, indent + "  ", lines));
+    waiter.because().forEach(reason -> appendLines(reason, indent + "  ", lines));
   }
 
   @Test
@@ -165,7 +165,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aRequestWaitsForAChangeWhoseNodeWaitsForOneThatIsSilent() {
+  void aChainLeadsFromARequestThroughAChangeToAnUnresponsiveNode() {
     List<String> told =
         render(
             sources(
@@ -188,7 +188,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aCommandWaitsForTheTokenAndALaterOneForIt() {
+  void aCommandWaitsForTheTokenAndBlocksTheNextCommand() {
     List<String> told =
         render(
             sources(
@@ -231,10 +231,10 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aLeaseThatIsOverIsTheReasonOfAllRequestsAndSaysWhereZooKeeperIs() {
+  void anExpiredLeaseIsReportedForAllRequestsWithTheZooKeeperAddress() {
     ClusterSnapshot cluster =
         cluster(
-            Optional.of(new ClusterSnapshot.Hold(HoldCause.LEASE, 2500)),
+            Optional.of(new ClusterSnapshot.IoPause(HoldCause.LEASE, 2500)),
             new ClusterSnapshot.LeaseStatus(0, 9000, true),
             N2);
     List<String> told =
@@ -245,7 +245,7 @@ class WaitChainBuilderTest {
                     2000,
                     List.of(),
                     Optional.of(
-                        new BlockedIoStateSnapshot.Shared(
+                        new BlockedIoStateSnapshot.ClusterState(
                             0, NODES, Optional.empty(), List.of())))));
 
     assertThat(told)
@@ -257,7 +257,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aFenceCommandThatFailsIsNamedWithWhatItSaid() {
+  void aFailedFenceCommandIsReportedWithItsOutput() {
     List<BlockedOperation> told =
         WaitChainBuilder.of(
             sources(
@@ -276,9 +276,9 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aSlotThatIsNotTakenOverSaysWhyNot() {
-    BlockedIoStateSnapshot.Shared shared =
-        new BlockedIoStateSnapshot.Shared(
+  void aPendingTakeoverIsReportedWithTheReason() {
+    BlockedIoStateSnapshot.ClusterState shared =
+        new BlockedIoStateSnapshot.ClusterState(
             0,
             NODES,
             Optional.of(
@@ -299,15 +299,15 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aDiskThatDoesNotAnswerIsNamedOnceBelowWhatItHoldsUp() {
+  void anUnresponsiveDiskIsListedOnceBelowItsWaiters() {
     BlockedIoStateSnapshot.ArraySnapshot array =
         new BlockedIoStateSnapshot.ArraySnapshot(
             "m",
-            Optional.of(new InFlightRequests.Oldest(2, 7000)),
+            Optional.of(new InFlightRequests.Summary(2, 7000)),
             List.of(new ArrayWait.BitmapWritesInFlight(2, 7500)),
             List.of(
-                new BlockedIoStateSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
-                new BlockedIoStateSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
+                new BlockedIoStateSnapshot.Disk("/a", new InFlightRequests.Summary(1, 0)),
+                new BlockedIoStateSnapshot.Disk("/b", new InFlightRequests.Summary(4, 7400))),
             List.of("/a"),
             Optional.empty(),
             false,
@@ -327,11 +327,11 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aDiskInWhosePlaceAnotherOneAnswersIsNamedWithWhatIsThere() {
+  void aDifferentDiskAtAMembersAddressIsDescribed() {
     BlockedIoStateSnapshot.ArraySnapshot array =
         new BlockedIoStateSnapshot.ArraySnapshot(
             "m",
-            Optional.of(new InFlightRequests.Oldest(2, 7000)),
+            Optional.of(new InFlightRequests.Summary(2, 7000)),
             List.of(new ArrayWait.OtherDisk("/b", "a member of web", 7500)),
             List.of(),
             List.of("/a"),
@@ -378,7 +378,7 @@ class WaitChainBuilderTest {
 
   @Test
   void theWaitOfANodeWithoutALeaseIsReportedImmediately() {
-    var hold = new ClusterSnapshot.Hold(HoldCause.LEASE, 0);
+    var hold = new ClusterSnapshot.IoPause(HoldCause.LEASE, 0);
 
     assertThat(render(sources(Optional.of(out(0)))))
         .containsExactly(
@@ -388,7 +388,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void anArrayOutOfUseAndAPausedCopyAreWaitsToo() {
+  void anInactiveArrayAndAPausedCopyAreReportedAsWaits() {
     BlockedIoStateSnapshot seen =
         new BlockedIoStateSnapshot(
             "n1",
@@ -429,7 +429,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aStopSaysWhichDiskItWaitsFor() {
+  void aStopReportsWhichDiskItWaitsFor() {
     BlockedIoStateSnapshot seen =
         new BlockedIoStateSnapshot(
             "n1",
@@ -488,7 +488,7 @@ class WaitChainBuilderTest {
   }
 
   @Test
-  void aDiskThatIsToBeFoundHereSaysHowToConfirmIt() {
+  void aWaitForAnAnnouncedDiskExplainsHowToConfirmIt() {
     BlockedIoStateSnapshot.ArraySnapshot searching =
         new BlockedIoStateSnapshot.ArraySnapshot(
             "m",

@@ -14,46 +14,46 @@ import java.util.List;
  */
 public final class ArrayAssemblyWarnings {
   /** The prefix of the notice that names the missing members. */
-  static final String WITHOUT = "started without ";
+  static final String MISSING_MEMBERS_PREFIX = "started without ";
 
-  private final ImmutableList<String> found;
-  private final ImmutableSet<String> attached;
+  private final ImmutableList<String> notices;
+  private final ImmutableSet<String> initialDisks;
 
   /**
    * Creates the notices.
    *
-   * @param found the messages; a message about a disk begins with its name and a colon
+   * @param notices the messages; a message about a disk begins with its name and a colon
    * @param members the members at the time when the array started
    */
-  public ArrayAssemblyWarnings(List<String> found, MemberSet members) {
-    this(found, disks(members));
+  public ArrayAssemblyWarnings(List<String> notices, MemberSet members) {
+    this(notices, disks(members));
   }
 
-  public ArrayAssemblyWarnings and(List<String> more) {
+  public ArrayAssemblyWarnings plus(List<String> more) {
     return new ArrayAssemblyWarnings(
-        ImmutableList.<String>builder().addAll(found).addAll(more).build(), attached);
+        ImmutableList.<String>builder().addAll(notices).addAll(more).build(), initialDisks);
   }
 
-  private ArrayAssemblyWarnings(List<String> found, ImmutableSet<String> attached) {
-    this.found = found.stream().distinct().collect(ImmutableList.toImmutableList());
-    this.attached = attached;
+  private ArrayAssemblyWarnings(List<String> notices, ImmutableSet<String> initialDisks) {
+    this.notices = notices.stream().distinct().collect(ImmutableList.toImmutableList());
+    this.initialDisks = initialDisks;
   }
 
   /** Returns the notices that still apply. */
-  public ImmutableList<String> at(MemberSet now) {
-    return found.stream()
-        .filter(notice -> !isResolved(notice, now))
+  public ImmutableList<String> applicableTo(MemberSet current) {
+    return notices.stream()
+        .filter(notice -> !isResolved(notice, current))
         .collect(ImmutableList.toImmutableList());
   }
 
-  private boolean isResolved(String notice, MemberSet now) {
-    if (notice.startsWith(WITHOUT)) {
-      return !now.isDegraded();
+  private boolean isResolved(String notice, MemberSet current) {
+    if (notice.startsWith(MISSING_MEMBERS_PREFIX)) {
+      return !current.isDegraded();
     }
-    ImmutableSet<String> there = disks(now);
-    return attached.stream()
-            .anyMatch(disk -> notice.startsWith(disk + ": ") && !there.contains(disk))
-        || now.legs().stream()
+    ImmutableSet<String> currentDisks = disks(current);
+    return initialDisks.stream()
+            .anyMatch(disk -> notice.startsWith(disk + ": ") && !currentDisks.contains(disk))
+        || current.legs().stream()
             .anyMatch(leg -> !leg.isFaulty() && notice.startsWith(leg.member().disk() + ": "));
   }
 

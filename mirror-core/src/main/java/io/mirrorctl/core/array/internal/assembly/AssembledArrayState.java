@@ -43,10 +43,10 @@ import java.util.function.IntPredicate;
 public final class AssembledArrayState {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
 
-  private final CandidateDisks lineup;
+  private final CandidateDisks candidateDisks;
   private final AssemblyPlan plan;
   private final RollbackDetection traces;
-  private final boolean isAnyOlder;
+  private final boolean hasOutdatedDisk;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
   private final MemberSet members;
@@ -56,7 +56,7 @@ public final class AssembledArrayState {
    * Selects the bitmap slots that this node loads: its own slot, or all slots if no other node is
    * using the array.
    */
-  private final IntPredicate ours;
+  private final IntPredicate isOwnedSlot;
 
   private final boolean bitmapLost;
 
@@ -64,34 +64,35 @@ public final class AssembledArrayState {
   private final boolean wasLockless;
 
   private AssembledArrayState(
-      CandidateDisks lineup,
+      CandidateDisks candidateDisks,
       AssemblyPlan plan,
       RollbackDetection traces,
-      boolean isAnyOlder,
+      boolean hasOutdatedDisk,
       BitmapKind kind,
       SectorSize sectorSize,
       MemberSet members,
       BitmapHeader header,
-      IntPredicate ours,
+      IntPredicate isOwnedSlot,
       boolean bitmapLost,
       boolean wasLockless) {
-    this.lineup = lineup;
+    this.candidateDisks = candidateDisks;
     this.plan = plan;
     this.traces = traces;
-    this.isAnyOlder = isAnyOlder;
+    this.hasOutdatedDisk = hasOutdatedDisk;
     this.kind = kind;
     this.sectorSize = sectorSize;
     this.members = members;
     this.header = header;
-    this.ours = ours;
+    this.isOwnedSlot = isOwnedSlot;
     this.bitmapLost = bitmapLost;
     this.wasLockless = wasLockless;
   }
 
   /**
    * Reads the array's metadata from the disks, for the node that {@code port} represents. If no
-   * other node is using the array, this node is responsible for all bitmap slots. Otherwise it is responsible only for its own slot. A standalone node refuses a
-   * clustered array unless the options permit clustered arrays.
+   * other node is using the array, this node is responsible for all bitmap slots. Otherwise it is
+   * responsible only for its own slot. A standalone node refuses a clustered array unless the
+   * options permit clustered arrays.
    *
    * @param name the name of the array. If the array may start with missing members, the name is
    *     used to exclude the disks of other arrays
@@ -101,16 +102,19 @@ public final class AssembledArrayState {
       List<? extends BlockDevice> devices,
       ArrayOptions options,
       ClusterPort port,
-      DiskWatchdog watch)
+      DiskWatchdog watchdog)
       throws IOException {
     // This node must not exclude a member to which other nodes write.
     boolean alone = port.otherSlots().isEmpty();
-    CandidateDisks lineup =
+    CandidateDisks candidateDisks =
         CandidateDisks.read(name, devices, options.run() && alone, options.force());
-    AssemblyPlan told = AssemblyPlan.of(lineup.candidates(), options, alone);
-    RollbackDetection traces = RollbackDetection.read(lineup.candidates());
-    AssemblyPlan own = alone && options.force() ? CandidateDisks.rebuildReusedDisks(told) : told;
-    AssemblyPlan plan = alone ? traces.excludeRolledBack(own) : own;
+    AssemblyPlan superblockPlan = AssemblyPlan.of(candidateDisks.candidates(), options, alone);
+    RollbackDetection traces = RollbackDetection.read(candidateDisks.candidates());
+    AssemblyPlan adjustedPlan =
+        alone && options.force()
+            ? CandidateDisks.rebuildReusedDisks(superblockPlan)
+            : superblockPlan;
+    AssemblyPlan plan = alone ? traces.excludeRolledBack(adjustedPlan) : adjustedPlan;
     Superblock freshest = plan.freshest();
     if (freshest.raidDisks() > MemberSet.MAX_MEMBERS) {
       throw ArrayException.failed(
@@ -137,40 +141,42 @@ public final class AssembledArrayState {
     checkSupported(plan, kind, options.readOnly());
     SectorSize sectorSize =
         SectorSizeDetection.recorded(plan)
-            .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.last(0)));
+            .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.highestTrace(0)));
     // A joining node skips this check, because the other nodes already serve the larger sector
     // size.
-    if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
+    if (port.isShared() && sectorSize.bytes() < maxSectorBytes(plan) && alone && !options.force()) {
       throw sectorsTooLarge(plan, sectorSize);
     }
     BitmapHeader header = kind == BitmapKind.NONE ? null : headerOnDisk(plan);
-    IntPredicate ours = slot -> alone || slot == port.slot();
+    IntPredicate isOwnedSlot = slot -> alone || slot == port.slot();
     boolean lost =
-        kind != BitmapKind.NONE && (header == null || !areUsable(ours, plan, kind, header));
+        kind != BitmapKind.NONE
+            && (header == null || !areSlotsUsable(isOwnedSlot, plan, kind, header));
     return new AssembledArrayState(
-        lineup,
+        candidateDisks,
         plan,
         traces,
-        !plan.equals(told),
+        !plan.equals(superblockPlan),
         kind,
         sectorSize,
-        members(plan, watch),
+        members(plan, watchdog),
         header != null ? header : newHeader(plan, kind),
-        ours,
+        isOwnedSlot,
         lost,
-        !options.readOnly() && plan.placed().stream().anyMatch(AssembledArrayState::isLockless));
+        !options.readOnly()
+            && plan.placements().stream().anyMatch(AssembledArrayState::isLockless));
   }
 
   private static ArrayException sectorsTooLarge(AssemblyPlan plan, SectorSize size) {
     List<String> disks =
-        plan.placed().stream()
-            .map(AssemblyPlan.Placed::candidate)
+        plan.placements().stream()
+            .map(AssemblyPlan.Placement::candidate)
             .filter(candidate -> candidate.device().blockSizes().minimum() > size.bytes())
             .map(CandidateDisk::disk)
             .toList();
     return ArrayException.refused(
             "the array has %1$d-byte sectors, but a cluster cannot serve them from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Alternatively, assemble the array with --force to serve it with %2$d-byte sectors, but only if its partitions and file systems were created for that sector size and no other host is using it"
-                .formatted(size.bytes(), unit(plan), String.join(", ", disks)))
+                .formatted(size.bytes(), maxSectorBytes(plan), String.join(", ", disks)))
         .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
@@ -180,32 +186,33 @@ public final class AssembledArrayState {
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
-    long unit = unit(plan) / SectorRange.SECTOR_BYTES;
+    long unit = maxSectorBytes(plan) / SectorRange.SECTOR_BYTES;
     int block = SectorSizeDetection.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      CandidateDisk candidate = place.candidate();
-      Superblock own = candidate.superblock();
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      CandidateDisk candidate = placement.candidate();
+      Superblock superblock = candidate.superblock();
       int sector = candidate.device().blockSizes().minimum();
       if (!readOnly) {
         DiskSizeCompatibilityChecker.checkLogicalBlockSize(candidate.device(), 0);
       }
-      if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
+      if (superblock.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
             "%s: the data offset, sector %d, is not aligned to the sector size of the disk (%d bytes)"
-                .formatted(candidate.disk(), own.dataOffset(), sector));
+                .formatted(candidate.disk(), superblock.dataOffset(), sector));
       }
-      if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
-        DiskSizeCompatibilityChecker.checkBlocks(candidate.device(), block);
+      if (kind == BitmapKind.CLUSTERED && placement.state().receives() && !readOnly) {
+        DiskSizeCompatibilityChecker.checkSectorSize(candidate.device(), block);
       }
-      long room = candidate.metadata().deviceSectors() - own.dataOffset();
-      if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
+      long room = candidate.metadata().deviceSectors() - superblock.dataOffset();
+      if (placement.state().receives()
+          && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
         throw ArrayException.failed(
             "the size of %s is not a multiple of %d bytes, which is the sector size of another member"
                 .formatted(candidate.disk(), unit * SectorRange.SECTOR_BYTES));
       }
-      if (place.isInSync()
+      if (placement.isInSync()
           && !readOnly
-          && !isLockless(place)
+          && !isLockless(placement)
           && !candidate.metadata().bitmapHeaders().isEmpty()
           && candidate.metadata().bitmapHeaders().getFirst()
               instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader _, String reason)) {
@@ -215,8 +222,8 @@ public final class AssembledArrayState {
       }
       if (kind != BitmapKind.NONE
           && !readOnly
-          && !(place.state() instanceof MemberState.Faulty)
-          && !own.has(SuperblockFeature.BITMAP_OFFSET)
+          && !(placement.state() instanceof MemberState.Faulty)
+          && !superblock.has(SuperblockFeature.BITMAP_OFFSET)
           && !hasUnrecordedBitmap(candidate, plan.freshest())) {
         throw ArrayException.failed(
             candidate.disk()
@@ -231,11 +238,11 @@ public final class AssembledArrayState {
     }
   }
 
-  private static boolean isLockless(AssemblyPlan.Placed place) {
-    List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
-    return place.isInSync()
+  private static boolean isLockless(AssemblyPlan.Placement placement) {
+    List<BitmapHeaderReadResult> headers = placement.candidate().metadata().bitmapHeaders();
+    return placement.isInSync()
         && !headers.isEmpty()
-        && MdLocklessBitmapDetector.isIn(headers.getFirst());
+        && MdLocklessBitmapDetector.isLockless(headers.getFirst());
   }
 
   /**
@@ -245,11 +252,12 @@ public final class AssembledArrayState {
   private static BitmapKind kind(AssemblyPlan plan) {
     BitmapKind kind = BitmapKind.NONE;
     long newest = -1;
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      long events = place.candidate().superblock().events();
-      BitmapKind told = place.candidate().metadata().bitmapKind();
-      if (place.isInSync() && (events > newest || (events == newest && told != BitmapKind.NONE))) {
-        kind = told;
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      long events = placement.candidate().superblock().events();
+      BitmapKind recordedKind = placement.candidate().metadata().bitmapKind();
+      if (placement.isInSync()
+          && (events > newest || (events == newest && recordedKind != BitmapKind.NONE))) {
+        kind = recordedKind;
         newest = events;
       }
     }
@@ -261,19 +269,19 @@ public final class AssembledArrayState {
    * unrecorded if a node dies before it updates the superblock.
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
-    Superblock own = candidate.superblock();
+    Superblock superblock = candidate.superblock();
     return freshest.has(SuperblockFeature.BITMAP_OFFSET)
-        && !own.has(SuperblockFeature.BITMAP_OFFSET)
-        && own.events() + 1 == freshest.events()
-        && own.dataOffset() == freshest.dataOffset();
+        && !superblock.has(SuperblockFeature.BITMAP_OFFSET)
+        && superblock.events() + 1 == freshest.events()
+        && superblock.dataOffset() == freshest.dataOffset();
   }
 
-  private static MemberSet members(AssemblyPlan plan, DiskWatchdog watch) throws ArrayException {
+  private static MemberSet members(AssemblyPlan plan, DiskWatchdog watchdog) throws ArrayException {
     Superblock freshest = plan.freshest();
     ImmutableList.Builder<MirrorLeg> legs = ImmutableList.builder();
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      CandidateDisk candidate = place.candidate();
-      Member member = Member.of(candidate, watch);
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      CandidateDisk candidate = placement.candidate();
+      Member member = Member.of(candidate, watchdog);
       if (hasUnrecordedBitmap(candidate, freshest)) {
         member.superblock(
             candidate.superblock().toBuilder()
@@ -282,7 +290,7 @@ public final class AssembledArrayState {
                 .bblogOffset(freshest.bblogOffset())
                 .build());
       }
-      legs.add(new MirrorLeg(member, place.role(), place.state()));
+      legs.add(new MirrorLeg(member, placement.role(), placement.state()));
     }
     return new MemberSet(legs.build(), freshest.raidDisks(), freshest.size(), freshest.events());
   }
@@ -295,9 +303,9 @@ public final class AssembledArrayState {
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
     long cleared = 0;
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      if (place.isInSync()) {
-        for (BitmapHeaderReadResult read : place.candidate().metadata().bitmapHeaders()) {
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      if (placement.isInSync()) {
+        for (BitmapHeaderReadResult read : placement.candidate().metadata().bitmapHeaders()) {
           if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
             first = first == null ? header : first;
             cleared = Math.max(cleared, header.eventsCleared());
@@ -312,13 +320,14 @@ public final class AssembledArrayState {
    * Returns whether each of this node's bitmap slots can be read from an in-sync member. The bits
    * of an unreadable slot are unknown.
    */
-  private static boolean areUsable(
-      IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
+  private static boolean areSlotsUsable(
+      IntPredicate isOwnedSlot, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
     for (int slot = 0; slot < header.slots(); slot++) {
       int number = slot;
-      if (ours.test(slot)
-          && plan.placed().stream()
-              .noneMatch(place -> place.isInSync() && isUsable(place.candidate(), number, kind))) {
+      if (isOwnedSlot.test(slot)
+          && plan.placements().stream()
+              .noneMatch(placement ->
+                  placement.isInSync() && isSlotUsable(placement.candidate(), number, kind))) {
         return false;
       }
     }
@@ -330,7 +339,7 @@ public final class AssembledArrayState {
    * count than its superblock has missed updates. Clustered slots are exempt from this rule,
    * because their event counts lag by design.
    */
-  private static boolean isUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
+  private static boolean isSlotUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
     if (slot >= headers.size()
         || !(headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid)) {
@@ -366,9 +375,10 @@ public final class AssembledArrayState {
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
     long chunk = DEFAULT_CHUNK_BYTES;
-    boolean logBehind =
+    boolean logFollowsBitmap =
         freshest.bblogSize() > 0 && freshest.bblogOffset() > freshest.bitmapOffset();
-    long end = logBehind ? freshest.bblogOffset() : freshest.dataOffset() - freshest.superOffset();
+    long end =
+        logFollowsBitmap ? freshest.bblogOffset() : freshest.dataOffset() - freshest.superOffset();
     long room = (end - freshest.bitmapOffset()) * SectorRange.SECTOR_BYTES;
     while (new BitmapGeometry(freshest.size(), chunk).strideBytes() > room) {
       chunk *= 2;
@@ -383,7 +393,7 @@ public final class AssembledArrayState {
   /** Returns notices for the operator, for example about disks that are stale or were excluded. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices =
-        ImmutableList.<String>builder().addAll(lineup.notices()).addAll(plan.notices());
+        ImmutableList.<String>builder().addAll(candidateDisks.notices()).addAll(plan.notices());
     if (wasLockless) {
       notices.add(
           "its lockless bitmap was replaced by an internal bitmap; all data is copied"
@@ -396,9 +406,9 @@ public final class AssembledArrayState {
    * Returns the disks that do not belong to the array, including former members. The content of
    * these disks is not used.
    */
-  public List<BlockDevice> leftOut() {
+  public List<BlockDevice> excludedDisks() {
     return ImmutableList.<BlockDevice>builder()
-        .addAll(lineup.leftOut())
+        .addAll(candidateDisks.excluded())
         .addAll(plan.superseded().stream().map(CandidateDisk::device).toList())
         .build();
   }
@@ -431,16 +441,16 @@ public final class AssembledArrayState {
    * Returns the largest sector size, in bytes, that a member has now or that a disk added later may
    * have. The result is at least 512. A request smaller than this size needs a read-modify-write.
    */
-  public int unit() {
-    return unit(plan);
+  public int maxSectorBytes() {
+    return maxSectorBytes(plan);
   }
 
-  private static int unit(AssemblyPlan plan) {
+  private static int maxSectorBytes(AssemblyPlan plan) {
     int block = SectorSizeDetection.recorded(plan).map(SectorSize::bytes).orElse(0);
     boolean endsWithBlock =
         block != 0 && plan.freshest().size() * SectorRange.SECTOR_BYTES % block == 0;
-    return plan.placed().stream()
-        .mapToInt(place -> place.candidate().device().blockSizes().minimum())
+    return plan.placements().stream()
+        .mapToInt(placement -> placement.candidate().device().blockSizes().minimum())
         .reduce(endsWithBlock ? block : SectorRange.SECTOR_BYTES, Math::max);
   }
 
@@ -468,23 +478,23 @@ public final class AssembledArrayState {
    * Returns whether any disk needs a rebuild although its own superblock looks current. For
    * example, a disk may have been rolled back to a snapshot.
    */
-  public boolean isAnyOlder() {
-    return isAnyOlder;
+  public boolean hasOutdatedDisk() {
+    return hasOutdatedDisk;
   }
 
   /**
    * Returns the highest trace (rollback detection counter) that any disk stores for a bitmap slot.
    */
   public RollbackDetectionCounter lastTrace(int slot) {
-    return traces.last(slot);
+    return traces.highestTrace(slot);
   }
 
-  public SharedArrayProperties identity() {
+  public SharedArrayProperties sharedProperties() {
     return new SharedArrayProperties(
         plan.freshest().setUuid(),
         kind,
         kind == BitmapKind.CLUSTERED ? header.nodes() : 0,
-        unit(),
+        maxSectorBytes(),
         kind == BitmapKind.NONE ? 0 : header.chunksize(),
         plan.freshest().size() * SectorRange.SECTOR_BYTES,
         plan.keepsRedo(),
@@ -508,16 +518,16 @@ public final class AssembledArrayState {
       Arrays.fill(all, (byte) 0xFF);
       bitmap.load(ByteBuffer.wrap(all));
     }
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      if (place.isInSync()) {
-        loadSlots(place.candidate(), bitmap);
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      if (placement.isInSync()) {
+        loadSlots(placement.candidate(), bitmap);
       }
     }
   }
 
   private void loadSlots(CandidateDisk candidate, WriteIntentBitmap bitmap) throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
-      if (ours.test(slot) && isUsable(candidate, slot, kind)) {
+      if (isOwnedSlot.test(slot) && isSlotUsable(candidate, slot, kind)) {
         BitmapSlotStorage.loadSlot(candidate, slot, bitmap, false);
       }
     }
@@ -531,11 +541,11 @@ public final class AssembledArrayState {
    * Clears the bitmap slots that this node has taken over. The caller must first copy their bits
    * into this node's own slot and make them durable.
    */
-  public void clearAdoptedSlots(MemberWriteDispatcher writes, int own, long leastTrace)
+  public void clearAdoptedSlots(MemberWriteDispatcher writes, int ownSlot, long minTrace)
       throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
-      if (slot != own && ours.test(slot)) {
-        clearSlot(writes, slot, traces.last(slot).next(leastTrace));
+      if (slot != ownSlot && isOwnedSlot.test(slot)) {
+        clearSlot(writes, slot, traces.highestTrace(slot).next(minTrace));
       }
     }
   }
@@ -543,7 +553,7 @@ public final class AssembledArrayState {
   private void clearSlot(MemberWriteDispatcher writes, int slot, RollbackDetectionCounter trace)
       throws IOException {
     BitmapHeader cleared = headerOf(slot);
-    writes.toReceivers(leg -> {
+    writes.runOnWritableMembers(leg -> {
       BlockDevice device = leg.member().device();
       BitmapSlotInitializer.write(
           device,
@@ -560,9 +570,9 @@ public final class AssembledArrayState {
    * for the slot, the result is derived from the header of slot 0.
    */
   private BitmapHeader headerOf(int slot) {
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
-      if (place.isInSync()
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      List<BitmapHeaderReadResult> headers = placement.candidate().metadata().bitmapHeaders();
+      if (placement.isInSync()
           && slot < headers.size()
           && headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid) {
         return valid.header().toBuilder().syncSize(members.sizeSectors()).build();

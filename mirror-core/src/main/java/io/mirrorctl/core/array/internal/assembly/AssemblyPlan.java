@@ -26,19 +26,19 @@ import java.util.UUID;
  * about split brain.
  *
  * @param freshest the authoritative superblock
- * @param placed every disk that belongs to the array, with its role and state
+ * @param placements every disk that belongs to the array, with its role and state
  * @param superseded the disks whose number now belongs to another disk; these disks are not
  *     members, and the role recorded for their old number does not apply to them
  * @param notices notices for the operator, for example about stale disks
  */
 public record AssemblyPlan(
     Superblock freshest,
-    ImmutableList<Placed> placed,
+    ImmutableList<Placement> placements,
     ImmutableList<CandidateDisk> superseded,
     ImmutableList<String> notices) {
 
   /** A disk with its role and state in the array. The role is -1 if the disk has none. */
-  public record Placed(CandidateDisk candidate, int role, MemberState state) {
+  public record Placement(CandidateDisk candidate, int role, MemberState state) {
     public boolean isInSync() {
       return state instanceof MemberState.InSync;
     }
@@ -51,8 +51,9 @@ public record AssemblyPlan(
    * that has written to the array supports the redo area.
    */
   public boolean keepsRedo() {
-    return placed.stream()
-        .anyMatch(place -> place.isInSync() && place.candidate().superblock().keepsRedo());
+    return placements.stream()
+        .anyMatch(
+            placement -> placement.isInSync() && placement.candidate().superblock().keepsRedo());
   }
 
   /**
@@ -63,9 +64,9 @@ public record AssemblyPlan(
    * unnecessarily, which does no harm.
    */
   public boolean keepsChecksums() {
-    return placed.stream()
-        .filter(Placed::isInSync)
-        .allMatch(place -> place.candidate().superblock().keepsChecksums());
+    return placements.stream()
+        .filter(Placement::isInSync)
+        .allMatch(placement -> placement.candidate().superblock().keepsChecksums());
   }
 
   /**
@@ -84,45 +85,46 @@ public record AssemblyPlan(
             .orElseThrow(() ->
                 ArrayException.failed("none of the disks is an active member; all are spares"));
     List<String> notices = new ArrayList<>();
-    List<Placed> placed = new ArrayList<>();
+    List<Placement> placements = new ArrayList<>();
     Set<CandidateDisk> superseded = new LinkedHashSet<>();
     for (CandidateDisk candidate : candidates) {
-      Placed place;
+      Placement placement;
       if (isSuperseded(candidate, candidates)) {
-        place = faulty(candidate, "stale: its number in the array was given to another disk");
+        placement = faulty(candidate, "stale: its number in the array was given to another disk");
         superseded.add(candidate);
       } else {
-        place = place(candidate, freshest);
+        placement = place(candidate, freshest);
       }
-      if (place.state() instanceof MemberState.Faulty faulty) {
+      if (placement.state() instanceof MemberState.Faulty faulty) {
         notices.add(candidate.disk() + ": " + faulty.cause());
       }
-      placed.add(place);
+      placements.add(placement);
     }
-    settleReplacements(placed);
-    checkRoles(placed);
-    SplitBrainDetection.check(placed, freshest);
-    if (placed.stream().noneMatch(Placed::isInSync)) {
+    promoteOrphanedReplacements(placements);
+    checkRoles(placements);
+    SplitBrainDetection.check(placements, freshest);
+    if (placements.stream().noneMatch(Placement::isInSync)) {
       throw ArrayException.failed(
           "no in-sync member among the disks: " + String.join("; ", notices));
     }
-    notices.addAll(MissingMembers.of(placed, freshest).check(options, alone));
-    placed.removeIf(place -> superseded.contains(place.candidate()));
+    notices.addAll(MissingMembers.of(placements, freshest).check(options, alone));
+    placements.removeIf(placement -> superseded.contains(placement.candidate()));
     return new AssemblyPlan(
         freshest,
-        ImmutableList.copyOf(placed),
+        ImmutableList.copyOf(placements),
         ImmutableList.copyOf(superseded),
         ImmutableList.copyOf(notices));
   }
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. A finding that every disk needs a rebuild is not trusted, and would leave no source to rebuild from.
+   * sync, this method returns the plan unchanged. A finding that every disk needs a rebuild is not
+   * trusted, and would leave no source to rebuild from.
    */
-  AssemblyPlan with(List<Placed> next, List<String> told) {
-    return next.stream().anyMatch(Placed::isInSync)
+  AssemblyPlan with(List<Placement> next, List<String> newNotices) {
+    return next.stream().anyMatch(Placement::isInSync)
         ? new AssemblyPlan(
-            freshest, ImmutableList.copyOf(next), superseded, ImmutableList.copyOf(told))
+            freshest, ImmutableList.copyOf(next), superseded, ImmutableList.copyOf(newNotices))
         : this;
   }
 
@@ -130,8 +132,8 @@ public record AssemblyPlan(
     Superblock first = candidates.getFirst().superblock();
     Map<UUID, CandidateDisk> byUuid = new HashMap<>();
     for (CandidateDisk candidate : candidates) {
-      Superblock own = candidate.superblock();
-      if (!own.setUuid().equals(first.setUuid())) {
+      Superblock superblock = candidate.superblock();
+      if (!superblock.setUuid().equals(first.setUuid())) {
         throw ArrayException.failed(
             "members of different arrays: %s belongs to %s (%s), %s to %s (%s)"
                 .formatted(
@@ -139,58 +141,60 @@ public record AssemblyPlan(
                     MdUuid.format(first.setUuid()),
                     first.setName(),
                     candidate.disk(),
-                    MdUuid.format(own.setUuid()),
-                    own.setName()));
+                    MdUuid.format(superblock.setUuid()),
+                    superblock.setName()));
       }
-      if (own.level() != first.level()
-          || own.layout() != first.layout()
-          || own.chunksize() != first.chunksize()) {
+      if (superblock.level() != first.level()
+          || superblock.layout() != first.layout()
+          || superblock.chunksize() != first.chunksize()) {
         throw ArrayException.failed(
             candidate.disk() + ": level, layout or chunk size differ from the other members'");
       }
-      CandidateDisk twin = byUuid.put(own.deviceUuid(), candidate);
-      if (twin != null) {
+      CandidateDisk duplicate = byUuid.put(superblock.deviceUuid(), candidate);
+      if (duplicate != null) {
         throw ArrayException.failed(
             "%s and %s are copies of one member (device UUID %s); omit one of them"
-                .formatted(twin.disk(), candidate.disk(), MdUuid.format(own.deviceUuid())));
+                .formatted(
+                    duplicate.disk(), candidate.disk(), MdUuid.format(superblock.deviceUuid())));
       }
     }
   }
 
-  private static Placed place(CandidateDisk candidate, Superblock freshest) {
-    Superblock own = candidate.superblock();
-    int role = freshest.roleOf(own.devNumber());
+  private static Placement place(CandidateDisk candidate, Superblock freshest) {
+    Superblock superblock = candidate.superblock();
+    int role = freshest.roleOf(superblock.devNumber());
     boolean roleIsActive = role < freshest.raidDisks();
     if (!hasRoom(candidate, freshest)) {
       return faulty(
           candidate, "it has no room for the array's %d sectors".formatted(freshest.size()));
     }
-    if (!own.isActive()) {
-      return roleless(candidate, freshest);
+    if (!superblock.isActive()) {
+      return placeWithoutRole(candidate, freshest);
     }
     if (!roleIsActive) {
-      OptionalInt successor = successor(own, freshest);
+      OptionalInt successor = successor(superblock, freshest);
       return faulty(
           candidate,
           successor.isPresent()
               ? "it was replaced: its role %d now belongs to the disk with number %d"
-                  .formatted(own.role(), successor.getAsInt())
+                  .formatted(superblock.role(), successor.getAsInt())
               : "stale: its event count is %d, but the array continued without it and reached %d; re-add it"
-                  .formatted(own.events(), freshest.events()));
+                  .formatted(superblock.events(), freshest.events()));
     }
-    if (!own.keepsUpWith(freshest)) {
+    if (!superblock.keepsUpWith(freshest)) {
       return faulty(
           candidate,
           "stale: its event count is %d, but the array's is %d; re-add it"
-              .formatted(own.events(), freshest.events()));
+              .formatted(superblock.events(), freshest.events()));
     }
-    return new Placed(candidate, role, activeState(own));
+    return new Placement(candidate, role, activeState(superblock));
   }
 
   /** Returns the number of the disk that has taken over the role of a removed member. */
-  static OptionalInt successor(Superblock own, Superblock freshest) {
-    boolean isOut = own.isActive() && freshest.roleOf(own.devNumber()) >= freshest.raidDisks();
-    return isOut ? freshest.holders(own.role()).findFirst() : OptionalInt.empty();
+  static OptionalInt successor(Superblock superblock, Superblock freshest) {
+    boolean isRemoved =
+        superblock.isActive() && freshest.roleOf(superblock.devNumber()) >= freshest.raidDisks();
+    return isRemoved ? freshest.holders(superblock.role()).findFirst() : OptionalInt.empty();
   }
 
   /**
@@ -201,26 +205,26 @@ public record AssemblyPlan(
    * to date. In a non-clustered array, a disk without a role therefore remains a spare even if its
    * event count is old.
    */
-  private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
-    Superblock own = candidate.superblock();
-    if (SuperblockWriter.isAnnouncement(own)) {
+  private static Placement placeWithoutRole(CandidateDisk candidate, Superblock freshest) {
+    Superblock superblock = candidate.superblock();
+    if (SuperblockWriter.isAnnouncement(superblock)) {
       return faulty(candidate, "adding this disk was never completed; add it again");
     }
-    int role = freshest.roleOf(own.devNumber());
+    int role = freshest.roleOf(superblock.devNumber());
     if (role == Superblock.ROLE_FAULTY) {
       return faulty(candidate, "it was a spare, and failed or was removed; add it again");
     }
     boolean hasRole = role < freshest.raidDisks();
-    if (own.events() + 1 < freshest.events()
+    if (superblock.events() + 1 < freshest.events()
         && (hasRole || freshest.has(SuperblockFeature.CLUSTERED))) {
       return faulty(
           candidate,
           "stale: it is a spare with event count %d, but the array continued without it and reached %d; add it again"
-              .formatted(own.events(), freshest.events()));
+              .formatted(superblock.events(), freshest.events()));
     }
     return hasRole
-        ? new Placed(candidate, role, activated(role, freshest))
-        : new Placed(candidate, -1, new MemberState.Spare());
+        ? new Placement(candidate, role, activatedSpareState(role, freshest))
+        : new Placement(candidate, -1, new MemberState.Spare());
   }
 
   private static boolean hasRoom(CandidateDisk candidate, Superblock freshest) {
@@ -232,7 +236,7 @@ public record AssemblyPlan(
    * Returns the state of a spare that has just been given a role, before its own superblock records
    * that role. The spare holds no data yet.
    */
-  public static MemberState activated(int role, Superblock freshest) {
+  public static MemberState activatedSpareState(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);
   }
 
@@ -241,73 +245,75 @@ public record AssemblyPlan(
    * absent.
    */
   private static boolean isSuperseded(CandidateDisk candidate, List<CandidateDisk> all) {
-    Superblock own = candidate.superblock();
+    Superblock superblock = candidate.superblock();
     return all.stream()
         .map(CandidateDisk::superblock)
         .anyMatch(other ->
-            other.devNumber() == own.devNumber()
-                && other.events() > own.events()
-                && !other.deviceUuid().equals(own.deviceUuid()));
+            other.devNumber() == superblock.devNumber()
+                && other.events() > superblock.events()
+                && !other.deviceUuid().equals(superblock.deviceUuid()));
   }
 
   /**
    * Returns a member's state, either in sync or being rebuilt, according to its own superblock. The
    * member must have a role.
    */
-  public static MemberState activeState(Superblock own) {
+  public static MemberState activeState(Superblock superblock) {
     boolean unfinished =
-        own.has(SuperblockFeature.RECOVERY_OFFSET)
-            && Long.compareUnsigned(own.recoveryOffset(), own.size()) < 0;
-    boolean replacement = own.has(SuperblockFeature.REPLACEMENT);
+        superblock.has(SuperblockFeature.RECOVERY_OFFSET)
+            && Long.compareUnsigned(superblock.recoveryOffset(), superblock.size()) < 0;
+    boolean replacement = superblock.has(SuperblockFeature.REPLACEMENT);
     if (!unfinished && !replacement) {
       return new MemberState.InSync();
     }
-    long offset = unfinished ? own.recoveryOffset() : own.size();
-    boolean byBitmap = unfinished && own.has(SuperblockFeature.RECOVERY_BITMAP);
+    long offset = unfinished ? superblock.recoveryOffset() : superblock.size();
+    boolean byBitmap = unfinished && superblock.has(SuperblockFeature.RECOVERY_BITMAP);
     return new MemberState.Recovering(byBitmap ? 0 : offset, byBitmap, replacement);
   }
 
-  private static Placed faulty(CandidateDisk candidate, String cause) {
-    return new Placed(candidate, -1, new MemberState.Faulty(cause));
+  private static Placement faulty(CandidateDisk candidate, String cause) {
+    return new Placement(candidate, -1, new MemberState.Faulty(cause));
   }
 
   /** Turns a replacement disk into an ordinary member if the disk being replaced is absent. */
-  private static void settleReplacements(List<Placed> placed) {
-    placed.replaceAll(place -> {
-      if (!(place.state() instanceof MemberState.Recovering r) || !r.replacement()) {
-        return place;
+  private static void promoteOrphanedReplacements(List<Placement> placements) {
+    placements.replaceAll(placement -> {
+      if (!(placement.state() instanceof MemberState.Recovering r) || !r.replacement()) {
+        return placement;
       }
-      boolean original =
-          placed.stream()
+      boolean hasOriginal =
+          placements.stream()
               .anyMatch(other ->
-                  other.role() == place.role()
+                  other.role() == placement.role()
                       && other.state().receives()
                       && !(other.state() instanceof MemberState.Recovering o && o.replacement()));
-      if (original) {
-        return place;
+      if (hasOriginal) {
+        return placement;
       }
-      long size = place.candidate().superblock().size();
-      return new Placed(
-          place.candidate(),
-          place.role(),
+      long size = placement.candidate().superblock().size();
+      return new Placement(
+          placement.candidate(),
+          placement.role(),
           r.recoveryOffset() >= size
               ? new MemberState.InSync()
               : new MemberState.Recovering(r.recoveryOffset(), r.byBitmap(), false));
     });
   }
 
-  private static void checkRoles(List<Placed> placed) throws ArrayException {
-    Map<Integer, Placed> holders = new HashMap<>();
-    for (Placed place : placed) {
-      boolean replacement = place.state() instanceof MemberState.Recovering r && r.replacement();
-      if (place.role() < 0 || replacement) {
+  private static void checkRoles(List<Placement> placements) throws ArrayException {
+    Map<Integer, Placement> holders = new HashMap<>();
+    for (Placement placement : placements) {
+      boolean replacement =
+          placement.state() instanceof MemberState.Recovering r && r.replacement();
+      if (placement.role() < 0 || replacement) {
         continue;
       }
-      Placed twin = holders.put(place.role(), place);
-      if (twin != null) {
+      Placement duplicate = holders.put(placement.role(), placement);
+      if (duplicate != null) {
         throw ArrayException.failed(
             "%s and %s both claim role %d; omit one of them"
-                .formatted(twin.candidate().disk(), place.candidate().disk(), place.role()));
+                .formatted(
+                    duplicate.candidate().disk(), placement.candidate().disk(), placement.role()));
       }
     }
   }

@@ -21,14 +21,14 @@ import java.util.UUID;
  */
 final class CandidateDisks {
   private final List<CandidateDisk> candidates = new ArrayList<>();
-  private final List<BlockDevice> leftOut = new ArrayList<>();
+  private final List<BlockDevice> excluded = new ArrayList<>();
   private final List<String> notices = new ArrayList<>();
 
   private CandidateDisks(List<? extends BlockDevice> devices, boolean run, boolean force)
       throws IOException {
     for (BlockDevice device : devices) {
       try {
-        CandidateDisk candidate = CandidateDisk.admit(device, force);
+        CandidateDisk candidate = CandidateDisk.readForAssembly(device, force);
         if (run) {
           // Detect a corrupt bad-block log now. Otherwise the disk would be refused when it becomes
           // a member.
@@ -42,7 +42,7 @@ final class CandidateDisks {
     List<CandidateDisk> all = candidates();
     for (CandidateDisk candidate : force ? List.<CandidateDisk>of() : all) {
       try {
-        candidate.compareWith(all);
+        candidate.checkNoForeignData(all);
       } catch (ArrayException e) {
         candidates.remove(candidate);
         exclude(candidate.device(), e, run);
@@ -83,8 +83,8 @@ final class CandidateDisks {
     return List.copyOf(candidates);
   }
 
-  List<BlockDevice> leftOut() {
-    return List.copyOf(leftOut);
+  List<BlockDevice> excluded() {
+    return List.copyOf(excluded);
   }
 
   /** Returns the reason why each disk was excluded. */
@@ -92,16 +92,17 @@ final class CandidateDisks {
     return List.copyOf(notices);
   }
 
-  private void exclude(BlockDevice device, IOException why, boolean run) throws IOException {
+  private void exclude(BlockDevice device, IOException reason, boolean run) throws IOException {
     if (!run) {
-      throw why;
+      throw reason;
     }
-    exclude(device, why.getMessage());
+    exclude(device, reason.getMessage());
   }
 
-  private void exclude(BlockDevice device, String why) {
-    leftOut.add(device);
-    notices.add("left out: " + (why.startsWith(device.name()) ? why : device.name() + ": " + why));
+  private void exclude(BlockDevice device, String reason) {
+    excluded.add(device);
+    notices.add(
+        "left out: " + (reason.startsWith(device.name()) ? reason : device.name() + ": " + reason));
   }
 
   /**
@@ -109,20 +110,20 @@ final class CandidateDisks {
    * ambiguous, {@link AssemblyPlan} later refuses the mix of disks.
    */
   private void excludeOtherArrays(String name) {
-    Set<UUID> meant =
+    Set<UUID> matchingUuids =
         candidates.stream()
             .map(CandidateDisk::superblock)
-            .filter(own -> own.arrayName().equals(name))
+            .filter(superblock -> superblock.arrayName().equals(name))
             .map(Superblock::setUuid)
             .collect(toSet());
     for (CandidateDisk candidate : candidates()) {
-      Superblock own = candidate.superblock();
-      if (meant.size() == 1 && !meant.contains(own.setUuid())) {
+      Superblock superblock = candidate.superblock();
+      if (matchingUuids.size() == 1 && !matchingUuids.contains(superblock.setUuid())) {
         candidates.remove(candidate);
         exclude(
             candidate.device(),
             "it belongs to another array, %s (%s)"
-                .formatted(own.setName(), MdUuid.format(own.setUuid())));
+                .formatted(superblock.setName(), MdUuid.format(superblock.setUuid())));
       }
     }
   }
@@ -133,21 +134,24 @@ final class CandidateDisks {
    * has no foreign data. No node may write to the array during this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
-    List<CandidateDisk> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();
-    List<AssemblyPlan.Placed> placed = new ArrayList<>();
+    List<CandidateDisk> all =
+        plan.placements().stream().map(AssemblyPlan.Placement::candidate).toList();
+    List<AssemblyPlan.Placement> placements = new ArrayList<>();
     List<String> notices = new ArrayList<>(plan.notices());
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      if (place.isInSync() && place.candidate().hasForeignPartition(all)) {
-        placed.add(
-            new AssemblyPlan.Placed(
-                place.candidate(), place.role(), new MemberState.Recovering(0, false, false)));
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      if (placement.isInSync() && placement.candidate().hasForeignPartition(all)) {
+        placements.add(
+            new AssemblyPlan.Placement(
+                placement.candidate(),
+                placement.role(),
+                new MemberState.Recovering(0, false, false)));
         notices.add(
             "rebuilding: %s has a partition with data that no other member has"
-                .formatted(place.candidate().disk()));
+                .formatted(placement.candidate().disk()));
       } else {
-        placed.add(place);
+        placements.add(placement);
       }
     }
-    return plan.with(placed, notices);
+    return plan.with(placements, notices);
   }
 }

@@ -6,7 +6,7 @@ import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.assembly.AssemblyPlan.Placed;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan.Placement;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import java.util.ArrayList;
@@ -19,21 +19,21 @@ import java.util.TreeSet;
  * The members that the freshest superblock expects but that are unavailable or unusable. This class
  * decides whether the array may start without these members.
  *
- * @param placed the available disks
+ * @param placements the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
  */
 public record MissingMembers(
-    List<Placed> placed, Superblock freshest, ImmutableSortedSet<Integer> numbers) {
+    List<Placement> placements, Superblock freshest, ImmutableSortedSet<Integer> numbers) {
 
-  public static MissingMembers of(List<Placed> placed, Superblock freshest) {
+  public static MissingMembers of(List<Placement> placements, Superblock freshest) {
     Set<Integer> absent = new TreeSet<>();
     for (int role = 0; role < freshest.raidDisks(); role++) {
       freshest.holders(role).forEach(absent::add);
     }
-    placed.stream()
-        .filter(place -> place.role() >= 0)
-        .forEach(place -> absent.remove(place.candidate().superblock().devNumber()));
-    return new MissingMembers(placed, freshest, ImmutableSortedSet.copyOf(absent));
+    placements.stream()
+        .filter(placement -> placement.role() >= 0)
+        .forEach(placement -> absent.remove(placement.candidate().superblock().devNumber()));
+    return new MissingMembers(placements, freshest, ImmutableSortedSet.copyOf(absent));
   }
 
   /**
@@ -60,24 +60,24 @@ public record MissingMembers(
           ("other nodes are running the array with members (%s) that are not available"
                   + " on this node%s; start the array with the disks that mirrorctl detail lists"
                   + " on one of those nodes")
-              .formatted(described(), leftOut()));
+              .formatted(describeMissing(), describeExcluded()));
     }
-    List<String> replaced = replaced();
-    Optional<Placed> doubtful = replacing();
+    List<String> replaced = describeReplacedDisks();
+    Optional<Placement> beingReplaced = findMemberBeingReplaced();
     // Read-only access does no harm.
-    if (doubtful.isPresent() && !(options.run() && (options.force() || options.readOnly()))) {
+    if (beingReplaced.isPresent() && !(options.run() && (options.force() || options.readOnly()))) {
       throw ArrayException.refused(
           "%s was being replaced by another disk (%s), which is unavailable and may now hold newer data; start the array with that disk%s"
               .formatted(
-                  doubtful.get().candidate().disk(),
-                  described(),
+                  beingReplaced.get().candidate().disk(),
+                  describeMissing(),
                   options.run()
                       ? ". If that disk is permanently lost, use --run --force; writes that reached"
                           + " only that disk are then lost"
                       : ""));
     }
     if (options.run()) {
-      return List.of(ArrayAssemblyWarnings.WITHOUT + described());
+      return List.of(ArrayAssemblyWarnings.MISSING_MEMBERS_PREFIX + describeMissing());
     }
     throw ArrayException.refused(
             replaced.isEmpty()
@@ -85,7 +85,8 @@ public record MissingMembers(
                         + " try again. Otherwise, if no other node is using the array, --run starts the"
                         + " array without them, and data that only they hold is lost when they are"
                         + " re-added%s")
-                    .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
+                    .formatted(
+                        numbers.size(), freshest.raidDisks(), describeMissing(), describeExcluded())
                 : "%s; start the array with the replacement disk, which is currently missing"
                     .formatted(String.join("; ", replaced)))
         .withRemedy(
@@ -102,30 +103,32 @@ public record MissingMembers(
    * never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
-    long held =
-        placed.stream()
-            .filter(Placed::isInSync)
-            .filter(place -> !place.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
-            .mapToInt(Placed::role)
+    long inSyncRoles =
+        placements.stream()
+            .filter(Placement::isInSync)
+            .filter(
+                placement -> !placement.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
+            .mapToInt(Placement::role)
             .distinct()
             .count();
-    return held > 1 && held == freshest.raidDisks();
+    return inSyncRoles > 1 && inSyncRoles == freshest.raidDisks();
   }
 
   /**
    * Returns a description of each old disk that is still available while its replacement is
    * missing.
    */
-  private List<String> replaced() {
+  private List<String> describeReplacedDisks() {
     List<String> replaced = new ArrayList<>();
-    for (Placed place : placed) {
-      AssemblyPlan.successor(place.candidate().superblock(), freshest).stream()
+    for (Placement placement : placements) {
+      AssemblyPlan.successor(placement.candidate().superblock(), freshest).stream()
           .filter(numbers::contains)
           .forEach(_ ->
               replaced.add(
                   "%s: %s"
                       .formatted(
-                          place.candidate().disk(), ((MemberState.Faulty) place.state()).cause())));
+                          placement.candidate().disk(),
+                          ((MemberState.Faulty) placement.state()).cause())));
     }
     return replaced;
   }
@@ -135,29 +138,30 @@ public record MissingMembers(
    * replacement may have finished, in which case the missing disk has taken the member's place. The
    * old member's own superblock would not show that the replacement had finished.
    */
-  private Optional<Placed> replacing() {
-    return placed.stream()
-        .filter(Placed::isInSync)
-        .filter(place -> !place.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
-        .filter(place -> freshest.holders(place.role()).anyMatch(numbers::contains))
+  private Optional<Placement> findMemberBeingReplaced() {
+    return placements.stream()
+        .filter(Placement::isInSync)
+        .filter(placement -> !placement.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
+        .filter(placement -> freshest.holders(placement.role()).anyMatch(numbers::contains))
         .findFirst();
   }
 
-  private String described() {
+  private String describeMissing() {
     return numbers.stream()
         .map(number -> "role %d, disk number %d".formatted(freshest.roleOf(number), number))
         .collect(joining("; "));
   }
 
-  private String leftOut() {
-    String left =
-        placed.stream()
-            .filter(place -> place.state() instanceof MemberState.Faulty)
-            .map(place ->
+  private String describeExcluded() {
+    String excluded =
+        placements.stream()
+            .filter(placement -> placement.state() instanceof MemberState.Faulty)
+            .map(placement ->
                 "%s: %s"
                     .formatted(
-                        place.candidate().disk(), ((MemberState.Faulty) place.state()).cause()))
+                        placement.candidate().disk(),
+                        ((MemberState.Faulty) placement.state()).cause()))
             .collect(joining("; "));
-    return left.isEmpty() ? "" : " (" + left + ")";
+    return excluded.isEmpty() ? "" : " (" + excluded + ")";
   }
 }

@@ -25,36 +25,38 @@ public final class PostLeaseWriteAnalyzer {
    * Reads the disks before they are assembled, and returns the data and metadata that the late
    * writes may have damaged.
    */
-  public static PostLeaseWriteImpact effectsOf(
-      List<PostLeaseWriteRange> late, List<? extends BlockDevice> devices, boolean takenOver)
+  public static PostLeaseWriteImpact analyze(
+      List<PostLeaseWriteRange> lateWrites, List<? extends BlockDevice> devices, boolean takenOver)
       throws IOException {
     var data = ImmutableListMultimap.<UUID, SectorRange>builder();
     boolean metadata = false;
     Set<String> known = devices.stream().map(BlockDevice::name).collect(toImmutableSet());
     for (BlockDevice device : devices) {
-      List<SectorRange> there =
-          late.stream()
+      List<SectorRange> affected =
+          lateWrites.stream()
               .filter(range -> range.disk().equals(device.name()) || !known.contains(range.disk()))
               .map(PostLeaseWriteRange::sectors)
               .toList();
-      if (there.isEmpty()) {
+      if (affected.isEmpty()) {
         continue;
       }
-      Superblock own = CandidateDisk.read(device).superblock();
-      for (SectorRange sectors : there) {
-        metadata |= sectors.start() < own.dataOffset() || sectors.start() >= dataOf(own).end();
-        SectorRange inData = sectors.intersection(dataOf(own));
+      Superblock superblock = CandidateDisk.read(device).superblock();
+      for (SectorRange sectors : affected) {
+        metadata |=
+            sectors.start() < superblock.dataOffset()
+                || sectors.start() >= dataOf(superblock).end();
+        SectorRange inData = sectors.intersection(dataOf(superblock));
         if (!inData.isEmpty()) {
           data.put(
-              own.deviceUuid(),
-              SectorRange.ofLength(inData.start() - own.dataOffset(), inData.length()));
+              superblock.deviceUuid(),
+              SectorRange.ofLength(inData.start() - superblock.dataOffset(), inData.length()));
         }
       }
     }
     return new PostLeaseWriteImpact(data.build(), metadata, takenOver);
   }
 
-  private static SectorRange dataOf(Superblock own) {
-    return SectorRange.ofLength(own.dataOffset(), own.size());
+  private static SectorRange dataOf(Superblock superblock) {
+    return SectorRange.ofLength(superblock.dataOffset(), superblock.size());
   }
 }

@@ -25,7 +25,7 @@ import java.util.stream.IntStream;
  * traces.
  */
 public final class RollbackDetection {
-  private final Map<CandidateDisk, List<RollbackDetectionCounter>> bySlot = new HashMap<>();
+  private final Map<CandidateDisk, List<RollbackDetectionCounter>> tracesByDisk = new HashMap<>();
 
   /** Reads the rollback-detection counters (traces) of all bitmap slots on the given disks. */
   public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
@@ -41,7 +41,7 @@ public final class RollbackDetection {
     for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
       found.add(read(candidate, slot));
     }
-    bySlot.put(candidate, found);
+    tracesByDisk.put(candidate, found);
   }
 
   /**
@@ -64,13 +64,14 @@ public final class RollbackDetection {
    * Returns the highest rollback detection counter (trace) that any disk stores for a slot.
    * Counting resumes from this value, so that no value is ever used twice.
    */
-  RollbackDetectionCounter last(int slot) {
-    return bySlot.values().stream()
-        .map(found -> of(found, slot))
+  RollbackDetectionCounter highestTrace(int slot) {
+    return tracesByDisk.values().stream()
+        .map(found -> traceOfSlot(found, slot))
         .reduce(RollbackDetectionCounter.NONE, RollbackDetectionCounter::max);
   }
 
-  private static RollbackDetectionCounter of(List<RollbackDetectionCounter> found, int slot) {
+  private static RollbackDetectionCounter traceOfSlot(
+      List<RollbackDetectionCounter> found, int slot) {
     return slot < found.size() ? found.get(slot) : RollbackDetectionCounter.NONE;
   }
 
@@ -79,33 +80,34 @@ public final class RollbackDetection {
    * up-to-date members. No node may write to the array during this call.
    */
   AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
-    List<AssemblyPlan.Placed> placed = new ArrayList<>();
+    List<AssemblyPlan.Placement> placements = new ArrayList<>();
     List<String> notices = new ArrayList<>(plan.notices());
-    for (AssemblyPlan.Placed place : plan.placed()) {
-      Optional<CandidateDisk> newer = newerThan(place, plan);
+    for (AssemblyPlan.Placement placement : plan.placements()) {
+      Optional<CandidateDisk> newer = newerThan(placement, plan);
       if (newer.isEmpty()) {
-        placed.add(place);
+        placements.add(placement);
         continue;
       }
-      boolean covered = isCovered(place.candidate(), newer.get());
-      placed.add(
-          new AssemblyPlan.Placed(place.candidate(), place.role(), rebuildState(place, covered)));
+      boolean covered = isCoveredByBitmap(placement.candidate(), newer.get());
+      placements.add(
+          new AssemblyPlan.Placement(
+              placement.candidate(), placement.role(), rebuildState(placement, covered)));
       notices.add(
           "rebuilding%s: %s is in an older state than %s, as if restored from a snapshot"
               .formatted(
                   covered ? " only the changed chunks" : "",
-                  place.candidate().disk(),
+                  placement.candidate().disk(),
                   newer.get().disk()));
     }
-    return plan.with(placed, notices);
+    return plan.with(placements, notices);
   }
 
-  private Optional<CandidateDisk> newerThan(AssemblyPlan.Placed place, AssemblyPlan plan) {
-    return place.state().receives()
-        ? plan.placed().stream()
-            .filter(AssemblyPlan.Placed::isInSync)
-            .map(AssemblyPlan.Placed::candidate)
-            .filter(other -> isOlder(place.candidate(), other))
+  private Optional<CandidateDisk> newerThan(AssemblyPlan.Placement placement, AssemblyPlan plan) {
+    return placement.state().receives()
+        ? plan.placements().stream()
+            .filter(AssemblyPlan.Placement::isInSync)
+            .map(AssemblyPlan.Placement::candidate)
+            .filter(other -> isOlder(placement.candidate(), other))
             .findFirst()
         : Optional.empty();
   }
@@ -113,41 +115,43 @@ public final class RollbackDetection {
   private boolean isOlder(CandidateDisk one, CandidateDisk other) {
     long events = one.superblock().events();
     long others = other.superblock().events();
-    if (!isTraced(one) && isTraced(other)) {
+    if (!hasTrace(one) && hasTrace(other)) {
       // A node that starts an array writes a trace before the event count increases.
       return events < others;
     }
     return events <= others && isOlderInAnySlot(one, other) && !isOlderInAnySlot(other, one);
   }
 
-  private boolean isTraced(CandidateDisk candidate) {
-    return bySlot.get(candidate).stream().anyMatch(RollbackDetectionCounter::isKnown);
+  private boolean hasTrace(CandidateDisk candidate) {
+    return tracesByDisk.get(candidate).stream().anyMatch(RollbackDetectionCounter::isKnown);
   }
 
   private boolean isOlderInAnySlot(CandidateDisk one, CandidateDisk other) {
-    List<RollbackDetectionCounter> own = bySlot.get(one);
-    List<RollbackDetectionCounter> others = bySlot.get(other);
+    List<RollbackDetectionCounter> own = tracesByDisk.get(one);
+    List<RollbackDetectionCounter> others = tracesByDisk.get(other);
     return IntStream.range(0, Math.min(own.size(), others.size()))
         .anyMatch(slot -> own.get(slot).isOlderThan(others.get(slot)));
   }
 
-  private static MemberState rebuildState(AssemblyPlan.Placed place, boolean covered) {
-    if (place.state() instanceof MemberState.Recovering r) {
+  private static MemberState rebuildState(AssemblyPlan.Placement placement, boolean covered) {
+    if (placement.state() instanceof MemberState.Recovering r) {
       return covered ? r : new MemberState.Recovering(0, false, r.replacement());
     }
     return new MemberState.Recovering(0, covered, false);
   }
 
   /**
-   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. This requires that the current member's bitmap still marks every chunk in which the two disks differ.
+   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. This
+   * requires that the current member's bitmap still marks every chunk in which the two disks
+   * differ.
    */
-  private boolean isCovered(CandidateDisk older, CandidateDisk current) {
-    List<RollbackDetectionCounter> own = bySlot.get(older);
-    List<RollbackDetectionCounter> others = bySlot.get(current);
-    boolean isTraced = isTraced(older);
+  private boolean isCoveredByBitmap(CandidateDisk older, CandidateDisk current) {
+    List<RollbackDetectionCounter> own = tracesByDisk.get(older);
+    List<RollbackDetectionCounter> others = tracesByDisk.get(current);
+    boolean isTraced = hasTrace(older);
     for (int slot = 0; slot < others.size(); slot++) {
-      RollbackDetectionCounter mine = of(own, slot);
-      if (isTraced && mine.number() < others.get(slot).cleared()) {
+      RollbackDetectionCounter olderTrace = traceOfSlot(own, slot);
+      if (isTraced && olderTrace.number() < others.get(slot).cleared()) {
         return false;
       }
     }
@@ -155,12 +159,14 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether a bitmap-based rebuild is enough for a disk that returns to a running array; see {@link #isCovered}.
+   * Returns whether a bitmap-based rebuild is enough for a disk that returns to a running array;
+   * see {@link #isCoveredByBitmap}.
    *
    * @param current an in-sync member in its current state
    */
-  public boolean isCoveredNow(CandidateDisk older, CandidateDisk current) throws IOException {
+  public boolean isCoveredByLiveBitmap(CandidateDisk older, CandidateDisk current)
+      throws IOException {
     add(current);
-    return isCovered(older, current);
+    return isCoveredByBitmap(older, current);
   }
 }

@@ -56,7 +56,8 @@ final class SectorSizeDetection {
   static SectorSize infer(AssemblyPlan plan, BitmapKind kind, RollbackDetectionCounter trace) {
     Superblock freshest = plan.freshest();
     boolean createdByUs = hasMicroseconds(freshest.ctimeInstant());
-    boolean updatedByUs = inSync(plan).anyMatch(own -> hasMicroseconds(own.utimeInstant()));
+    boolean updatedByUs =
+        inSync(plan).anyMatch(superblock -> hasMicroseconds(superblock.utimeInstant()));
     // A trace that is newer than the superblocks comes from a start that never served a client.
     boolean servedBefore =
         trace.isKnown()
@@ -70,10 +71,10 @@ final class SectorSizeDetection {
     boolean degraded = inSync(plan).count() < freshest.raidDisks();
     // A faulty disk that has been replaced no longer counts, except in a cluster.
     int memberBytes =
-        plan.placed().stream()
-            .filter(
-                place -> degraded || clustered || !(place.state() instanceof MemberState.Faulty))
-            .mapToInt(place -> place.candidate().device().blockSizes().minimum())
+        plan.placements().stream()
+            .filter(placement ->
+                degraded || clustered || !(placement.state() instanceof MemberState.Faulty))
+            .mapToInt(placement -> placement.candidate().device().blockSizes().minimum())
             .reduce(SECTOR_BYTES, Math::max);
     if (memberBytes == SECTOR_BYTES) {
       // A missing member may have larger sectors.
@@ -89,8 +90,8 @@ final class SectorSizeDetection {
   }
 
   private static Stream<Superblock> inSync(AssemblyPlan plan) {
-    return plan.placed().stream()
-        .filter(AssemblyPlan.Placed::isInSync)
-        .map(place -> place.candidate().superblock());
+    return plan.placements().stream()
+        .filter(AssemblyPlan.Placement::isInSync)
+        .map(placement -> placement.candidate().superblock());
   }
 }

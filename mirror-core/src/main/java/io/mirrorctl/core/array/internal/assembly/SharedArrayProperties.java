@@ -17,8 +17,8 @@ import java.util.UUID;
  * @param kind the type of the array's bitmap; only arrays with a clustered bitmap can be shared
  * @param slots the number of nodes that can use the array concurrently; 0 without a clustered
  *     bitmap
- * @param unit the largest sector size of the members in bytes, which is also the minimum request
- *     size on a shared array
+ * @param maxSectorBytes the largest sector size of the members in bytes, which is also the minimum
+ *     request size on a shared array
  * @param chunkBytes the number of bytes that one bit of the bitmap covers; 0 without a bitmap
  * @param sizeBytes the size of the array
  * @param keepsRedo whether the end of the array is reserved for atomic writes. Every node must know
@@ -29,7 +29,7 @@ public record SharedArrayProperties(
     UUID uuid,
     BitmapKind kind,
     int slots,
-    int unit,
+    int maxSectorBytes,
     long chunkBytes,
     long sizeBytes,
     boolean keepsRedo,
@@ -37,10 +37,11 @@ public record SharedArrayProperties(
 
   /** Reads the properties from the available members, in the same way as an assembly would. */
   public static SharedArrayProperties read(List<? extends BlockDevice> devices) throws IOException {
-    ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
+    ArrayOptions inspectOptions =
+        ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
     return AssembledArrayState.read(
-            "", devices, looking, ClusterPort.singleNode(), DiskWatchdog.withoutLimit())
-        .identity();
+            "", devices, inspectOptions, ClusterPort.singleNode(), DiskWatchdog.withoutTimeout())
+        .sharedProperties();
   }
 
   /**
@@ -56,6 +57,6 @@ public record SharedArrayProperties(
             devices,
             ArrayOptions.DEFAULT.withReadOnly(true),
             ClusterPort.singleNode(),
-            DiskWatchdog.withoutLimit());
+            DiskWatchdog.withoutTimeout());
   }
 }

@@ -24,19 +24,20 @@ public final class SplitBrainDetection {
    * Refuses the assembly if two groups of members each continued without the other. Both groups may
    * hold acknowledged writes, and no counter shows which writes should be kept.
    */
-  static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
+  static void check(List<AssemblyPlan.Placement> placements, Superblock freshest)
+      throws ArrayException {
     String current =
-        placed.stream()
-            .filter(AssemblyPlan.Placed::isInSync)
-            .map(place -> place.candidate().disk())
+        placements.stream()
+            .filter(AssemblyPlan.Placement::isInSync)
+            .map(placement -> placement.candidate().disk())
             .collect(joining(", "));
-    Set<CandidateDisk> connected = connected(placed);
-    for (AssemblyPlan.Placed place : placed) {
-      Superblock own = place.candidate().superblock();
-      boolean wentOnAlone =
+    Set<CandidateDisk> connected = connected(placements);
+    for (AssemblyPlan.Placement placement : placements) {
+      Superblock own = placement.candidate().superblock();
+      boolean hasDiverged =
           own.isActive()
-              && (!connected.contains(place.candidate()) || continuedInstead(own, freshest));
-      if (wentOnAlone) {
+              && (!connected.contains(placement.candidate()) || removedEachOther(own, freshest));
+      if (hasDiverged) {
         throw ArrayException.refused(
             ("%s (event count %d) and %s (event count %d) were used separately, so each"
                     + " may hold data that the other lacks, and they cannot be merged. First"
@@ -44,10 +45,10 @@ public final class SplitBrainDetection {
                     + " assemble the side to keep with --run, run zero-superblock on the disks of"
                     + " the other side, and add them to the array; changes that only the other side"
                     + " holds are lost")
-                .formatted(place.candidate().disk(), own.events(), current, freshest.events()));
+                .formatted(placement.candidate().disk(), own.events(), current, freshest.events()));
       }
       boolean sameEventsOtherRoles =
-          place.role() >= 0
+          placement.role() >= 0
               && own.events() == freshest.events()
               && !sameRoles(
                   own,
@@ -61,7 +62,7 @@ public final class SplitBrainDetection {
                     + " with --readonly --run and copy what you need. Then assemble one side with"
                     + " --run; changes that only the other side holds are lost when that side is"
                     + " added again")
-                .formatted(place.candidate().disk(), own.events()));
+                .formatted(placement.candidate().disk(), own.events()));
       }
     }
   }
@@ -69,25 +70,26 @@ public final class SplitBrainDetection {
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
    * in use. A former member is included too if one of the included disks may have recorded its
-   * removal from the array. A member's removal can have been recorded only by its peers at the time, which its own superblock lists. A former member that lists none of the included disks must have been used
-   * separately. If a former member lists a disk that is unavailable, that disk is assumed to have
-   * recorded the removal.
+   * removal from the array. A member's removal can have been recorded only by its peers at the
+   * time, which its own superblock lists. A former member that lists none of the included disks
+   * must have been used separately. If a former member lists a disk that is unavailable, that disk
+   * is assumed to have recorded the removal.
    */
-  private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
+  private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
     Set<CandidateDisk> connected = new HashSet<>();
-    Set<Integer> strangers = new HashSet<>();
-    for (AssemblyPlan.Placed place : placed) {
-      strangers.add(place.candidate().superblock().devNumber());
+    Set<Integer> unconnectedNumbers = new HashSet<>();
+    for (AssemblyPlan.Placement placement : placements) {
+      unconnectedNumbers.add(placement.candidate().superblock().devNumber());
     }
     boolean grown = true;
     while (grown) {
       grown = false;
-      for (AssemblyPlan.Placed place : placed) {
-        Superblock own = place.candidate().superblock();
-        boolean inUse = !(place.state() instanceof MemberState.Faulty);
-        if ((inUse || otherMembers(own).anyMatch(number -> !strangers.contains(number)))
-            && connected.add(place.candidate())) {
-          strangers.remove(own.devNumber());
+      for (AssemblyPlan.Placement placement : placements) {
+        Superblock own = placement.candidate().superblock();
+        boolean inUse = !(placement.state() instanceof MemberState.Faulty);
+        if ((inUse || otherMembers(own).anyMatch(number -> !unconnectedNumbers.contains(number)))
+            && connected.add(placement.candidate())) {
+          unconnectedNumbers.remove(own.devNumber());
           grown = true;
         }
       }
@@ -102,7 +104,7 @@ public final class SplitBrainDetection {
    * this disk does not rule out a mutual removal, because a member change can take several
    * attempts.
    */
-  private static boolean continuedInstead(Superblock own, Superblock freshest) {
+  private static boolean removedEachOther(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
         && own.roleOf(freshest.devNumber()) >= own.raidDisks();
   }
@@ -115,12 +117,13 @@ public final class SplitBrainDetection {
 
   /**
    * Returns whether a disk may have been used on its own after leaving the array. The result is
-   * true if the disk's superblock lists no other member. It is also true if none of the roles in that superblock, including the disk's own, is currently in sync ({@code rolesNow}).
+   * true if the disk's superblock lists no other member. It is also true if none of the roles in
+   * that superblock, including the disk's own, is currently in sync ({@code inSyncRoles}).
    */
-  public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
+  public static boolean mayHaveDiverged(Superblock own, Set<Integer> inSyncRoles) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());
     return others.isEmpty()
-        || (!rolesNow.contains(own.role()) && Collections.disjoint(others, rolesNow));
+        || (!inSyncRoles.contains(own.role()) && Collections.disjoint(others, inSyncRoles));
   }
 
   private static boolean sameRoles(Superblock one, Superblock other) {

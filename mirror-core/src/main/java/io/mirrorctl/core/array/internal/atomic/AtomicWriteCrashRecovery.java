@@ -56,14 +56,14 @@ public final class AtomicWriteCrashRecovery {
   /**
    * Completes the interrupted writes.
    *
-   * @param kept whether the superblocks record that the redo area is valid
+   * @param isAreaValid whether the superblocks record that the redo area is valid
    */
-  public void run(boolean kept) throws IOException {
+  public void run(boolean isAreaValid) throws IOException {
     if (!cluster.otherSlots().isEmpty()) {
-      if (kept) {
+      if (isAreaValid) {
         join();
       }
-    } else if (kept) {
+    } else if (isAreaValid) {
       replay();
     } else {
       reclaimArea();
@@ -81,7 +81,7 @@ public final class AtomicWriteCrashRecovery {
                 ArrayException.failed(
                     "the end of the array is reserved for atomic writes, but the label"
                         + " of that area cannot be found")));
-    redo.use();
+    redo.startUse();
   }
 
   private void replay() throws IOException {
@@ -89,17 +89,17 @@ public final class AtomicWriteCrashRecovery {
     Optional<RedoArea> area = find();
     if (area.isPresent()) {
       redo.hide(area.get());
-      for (int number = 0; number < area.get().places(); number++) {
-        replaySlot(redo.place(area.get(), number));
+      for (int number = 0; number < area.get().slots(); number++) {
+        replaySlot(redo.slot(area.get(), number));
       }
     }
     if (options.readOnly()) {
       return;
     }
-    if (area.isPresent() && isReady(area.get())) {
-      redo.use();
+    if (area.isPresent() && tryPrepareArea(area.get())) {
+      redo.startUse();
     } else {
-      redo.keep(false);
+      redo.setValid(false);
     }
   }
 
@@ -112,13 +112,13 @@ public final class AtomicWriteCrashRecovery {
     }
   }
 
-  private void replaySlot(RedoSlot place) throws IOException {
+  private void replaySlot(RedoSlot redoSlot) throws IOException {
     try {
       if (options.readOnly()) {
-        place.read(
+        redoSlot.read(
             (offset, written) -> interruptedWrites.add(InterruptedWrite.of(offset, written)));
       } else {
-        place.readForAll(this::finish);
+        redoSlot.readAndReplicate(this::replayWrite);
       }
     } catch (DeviceException e) {
       handleUnreadable(e);
@@ -150,8 +150,8 @@ public final class AtomicWriteCrashRecovery {
    * Clears the redo area and returns whether it can be used. If it cannot, this node stops hiding
    * its sectors from clients. Nodes that join later do not hide an unusable redo area either.
    */
-  private boolean isReady(RedoArea area) throws IOException {
-    boolean ready = areCleared(area) && isLargeEnough(area);
+  private boolean tryPrepareArea(RedoArea area) throws IOException {
+    boolean ready = tryClearSlots(area) && isLargeEnough(area);
     if (!ready) {
       redo.expose();
     }
@@ -159,7 +159,7 @@ public final class AtomicWriteCrashRecovery {
   }
 
   private boolean isLargeEnough(RedoArea area) {
-    boolean enough = area.places() >= redo.placesNeeded();
+    boolean enough = area.slots() >= redo.slotsNeeded();
     if (!enough) {
       notices.add(
           "atomic writes are off, because their redo area was created for fewer nodes;"
@@ -174,10 +174,10 @@ public final class AtomicWriteCrashRecovery {
    * Clears all redo slots, because a member that was not read may still hold a record. Returns
    * false if clearing fails, in which case the area must be treated as invalid.
    */
-  private boolean areCleared(RedoArea area) throws IOException {
+  private boolean tryClearSlots(RedoArea area) throws IOException {
     try {
-      for (int number = 0; number < area.places(); number++) {
-        redo.place(area, number).clear();
+      for (int number = 0; number < area.slots(); number++) {
+        redo.slot(area, number).clear();
       }
       return true;
     } catch (DeviceException e) {
@@ -188,7 +188,8 @@ public final class AtomicWriteCrashRecovery {
 
   /**
    * Reclaims the redo area after another program has used the array and treated the area as
-   * ordinary data. If the redo area is empty, it is reserved again. If it contains data, it becomes visible to clients as part of the array.
+   * ordinary data. If the redo area is empty, it is reserved again. If it contains data, it becomes
+   * visible to clients as part of the array.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;
@@ -200,8 +201,8 @@ public final class AtomicWriteCrashRecovery {
                 + " array; ordinary writes still work. To enable atomic writes, first move that"
                 + " data, which would be lost; then run mirrorctl target unmap, and target map"
                 + " with --atomic --force");
-        for (int number = 0; number < empty.get().places(); number++) {
-          redo.place(empty.get(), number).read(this::reportIfPartial);
+        for (int number = 0; number < empty.get().slots(); number++) {
+          redo.slot(empty.get(), number).read(this::reportIfPartial);
         }
         empty = Optional.empty();
       }
@@ -211,12 +212,12 @@ public final class AtomicWriteCrashRecovery {
     if (empty.isPresent() && cluster.ordersRequests()) {
       redo.hide(empty.get());
       if (!options.readOnly()) {
-        redo.keep(isReady(empty.get()));
+        redo.setValid(tryPrepareArea(empty.get()));
       }
     }
   }
 
-  private void finish(long offset, ByteBuffer written) throws IOException {
+  private void replayWrite(long offset, ByteBuffer written) throws IOException {
     try {
       data.continueWrite(offset, written);
     } catch (DeviceException e) {
@@ -235,21 +236,22 @@ public final class AtomicWriteCrashRecovery {
 
   /** Leaves the data of the range unchanged, and reports the write if it is only partly applied. */
   private void reportIfPartial(long offset, ByteBuffer written) throws IOException {
-    ByteBuffer now = data.readHeld(offset, written.remaining());
-    int same = 0;
+    ByteBuffer onDisk = data.readLocked(offset, written.remaining());
+    int matchingBytes = 0;
     for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
       ByteBuffer sector = written.slice(at, SectorRange.SECTOR_BYTES);
-      same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
+      matchingBytes +=
+          sector.equals(onDisk.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
     }
-    if (same > 0 && same < written.remaining()) {
+    if (matchingBytes > 0 && matchingBytes < written.remaining()) {
       reportInterrupted(offset, written, "another program has used the array since");
     }
   }
 
-  private void reportInterrupted(long offset, ByteBuffer written, String why) {
+  private void reportInterrupted(long offset, ByteBuffer written, String reason) {
     notices.add(
         "an atomic write was interrupted, and %s; the %d bytes at byte %d may be partly old and partly new"
-            .formatted(why, written.remaining(), offset));
+            .formatted(reason, written.remaining(), offset));
   }
 
   /**
@@ -272,7 +274,7 @@ public final class AtomicWriteCrashRecovery {
      *     limit
      */
     @Override
-    public void showIn(long at, ByteBuffer read) {
+    public void applyTo(long at, ByteBuffer read) {
       long from = Math.max(at, offset);
       long end = Math.min(at + read.remaining(), offset + data.limit());
       if (from < end) {

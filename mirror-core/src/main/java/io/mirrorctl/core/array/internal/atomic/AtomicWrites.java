@@ -36,49 +36,50 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /**
-   * A client liveness check that always passes. It lets an atomic write that has started run to completion even if its client disconnects.
+   * A client liveness check that always passes. It lets an atomic write that has started run to
+   * completion even if its client disconnects.
    */
-  private static final ClientLivenessCheck BEGUN = new ClientLivenessCheck(() -> true);
+  private static final ClientLivenessCheck ALWAYS_LIVE = new ClientLivenessCheck(() -> true);
 
   private final RedoAreaReservation redo;
   private final String name;
-  private final RangeLock ranges;
-  private final ArrayIoHalter halt;
+  private final RangeLock rangeLock;
+  private final ArrayIoHalter halter;
   private final ClusterPort cluster;
   private final Env env;
-  private final ArrayIoPath data;
+  private final ArrayIoPath ioPath;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
-  private final int own;
+  private final int ownSlot;
 
   public AtomicWrites(
       RedoAreaReservation redo,
       String name,
-      RangeLock ranges,
-      ArrayIoHalter halt,
+      RangeLock rangeLock,
+      ArrayIoHalter halter,
       ClusterPort cluster,
       Env env,
-      ArrayIoPath data) {
+      ArrayIoPath ioPath) {
     this.redo = redo;
     this.name = name;
-    this.ranges = ranges;
-    this.halt = halt;
+    this.rangeLock = rangeLock;
+    this.halter = halter;
     this.cluster = cluster;
     this.env = env;
-    this.data = data;
-    this.own = cluster.slot();
+    this.ioPath = ioPath;
+    this.ownSlot = cluster.slot();
   }
 
   @Override
-  public boolean arePossible() {
-    return redo.area().isPresent();
+  public boolean isSupported() {
+    return redo.usableArea().isPresent();
   }
 
   /** See {@link io.mirrorctl.core.block.BlockDevice#writeAtomically}. */
   @Override
   public void write(long offset, ByteBuffer from) throws IOException {
     int length = from.remaining();
-    data.checkRequest(offset, length);
-    RedoArea area = redo.area().orElseThrow(this::missing);
+    ioPath.checkRequest(offset, length);
+    RedoArea area = redo.usableArea().orElseThrow(this::noRedoAreaError);
     if (length == 0) {
       return;
     }
@@ -94,25 +95,26 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    */
   private boolean write(long offset, ByteBuffer from, RedoArea area) throws IOException {
     int length = from.remaining();
-    long start = data.alignDown(offset);
-    int span = (int) (data.alignUp(offset + length) - start);
-    if (span > area.mostBytes()) {
+    long start = ioPath.alignDown(offset);
+    int span = (int) (ioPath.alignUp(offset + length) - start);
+    if (span > area.maxWriteBytes()) {
       throw new DeviceException(
           IoFailure.INVALID,
           "%s: an atomic write of %d bytes is too large; the maximum is %d bytes"
-              .formatted(name, length, area.mostBytes()));
+              .formatted(name, length, area.maxWriteBytes()));
     }
-    RedoSlot place = redo.place(area, own);
-    try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
-      data.checkNotStopping();
+    RedoSlot redoSlot = redo.slot(area, ownSlot);
+    try (var _ =
+        rangeLock.acquire(ioPath.integrityHook().rangeToLock(start, span), redoSlot.range())) {
+      ioPath.checkNotStopping();
       // The redo area was released and may now be at a different location.
-      if (!redo.area().equals(Optional.of(area))) {
-        throw missing();
+      if (!redo.usableArea().equals(Optional.of(area))) {
+        throw noRedoAreaError();
       }
-      if (!data.isAligned(start, span)) {
+      if (!ioPath.isAligned(start, span)) {
         return false;
       }
-      writeHeld(place, start, span, (int) (offset - start), from);
+      writeLocked(redoSlot, start, span, (int) (offset - start), from);
       return true;
     }
   }
@@ -123,18 +125,18 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    *
    * @param skip the number of unchanged bytes between the start of the span and the new data
    */
-  private void writeHeld(RedoSlot place, long start, int span, int skip, ByteBuffer from)
+  private void writeLocked(RedoSlot redoSlot, long start, int span, int skip, ByteBuffer from)
       throws IOException {
     ByteBuffer old = buffers.acquire(span);
     ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES + span);
     try {
-      data.read(start, old, true);
+      ioPath.read(start, old, true);
       block.put(RedoArea.BLOCK_BYTES, old.flip(), 0, span);
       block.put(RedoArea.BLOCK_BYTES + skip, from, from.position(), from.remaining());
       ClientLivenessCheck.check();
       Void _ =
-          BEGUN.run(() -> {
-            write(place, start, block, old);
+          ALWAYS_LIVE.run(() -> {
+            write(redoSlot, start, block, old);
             return null;
           });
     } finally {
@@ -143,7 +145,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
     }
   }
 
-  private DeviceException missing() {
+  private DeviceException noRedoAreaError() {
     return new DeviceException(
         IoFailure.NOT_SUPPORTED, name + " has no redo area for atomic writes");
   }
@@ -154,30 +156,30 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    * @param block the buffer in the form that {@link RedoSlot#put} expects
    * @param old the previous content of the range
    */
-  private void write(RedoSlot place, long start, ByteBuffer block, ByteBuffer old)
+  private void write(RedoSlot redoSlot, long start, ByteBuffer block, ByteBuffer old)
       throws IOException {
-    boolean kept = false;
+    boolean journaled = false;
     try {
-      uninterruptibly(() -> place.put(block, start, env.wallClock().millis()));
-      kept = true;
+      uninterruptibly(() -> redoSlot.put(block, start, env.wallClock().millis()));
+      journaled = true;
       ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
-      uninterruptibly(() -> data.continueWrite(start, written));
+      uninterruptibly(() -> ioPath.continueWrite(start, written));
     } catch (IOException e) {
-      if (kept) {
+      if (journaled) {
         rollBack(start, old);
       }
-      clearRecord(place);
+      clearRecord(redoSlot);
       throw e;
     }
-    clearRecord(place);
+    clearRecord(redoSlot);
   }
 
   /** Rolls back a write that no in-sync member could complete. */
   private void rollBack(long start, ByteBuffer old) throws IOException {
     try {
-      uninterruptibly(() -> data.continueWrite(start, old));
+      uninterruptibly(() -> ioPath.continueWrite(start, old));
     } catch (IOException e) {
-      int half = (int) data.alignDown(old.limit() / 2);
+      int half = (int) ioPath.alignDown(old.limit() / 2);
       if (half > 0) {
         rollBack(start, old.slice(0, half));
         rollBack(start + half, old.slice(half, old.limit() - half));
@@ -192,10 +194,10 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    * sector may have changed nothing at all.
    */
   private boolean hasOldContent(long start, ByteBuffer old) {
-    ByteBuffer now = ByteBuffer.allocate(old.limit());
+    ByteBuffer onDisk = ByteBuffer.allocate(old.limit());
     try {
-      uninterruptibly(() -> data.read(start, now.clear(), true));
-      return now.flip().equals(old);
+      uninterruptibly(() -> ioPath.read(start, onDisk.clear(), true));
+      return onDisk.flip().equals(old);
     } catch (IOException e) {
       return false;
     }
@@ -205,9 +207,9 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    * Clears the redo record so that no node replays the write. If the record cannot be cleared
    * reliably, this method halts the array to prevent further writes to the range.
    */
-  private void clearRecord(RedoSlot place) throws IOException {
+  private void clearRecord(RedoSlot redoSlot) throws IOException {
     try {
-      uninterruptibly(place::clear);
+      uninterruptibly(redoSlot::clear);
     } catch (IOException e) {
       if (cluster.isShared()) {
         halt("the end of an atomic write could not be recorded on any disk", e);
@@ -218,9 +220,9 @@ public final class AtomicWrites implements AtomicWriteExecutor {
           name,
           e.getMessage());
       try {
-        uninterruptibly(() -> redo.keep(false));
-      } catch (IOException also) {
-        halt("the end of an atomic write could not be recorded on any disk", also);
+        uninterruptibly(() -> redo.setValid(false));
+      } catch (IOException disableFailure) {
+        halt("the end of an atomic write could not be recorded on any disk", disableFailure);
       }
     }
   }
@@ -228,7 +230,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   private void halt(String reason, IOException cause) throws IOException {
     redo.suspendUse();
     String text = "%s: %s".formatted(reason, cause.getMessage());
-    halt.run(text + "; stop the array and assemble it again");
+    halter.halt(text + "; stop the array and assemble it again");
     throw cluster.isShared() ? new UnfinishedWriteException(text, cause) : cause;
   }
 }

@@ -21,31 +21,31 @@ import java.util.Set;
  * retries it.
  */
 public final class DeadNodeAtomicWriteReplayer {
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final SuspendedWriteRanges suspended;
   private final RedoAreaReservation redo;
-  private final ArrayIoPath data;
+  private final ArrayIoPath ioPath;
 
   public DeadNodeAtomicWriteReplayer(
       RedoAreaReservation redo,
-      RangeLock ranges,
+      RangeLock rangeLock,
       SuspendedWriteRanges suspended,
-      ArrayIoPath data) {
-    this.ranges = ranges;
+      ArrayIoPath ioPath) {
+    this.rangeLock = rangeLock;
     this.suspended = suspended;
     this.redo = redo;
-    this.data = data;
+    this.ioPath = ioPath;
   }
 
   /** Completes the interrupted atomic write of a slot; see {@link ArrayControl#finishWrite}. */
-  public void finish(int slot, Set<Integer> gone) throws IOException {
-    Optional<RedoArea> area = redo.hidden();
+  public void replay(int slot, Set<Integer> deadSlots) throws IOException {
+    Optional<RedoArea> area = redo.reservedArea();
     if (area.isEmpty()) {
       return;
     }
-    gone.forEach(one -> suspended.suspend(one, List.of()));
+    deadSlots.forEach(one -> suspended.suspend(one, List.of()));
     try {
-      finish(redo.place(area.get(), slot));
+      replay(redo.slot(area.get(), slot));
     } catch (DeviceException e) {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
@@ -61,13 +61,13 @@ public final class DeadNodeAtomicWriteReplayer {
     }
   }
 
-  private void finish(RedoSlot place) throws IOException {
-    SectorRange target = place.target();
-    checkNotCopied(place.range());
-    checkNotCopied(target);
-    try (var _ = ranges.acquire(place.range(), target)) {
-      place.readForAll(data::continueWrite);
-      place.clear();
+  private void replay(RedoSlot redoSlot) throws IOException {
+    SectorRange target = redoSlot.target();
+    checkNotBeingCopied(redoSlot.range());
+    checkNotBeingCopied(target);
+    try (var _ = rangeLock.acquire(redoSlot.range(), target)) {
+      redoSlot.readAndReplicate(ioPath::continueWrite);
+      redoSlot.clear();
     }
   }
 
@@ -76,7 +76,7 @@ public final class DeadNodeAtomicWriteReplayer {
    * cluster-wide change lock). Waiting for the copy could deadlock, because the copying node may
    * need the lock that the caller holds.
    */
-  private void checkNotCopied(SectorRange range) throws DeviceException {
+  private void checkNotBeingCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {
         throw new DeviceException(

@@ -39,10 +39,10 @@ public final class RedoAreaReservation {
   private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final MemberSetManager members;
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final WriteIntentBitmap bitmap;
   private final SuperblockWriter superblocks;
-  private final ArrayIoPath data;
+  private final ArrayIoPath ioPath;
   private final ClusterPort cluster;
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
@@ -55,24 +55,24 @@ public final class RedoAreaReservation {
       UUID uuid,
       BitmapKind kind,
       MemberSetManager members,
-      RangeLock ranges,
+      RangeLock rangeLock,
       WriteIntentBitmap bitmap,
       SuperblockWriter superblocks,
       ClusterPort cluster,
-      ArrayIoPath data) {
+      ArrayIoPath ioPath) {
     this.access = access;
     this.kind = kind;
     this.members = members;
-    this.ranges = ranges;
+    this.rangeLock = rangeLock;
     this.bitmap = bitmap;
     this.superblocks = superblocks;
-    this.data = data;
+    this.ioPath = ioPath;
     this.cluster = cluster;
     this.uuid = uuid;
   }
 
   /** Returns the redo area, or empty if atomic writes are not possible. */
-  Optional<RedoArea> area() {
+  Optional<RedoArea> usableArea() {
     return usable ? area : Optional.empty();
   }
 
@@ -85,7 +85,7 @@ public final class RedoAreaReservation {
    * Returns the redo area if its space is hidden from clients, even if atomic writes are currently
    * impossible.
    */
-  Optional<RedoArea> hidden() {
+  Optional<RedoArea> reservedArea() {
     return area;
   }
 
@@ -93,7 +93,7 @@ public final class RedoAreaReservation {
    * Throws an exception if the array has a redo area. Called before operations that would move the
    * end of the array.
    */
-  public void checkNone() throws ArrayException {
+  public void checkNotReserved() throws ArrayException {
     if (area.isPresent()) {
       throw ArrayException.failed(
           "the end of the array is reserved for the atomic writes of a LUN; release it"
@@ -102,32 +102,33 @@ public final class RedoAreaReservation {
     }
   }
 
-  RedoSlot place(RedoArea where, int number) {
-    return new RedoSlot(data, where, number, uuid);
+  RedoSlot slot(RedoArea redoArea, int number) {
+    return new RedoSlot(ioPath, redoArea, number, uuid);
   }
 
   /** Returns the redo area, as described by the label at the end of the array. */
   Optional<RedoArea> find() throws IOException {
-    long at = RedoArea.labelAt(data.wholeBytes());
+    long at = RedoArea.labelOffsetFor(ioPath.fullSizeBytes());
     return at <= 0
         ? Optional.empty()
-        : RedoRecordCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
+        : RedoRecordCodec.decodeArea(
+            ioPath.readLocked(at, RedoArea.BLOCK_BYTES), uuid, ioPath.fullSizeBytes());
   }
 
   /** Hides the area, which contains no client data, from clients. */
   void hide(RedoArea found) {
     area = Optional.of(found);
-    data.limitClientSize(found.start());
+    ioPath.limitClientSize(found.start());
   }
 
   /** Exposes the whole array to clients again. */
   void expose() {
     area = Optional.empty();
-    data.clearClientSizeLimit();
+    ioPath.clearClientSizeLimit();
   }
 
   /** Returns the number of redo slots needed: one for each node that can use the array. */
-  int placesNeeded() {
+  int slotsNeeded() {
     return kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : 1;
   }
 
@@ -138,15 +139,15 @@ public final class RedoAreaReservation {
    * @throws IOException if the setting cannot be changed. For example, the area cannot become valid
    *     if other nodes are using the array
    */
-  void keep(boolean value) throws IOException {
+  void setValid(boolean value) throws IOException {
     usable = false;
     if (value) {
       cluster.redo(ClusterPort.RedoUse.KEPT);
     }
-    superblocks.keepsRedo(value);
+    superblocks.setKeepsRedo(value);
     members.change(set -> set);
     if (value) {
-      use();
+      startUse();
     } else {
       cluster.redo(ClusterPort.RedoUse.NONE);
     }
@@ -155,7 +156,7 @@ public final class RedoAreaReservation {
   /**
    * Starts using the redo area for atomic writes. The content of the area must already be valid.
    */
-  void use() {
+  void startUse() {
     usable = cluster.ordersRequests();
   }
 
@@ -188,11 +189,11 @@ public final class RedoAreaReservation {
     }
   }
 
-  private void fillWithZeroes(RedoArea where) throws IOException {
-    ByteBuffer zeroes = ByteBuffer.allocate(where.mostBytes());
-    for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
-      zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
-      data.continueWrite(at, zeroes);
+  private void fillWithZeroes(RedoArea redoArea) throws IOException {
+    ByteBuffer zeroes = ByteBuffer.allocate(redoArea.maxWriteBytes());
+    for (long at = redoArea.start(); at < redoArea.labelOffset(); at += redoArea.maxWriteBytes()) {
+      zeroes.limit((int) Math.min(redoArea.maxWriteBytes(), redoArea.labelOffset() - at));
+      ioPath.continueWrite(at, zeroes);
     }
   }
 
@@ -201,7 +202,7 @@ public final class RedoAreaReservation {
     create(force, MAX_WRITE_BYTES);
   }
 
-  public void create(boolean force, int mostBytes) throws IOException {
+  public void create(boolean force, int maxWriteBytes) throws IOException {
     access.checkWritable();
     if (usable) {
       return;
@@ -215,55 +216,55 @@ public final class RedoAreaReservation {
           "several nodes can use the array, and their writes are not serialized; stop"
               + " it on all nodes, and assemble it with --coherent");
     }
-    int places = placesNeeded();
-    long bytes = data.wholeBytes();
-    long start = RedoArea.startIn(bytes, places, mostBytes);
+    int slots = slotsNeeded();
+    long bytes = ioPath.fullSizeBytes();
+    long start = RedoArea.startOffsetFor(bytes, slots, maxWriteBytes);
     if (start <= 0) {
       throw ArrayException.failed(
           "the array has only %d bytes and is too small for atomic writes".formatted(bytes));
     }
-    boolean made = false;
+    boolean created = false;
     try {
       cluster.redo(ClusterPort.RedoUse.CHANGING);
-      initializeArea(new RedoArea(start, places, mostBytes), force);
-      made = true;
+      initializeArea(new RedoArea(start, slots, maxWriteBytes), force);
+      created = true;
     } finally {
-      if (!made) {
+      if (!created) {
         cluster.redo(ClusterPort.RedoUse.NONE);
       }
     }
-    keep(true); // Even if this call fails, nodes that are unaware of the area cannot join.
-    if (data.wholeBytes() != bytes) { // From this point on, the size cannot change.
+    setValid(true); // Even if this call fails, nodes that are unaware of the area cannot join.
+    if (ioPath.fullSizeBytes() != bytes) { // From this point on, the size cannot change.
       erase();
       throw ArrayException.failed("the size of the array changed during the operation; try again");
     }
   }
 
-  private void initializeArea(RedoArea made, boolean force) throws IOException {
-    long start = made.start();
-    try (var _ = ranges.acquire(rangeFrom(start))) {
+  private void initializeArea(RedoArea newArea, boolean force) throws IOException {
+    long start = newArea.start();
+    try (var _ = rangeLock.acquire(rangeFrom(start))) {
       if (!force) {
-        OptionalLong used = firstData(made.start(), made.end());
+        OptionalLong used = firstData(newArea.start(), newArea.end());
         if (used.isPresent()) {
           throw ArrayException.refused(
               ("atomic writes need the last %d bytes of the array, but there is data at byte"
                       + " %d; map the array without --atomic, or move that data first. If you use"
                       + " --force, that area is overwritten and its data is lost")
-                  .formatted(made.end() - start, used.getAsLong()));
+                  .formatted(newArea.end() - start, used.getAsLong()));
         }
       }
       boolean done = false;
-      data.limitClientSize(start);
+      ioPath.limitClientSize(start);
       try {
-        for (int number = 0; number < made.places(); number++) {
-          place(made, number).clear();
+        for (int number = 0; number < newArea.slots(); number++) {
+          slot(newArea, number).clear();
         }
-        label(made, true);
-        area = Optional.of(made);
+        writeLabel(newArea, true);
+        area = Optional.of(newArea);
         done = true;
       } finally {
         if (!done) {
-          data.clearClientSizeLimit();
+          ioPath.clearClientSizeLimit();
         }
       }
     }
@@ -274,26 +275,26 @@ public final class RedoAreaReservation {
   }
 
   /** Returns whether the area contains nothing but its label. */
-  boolean isEmpty(RedoArea where) throws IOException {
-    return firstData(where.start(), where.label()).isEmpty();
+  boolean isEmpty(RedoArea redoArea) throws IOException {
+    return firstData(redoArea.start(), redoArea.labelOffset()).isEmpty();
   }
 
   /** Returns the offset of the first block that contains a nonzero byte. */
   private OptionalLong firstData(long from, long to) throws IOException {
     for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
-      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoSlot.ZEROES)) {
+      if (!ioPath.readLocked(at, RedoArea.BLOCK_BYTES).equals(RedoSlot.ZEROES)) {
         return OptionalLong.of(at);
       }
     }
     return OptionalLong.empty();
   }
 
-  private void label(RedoArea where, boolean isThere) throws IOException {
+  private void writeLabel(RedoArea redoArea, boolean present) throws IOException {
     ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
-    if (isThere) {
-      RedoRecordCodec.encodeInto(label, where, uuid);
+    if (present) {
+      RedoRecordCodec.encodeInto(label, redoArea, uuid);
     }
-    data.continueWrite(where.label(), label);
+    ioPath.continueWrite(redoArea.labelOffset(), label);
   }
 
   /** Implements {@link ArrayRedo#erase}. */
@@ -301,26 +302,26 @@ public final class RedoAreaReservation {
     if (area.isEmpty() || access.isReadOnly()) {
       return;
     }
-    RedoArea gone = area.get();
+    RedoArea oldArea = area.get();
     boolean erased = false;
     try {
       cluster.redo(ClusterPort.RedoUse.CHANGING);
-      erase(gone);
+      erase(oldArea);
       erased = true;
     } finally {
       if (!erased) {
         cluster.redo(ClusterPort.RedoUse.KEPT);
       }
     }
-    keep(false);
+    setValid(false);
   }
 
-  private void erase(RedoArea gone) throws IOException {
-    try (var _ = ranges.acquire(rangeFrom(gone.start()))) {
+  private void erase(RedoArea oldArea) throws IOException {
+    try (var _ = rangeLock.acquire(rangeFrom(oldArea.start()))) {
       usable = false;
-      fillWithZeroes(gone);
+      fillWithZeroes(oldArea);
       // The label is erased last, because the area exists for as long as its label does.
-      label(gone, false);
+      writeLabel(oldArea, false);
       expose();
     }
   }

@@ -24,18 +24,18 @@ final class RedoSlot {
   private final ArrayIoPath data;
   private final RedoArea area;
   private final int number;
-  private final UUID array;
+  private final UUID arrayUuid;
 
-  RedoSlot(ArrayIoPath data, RedoArea area, int number, UUID array) {
+  RedoSlot(ArrayIoPath data, RedoArea area, int number, UUID arrayUuid) {
     this.data = data;
     this.area = area;
     this.number = number;
-    this.array = array;
+    this.arrayUuid = arrayUuid;
   }
 
   SectorRange range() {
     return SectorRange.coveringBytes(
-        area.place(number), (long) RedoArea.BLOCK_BYTES + area.mostBytes());
+        area.slotOffset(number), (long) RedoArea.BLOCK_BYTES + area.maxWriteBytes());
   }
 
   /**
@@ -48,8 +48,8 @@ final class RedoSlot {
   void put(ByteBuffer block, long offset, long nowMillis) throws IOException {
     ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, block.limit() - RedoArea.BLOCK_BYTES);
     var entry = new RedoEntry(offset, written.remaining(), nowMillis, hash(written));
-    RedoRecordCodec.encodeInto(block.duplicate().position(0), entry, number, array);
-    data.continueWrite(area.place(number), block.duplicate().position(0));
+    RedoRecordCodec.encodeInto(block.duplicate().position(0), entry, number, arrayUuid);
+    data.continueWrite(area.slotOffset(number), block.duplicate().position(0));
   }
 
   private static HashCode hash(ByteBuffer data) {
@@ -61,8 +61,8 @@ final class RedoSlot {
    * none.
    */
   SectorRange target() throws IOException {
-    ByteBuffer block = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
-    return RedoRecordCodec.entry(block, number, area, array)
+    ByteBuffer block = data.readLocked(area.slotOffset(number), RedoArea.BLOCK_BYTES);
+    return RedoRecordCodec.decodeEntry(block, number, area, arrayUuid)
         .map(entry -> SectorRange.coveringBytes(entry.offset(), entry.length()))
         .orElse(new SectorRange(0, 0));
   }
@@ -72,15 +72,15 @@ final class RedoSlot {
    */
   @FunctionalInterface
   interface WriteHandler {
-    void with(long offset, ByteBuffer data) throws IOException;
+    void handle(long offset, ByteBuffer data) throws IOException;
   }
 
   /**
    * Passes the stored write, if there is one, to the handler. An incomplete record is ignored,
    * because none of its data has been written in place.
    */
-  void read(WriteHandler use) throws IOException {
-    read(use, false);
+  void read(WriteHandler handler) throws IOException {
+    read(handler, false);
   }
 
   /**
@@ -88,30 +88,31 @@ final class RedoSlot {
    * {@link #read} does. If the record were on only one member, it would be lost if that member
    * failed during the replay.
    */
-  void readForAll(WriteHandler use) throws IOException {
-    read(use, true);
+  void readAndReplicate(WriteHandler handler) throws IOException {
+    read(handler, true);
   }
 
-  private void read(WriteHandler use, boolean forAll) throws IOException {
-    ByteBuffer head = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
-    Optional<RedoEntry> entry = RedoRecordCodec.entry(head.duplicate(), number, area, array);
+  private void read(WriteHandler handler, boolean replicate) throws IOException {
+    ByteBuffer head = data.readLocked(area.slotOffset(number), RedoArea.BLOCK_BYTES);
+    Optional<RedoEntry> entry =
+        RedoRecordCodec.decodeEntry(head.duplicate(), number, area, arrayUuid);
     if (entry.isEmpty()) {
       return;
     }
     int length = entry.get().length();
-    ByteBuffer written = data.readHeld(area.place(number) + RedoArea.BLOCK_BYTES, length);
+    ByteBuffer written = data.readLocked(area.slotOffset(number) + RedoArea.BLOCK_BYTES, length);
     if (hash(written).equals(entry.get().hash())) {
-      if (forAll) {
+      if (replicate) {
         copyToAllMembers(
             ByteBuffer.allocate(head.limit() + length).put(head).put(written.duplicate()).flip());
       }
-      use.with(entry.get().offset(), written);
+      handler.handle(entry.get().offset(), written);
     }
   }
 
   private void copyToAllMembers(ByteBuffer block) throws IOException {
     try {
-      data.continueWrite(area.place(number), block);
+      data.continueWrite(area.slotOffset(number), block);
     } catch (DeviceException e) {
       // Even if the record cannot be written here, writing the data in place may succeed.
     }
@@ -119,6 +120,6 @@ final class RedoSlot {
 
   /** Clears this slot durably on all members, regardless of its previous contents. */
   void clear() throws IOException {
-    data.continueWrite(area.place(number), ZEROES.duplicate());
+    data.continueWrite(area.slotOffset(number), ZEROES.duplicate());
   }
 }

@@ -61,9 +61,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private final BitmapKind kind;
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
-  private final RangeLock ranges;
-  private final ResyncThreadCoordinator syncGate;
-  private final AdminCommandLock commands;
+  private final RangeLock rangeLock;
+  private final ResyncThreadCoordinator resyncCoordinator;
+  private final AdminCommandLock commandLock;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
@@ -71,11 +71,11 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private final Env env;
   private final ChecksumSubsystemFactory factory;
   private final SuperblockWriter superblocks;
-  private final CorruptionReporter wrongData;
+  private final CorruptionReporter corruptionReporter;
   private final DamageLog damage;
   private final MemberCopyReconciler reconciler;
-  private final BackgroundChecksumUpdater work;
-  private volatile Optional<ChecksumSubsystem> kept = Optional.empty();
+  private final BackgroundChecksumUpdater updater;
+  private volatile Optional<ChecksumSubsystem> subsystem = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
   /** Whether the checksum label must be read again because another node has proposed a change. */
@@ -87,9 +87,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
       BitmapKind kind,
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
-      ResyncThreadCoordinator syncGate,
-      AdminCommandLock commands,
+      RangeLock rangeLock,
+      ResyncThreadCoordinator resyncCoordinator,
+      AdminCommandLock commandLock,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       SuperblockWriter superblocks,
@@ -103,9 +103,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     this.kind = kind;
     this.members = members;
     this.gate = gate;
-    this.ranges = ranges;
-    this.syncGate = syncGate;
-    this.commands = commands;
+    this.rangeLock = rangeLock;
+    this.resyncCoordinator = resyncCoordinator;
+    this.commandLock = commandLock;
     this.writes = writes;
     this.bitmap = bitmap;
     this.events = events;
@@ -118,15 +118,15 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             damageStorage,
             cluster,
             access.isReadOnly(),
-            () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
+            () -> SectorRange.coveringBytes(0, subsystem.isPresent() ? arrayBytes() : 0),
             env);
     this.reconciler = new MemberCopyReconciler(bitmap, damage, cluster.isShared());
-    this.wrongData = new CorruptionReporter(access.name(), events, env.ticker(), damage);
-    this.work = new BackgroundChecksumUpdater(bitmap, cluster, this);
+    this.corruptionReporter = new CorruptionReporter(access.name(), events, env.ticker(), damage);
+    this.updater = new BackgroundChecksumUpdater(bitmap, cluster, this);
   }
 
-  public Optional<ChecksumSubsystem> kept() {
-    return kept;
+  public Optional<ChecksumSubsystem> subsystem() {
+    return subsystem;
   }
 
   public DamageLog damage() {
@@ -137,8 +137,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     return reconciler;
   }
 
-  public CorruptionReporter wrongData() {
-    return wrongData;
+  public CorruptionReporter corruptionReporter() {
+    return corruptionReporter;
   }
 
   boolean verifiesAll() {
@@ -146,20 +146,23 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /** Implements {@link Checksums#work}. */
-  public BackgroundChecksumUpdater work() {
-    return work;
+  public BackgroundChecksumUpdater updater() {
+    return updater;
   }
 
   /** Implements {@link Checksums#status}. */
   public Optional<Status> status() {
-    return kept.map(on ->
+    return subsystem.map(active ->
         new Status(
-            on.coverage().coveredBytes(), verify, wrongData.byDisk(), wrongData.unresolved()));
+            active.coverage().coveredBytes(),
+            verify,
+            corruptionReporter.corruptBlocksByDisk(),
+            corruptionReporter.unresolved()));
   }
 
   /** Implements {@link Checksums#hasMarks}. */
   public boolean hasMarks() {
-    return kept.filter(on -> on.table().hasMarks()).isPresent();
+    return subsystem.filter(active -> active.table().hasMarks()).isPresent();
   }
 
   private int slots() {
@@ -171,31 +174,31 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   private Optional<Label> findLabel() {
-    return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
+    return ChecksumStorage.readLabels(uuid, slots(), members.current()).stream().findFirst();
   }
 
-  private ChecksumSubsystem createComponents(ChecksumArea area) {
-    return factory.create(area, wrongData);
+  private ChecksumSubsystem createSubsystem(ChecksumArea area) {
+    return factory.create(area, corruptionReporter);
   }
 
   /**
    * Reads the checksum label during assembly, before any superblock is written.
    *
-   * @param count whether the superblocks state that the checksums were maintained
-   * @return the label, to be passed to {@link #begin}
+   * @param wereMaintained whether the superblocks state that the checksums were maintained
+   * @return the label, to be passed to {@link #activate}
    */
-  public Optional<Label> find(boolean count) throws IOException {
+  public Optional<Label> readLabelAtAssembly(boolean wereMaintained) throws IOException {
     boolean mayBeWritten = access.isReadOnly() && kind == BitmapKind.CLUSTERED;
     Optional<Label> label =
         kind == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
-    if (count && label.isEmpty() && !cluster.otherSlots().isEmpty()) {
+    if (wereMaintained && label.isEmpty() && !cluster.otherSlots().isEmpty()) {
       throw ArrayException.failed(
           "other nodes maintain checksums for the array, but no disk has a readable"
               + " checksum label; stop it on all nodes, and assemble it again");
     }
-    Optional<Label> counting = label.filter(_ -> count);
-    cluster.keepsChecksums(counting.isPresent());
-    superblocks.keepsChecksums(counting.map(Label::area));
+    Optional<Label> validLabel = label.filter(_ -> wereMaintained);
+    cluster.keepsChecksums(validLabel.isPresent());
+    superblocks.setChecksumArea(validLabel.map(Label::area));
     return label;
   }
 
@@ -204,22 +207,22 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    *
    * @return notices for the operator
    */
-  public List<String> begin(Optional<Label> label, boolean count) throws IOException {
+  public List<String> activate(Optional<Label> label, boolean wereMaintained) throws IOException {
     // Linux clears the superblock flag from which count is derived, and the label is lost if mdadm
     // resizes the array.
-    boolean expected = count || superblocks.areChecksumsPending();
-    superblocks.checksumsPending(false);
+    boolean expected = wereMaintained || superblocks.areChecksumsPending();
+    superblocks.setChecksumsPending(false);
     boolean isAlone = cluster.otherSlots().isEmpty();
-    if (label.isPresent() && count) {
+    if (label.isPresent() && wereMaintained) {
       verify = verifyOf(label.get());
-      load(createComponents(label.get().area()), isAlone);
+      load(createSubsystem(label.get().area()), isAlone);
       return List.of();
     }
     if (access.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
       return List.of();
     }
     String reason =
-        label.isPresent() ? recomputeIfPossible(label.get()) : explainMissingLabel(count);
+        label.isPresent() ? recomputeIfPossible(label.get()) : explainMissingLabel(wereMaintained);
     events.accept(new ArrayEvent.ChecksumsVoid(reason));
     return List.of(reason);
   }
@@ -235,22 +238,22 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             + enableHint();
   }
 
-  private void load(ChecksumSubsystem on, boolean isAlone) throws IOException {
+  private void load(ChecksumSubsystem active, boolean isAlone) throws IOException {
     List<Integer> adopted = isAlone ? otherSlots() : List.of();
-    on.keeper().load(cluster.slot());
+    active.writer().loadMarks(cluster.slot());
     for (int slot : adopted) {
-      on.keeper().load(slot);
+      active.writer().loadMarks(slot);
     }
     if (!access.isReadOnly()) {
-      on.keeper().replace(adopted);
+      active.writer().clearAdoptedMarks(adopted);
       if (isAlone) {
-        on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+        active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
       }
     }
-    for (int index = 0; !isAlone && index < on.area().markBlocks(); index++) {
-      on.coverage().pollMarks();
+    for (int index = 0; !isAlone && index < active.area().markBlocks(); index++) {
+      active.coverage().pollMarks();
     }
-    kept = Optional.of(on);
+    subsystem = Optional.of(active);
   }
 
   /**
@@ -260,20 +263,20 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * disk must not turn checksums back on.
    */
   private String recomputeIfPossible(Label label) throws IOException {
-    String why = "another program, or an earlier release, has used the array";
-    if (ChecksumStorage.labels(uuid, slots(), members.current()).size()
+    String cause = "another program, or an earlier release, has used the array";
+    if (ChecksumStorage.readLabels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
-      createComponents(label.area()).storage().writeLabel(Optional.empty());
+      createSubsystem(label.area()).storage().writeLabel(Optional.empty());
       return "checksums are off, because only some disks had them; " + enableHint();
     }
     try {
       checkSpace(label.area());
       cluster.keepsChecksums(true);
       enable(label.area(), verifyOf(label));
-      return "checksums are being recomputed, because " + why;
+      return "checksums are being recomputed, because " + cause;
     } catch (ArrayException e) {
       return "checksums are off, because %s and they cannot be recomputed: %s; %s"
-          .formatted(why, e.getMessage(), enableHint());
+          .formatted(cause, e.getMessage(), enableHint());
     }
   }
 
@@ -289,31 +292,33 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /** Implements {@link Checksums#turnOn}. */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
     runExclusively(() -> {
-      checkOn(valuesPerPage);
-      if (kept.isPresent()) {
-        ChecksumSubsystem on = kept.get();
+      checkCanEnable(valuesPerPage);
+      if (subsystem.isPresent()) {
+        ChecksumSubsystem active = subsystem.get();
         cluster.changeChecksums(
             0,
             () -> {
-              on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
+              active
+                  .storage()
+                  .writeLabel(Optional.of(new Label(active.area(), reads == Verify.ALL)));
               verify = reads;
               if (cluster.isShared()) {
                 members.change(set -> set); // The other nodes read the label during a change.
               }
             });
       } else {
-        start(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
+        enableOnAllNodes(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
       }
     });
-    work.wake();
+    updater.wake();
   }
 
   /** Implements {@link Checksums#checkOn}. */
-  public void checkOn() throws IOException {
-    checkOn(MAX_VALUES_PER_PAGE);
+  public void checkCanEnable() throws IOException {
+    checkCanEnable(MAX_VALUES_PER_PAGE);
   }
 
-  private void checkOn(int valuesPerPage) throws IOException {
+  private void checkCanEnable(int valuesPerPage) throws IOException {
     access.checkWritable();
     if (kind == BitmapKind.NONE) {
       throw ArrayException.failed(
@@ -321,10 +326,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
               .formatted(access.name()));
     }
 
-    if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
+    if (!ChecksumArea.isValid(arrayBytes(), slots(), valuesPerPage)) {
       throw ArrayException.failed("checksums need an array size between 4K and 1000T");
     }
-    if (kept.isEmpty()) {
+    if (subsystem.isEmpty()) {
       checkSpace(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
     }
   }
@@ -350,7 +355,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
                     (room - area.arrayBytes()) >> 10,
                     Math.ceilDiv(area.end() - room, 1024),
                     access.name(),
-                    ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
+                    ChecksumArea.maxArrayBytes(room, area.slots(), area.valuesPerPage()) >> 10));
       }
     }
   }
@@ -360,36 +365,37 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * marks durable, and only then enables checksums in the superblocks. The order matters because,
    * once checksums are enabled, any page without a mark is trusted.
    */
-  private void start(ChecksumArea area, Verify reads) throws IOException {
+  private void enableOnAllNodes(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
   }
 
   private void enable(ChecksumArea area, Verify reads) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
-    ChecksumSubsystem on = createComponents(area);
-    on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
-    on.keeper().replace(otherSlots());
-    on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
-    try (var _ = ranges.acquire(WHOLE_ARRAY)) {
+    ChecksumSubsystem active = createSubsystem(area);
+    active.table().markUnknown(SectorRange.coveringBytes(0, area.arrayBytes()));
+    active.writer().clearAdoptedMarks(otherSlots());
+    active.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+    try (var _ = rangeLock.acquire(WHOLE_ARRAY)) {
       verify = reads;
-      kept = Optional.of(on);
+      subsystem = Optional.of(active);
     }
-    superblocks.keepsChecksums(Optional.of(area));
+    superblocks.setChecksumArea(Optional.of(area));
     members.change(set -> set);
   }
 
   /** Implements {@link Checksums#turnOff}. */
   public void turnOff() throws IOException {
     access.checkWritable();
-    runExclusively(this::end);
+    runExclusively(this::disableOnAllNodes);
   }
 
   /**
-   * Turns checksums off. Writes continue to flag their checksum pages as outdated until every superblock records that checksums are off.
+   * Turns checksums off. Writes continue to flag their checksum pages as outdated until every
+   * superblock records that checksums are off.
    */
-  private void end() throws IOException {
+  private void disableOnAllNodes() throws IOException {
     Optional<ChecksumArea> area =
-        kept.map(ChecksumSubsystem::area).or(() -> findLabel().map(Label::area));
+        subsystem.map(ChecksumSubsystem::area).or(() -> findLabel().map(Label::area));
     if (area.isPresent()) {
       cluster.changeChecksums(0, () -> disable(area.get()));
     }
@@ -397,18 +403,18 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   private void disable(ChecksumArea area) throws IOException {
     try {
-      superblocks.keepsChecksums(Optional.empty());
+      superblocks.setChecksumArea(Optional.empty());
       members.change(set -> set);
-      Optional<ChecksumSubsystem> was = kept;
-      try (var _ = ranges.acquire(WHOLE_ARRAY)) {
-        kept = Optional.empty();
+      Optional<ChecksumSubsystem> previous = subsystem;
+      try (var _ = rangeLock.acquire(WHOLE_ARRAY)) {
+        subsystem = Optional.empty();
       }
-      gate.hold();
-      was.ifPresent(on -> on.storage().close());
+      gate.pause();
+      previous.ifPresent(active -> active.storage().close());
       gate.resume();
-      createComponents(area).storage().writeLabel(Optional.empty());
+      createSubsystem(area).storage().writeLabel(Optional.empty());
     } finally {
-      superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
+      superblocks.setChecksumArea(subsystem.map(ChecksumSubsystem::area));
     }
   }
 
@@ -416,8 +422,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * Runs a change while no data is being copied and no operator command can add or remove a disk.
    */
   private void runExclusively(IoTask change) throws IOException {
-    commands.run(() ->
-        syncGate.runWhileNotCopying(() -> {
+    commandLock.run(() ->
+        resyncCoordinator.runWhileNotCopying(() -> {
           // Acquiring the lock completes any change that a dead node had begun.
           cluster.exclusively(() -> {});
           change.run();
@@ -428,38 +434,44 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * Grows the array, and moves the checksum area if the array has one. The caller must hold the
    * permit that allows one node at a time to copy between members.
    */
-  public void whileGrowing(long sectors, IoTask grow) throws IOException {
-    ChecksumSubsystem on = kept.orElse(null);
-    if (on == null) {
+  public void growArray(long sectors, IoTask grow) throws IOException {
+    ChecksumSubsystem active = subsystem.orElse(null);
+    if (active == null) {
       grow.run();
       return;
     }
-    ChecksumArea before = on.area();
+    ChecksumArea before = active.area();
     ChecksumArea next = before.resized(sectors * SectorRange.SECTOR_BYTES);
     long needed = next.end() / SectorRange.SECTOR_BYTES;
     // Any rejection must occur before the pages are copied, because the copy may overwrite the old
     // pages.
     cluster.changeChecksums(needed, () -> {});
-    if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
+    if (!subsystem.equals(Optional.of(active)) || !active.area().equals(before)) {
       throw ArrayException.failed(
           "another node changed the size or the checksums of the array during the"
               + " operation; try again");
     }
     var move =
         new ChecksumAreaRelocator(
-            on, env.io(), members, writes, uuid, cluster.slot(), new Label(next, verifiesAll()));
-    on.keeper().freeze(true);
+            active,
+            env.io(),
+            members,
+            writes,
+            uuid,
+            cluster.slot(),
+            new Label(next, verifiesAll()));
+    active.writer().setFrozen(true);
     try {
       move.copyPages();
       superblocks.resizeListener(Optional.of(move));
       cluster.changeChecksums(needed, grow::run);
     } finally {
       superblocks.resizeListener(Optional.empty());
-      if (move.overlaps() && !on.area().equals(next)) {
-        forget(SectorRange.coveringBytes(0, arrayBytes()));
+      if (move.overlaps() && !active.area().equals(next)) {
+        discardChecksums(SectorRange.coveringBytes(0, arrayBytes()));
       }
-      on.keeper().freeze(false);
-      work.wake();
+      active.writer().setFrozen(false);
+      updater.wake();
     }
   }
 
@@ -468,10 +480,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * beforehand, because their new location holds client data until the array has shrunk. A crash
    * during the operation leaves checksums off, and the next assembly reports that they are off.
    */
-  public void whileShrinking(IoTask resize) throws IOException {
+  public void shrinkArray(IoTask resize) throws IOException {
 
-    ChecksumArea before = kept.orElseThrow().area();
-    superblocks.checksumsPending(true);
+    ChecksumArea before = subsystem.orElseThrow().area();
+    superblocks.setChecksumsPending(true);
     try {
       turnOff();
       // If both steps fail, the exception from the resize is thrown, and the exception from turnOn
@@ -480,7 +492,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
         resize.run();
       }
     } finally {
-      superblocks.checksumsPending(false);
+      superblocks.setChecksumsPending(false);
     }
   }
 
@@ -489,9 +501,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * the checksum area if checksums are enabled.
    */
   public long largestArray(long roomSectors) {
-    return kept.map(ChecksumSubsystem::area)
+    return subsystem
+        .map(ChecksumSubsystem::area)
         .map(area ->
-            ChecksumArea.largestArray(
+            ChecksumArea.maxArrayBytes(
                     roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
                 / SectorRange.SECTOR_BYTES)
         .orElse(roomSectors);
@@ -499,7 +512,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /** Returns the number of sectors that a member needs for the array and its checksums. */
   public long neededSectors() {
-    return kept.map(on -> on.area().end() / SectorRange.SECTOR_BYTES)
+    return subsystem
+        .map(active -> active.area().end() / SectorRange.SECTOR_BYTES)
         .orElse(members.current().sizeSectors());
   }
 
@@ -508,7 +522,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * area depends on the bitmap's slots.
    */
   public void checkDisabled() throws ArrayException {
-    if (kept.isPresent()) {
+    if (subsystem.isPresent()) {
       throw ArrayException.failed(
           "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
               .formatted(access.name()));
@@ -526,15 +540,16 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   @Override
   public boolean isEnabled() {
-    return kept.isPresent();
+    return subsystem.isPresent();
   }
 
   @Override
   public BitSet writtenBlocks(long first, int count) {
     var all = new BitSet();
     all.set(0, count);
-    return kept.filter(on -> first < on.area().blocks())
-        .map(on -> on.lookup().writtenBlocks(first, count))
+    return subsystem
+        .filter(active -> first < active.area().blocks())
+        .map(active -> active.lookup().writtenBlocks(first, count))
         .orElse(all);
   }
 
@@ -557,14 +572,17 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    */
   public void applyPeerChange(boolean enabled, MemberSet next) throws IOException {
     if (!enabled) {
-      kept.ifPresent(on -> on.storage().close());
-      kept = Optional.empty();
-    } else if (kept.isEmpty() || labelMayChange) {
+      subsystem.ifPresent(active -> active.storage().close());
+      subsystem = Optional.empty();
+    } else if (subsystem.isEmpty() || labelMayChange) {
       Optional<Label> label =
-          members.commits().reading(() -> ChecksumStorage.labels(uuid, slots(), next)).stream()
+          members
+              .committer()
+              .runUrgentRead(() -> ChecksumStorage.readLabels(uuid, slots(), next))
+              .stream()
               .findFirst();
       label.ifPresent(one -> verify = verifyOf(one));
-      if (kept.isEmpty()) {
+      if (subsystem.isEmpty()) {
         beginMarking(
             label
                 .orElseThrow(() ->
@@ -575,21 +593,22 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     }
     labelMayChange = false;
     long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;
-    kept.filter(on -> on.area().arrayBytes() < bytes)
-        .ifPresent(on -> {
-          int firstNewPage = on.area().pageOf(on.area().blocks());
-          on.table().grow(on.area().resized(bytes), false);
-          on.coverage().markedByPeer(firstNewPage);
+    subsystem
+        .filter(active -> active.area().arrayBytes() < bytes)
+        .ifPresent(active -> {
+          int firstNewPage = active.area().pageOf(active.area().blocks());
+          active.table().grow(active.area().resized(bytes), false);
+          active.coverage().recordPeerMarksFrom(firstNewPage);
         });
-    superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
+    superblocks.setChecksumArea(subsystem.map(ChecksumSubsystem::area));
   }
 
   private void beginMarking(ChecksumArea area) {
-    ChecksumSubsystem on = createComponents(area);
-    on.coverage().markedByPeer(0);
-    kept = Optional.of(on);
+    ChecksumSubsystem active = createSubsystem(area);
+    active.coverage().recordPeerMarksFrom(0);
+    subsystem = Optional.of(active);
     // Writes that are waiting at the I/O gate were prepared without checksums.
-    ranges.inUse().forEach(on.table()::invalidate);
+    rangeLock.rangesInUse().forEach(active.table()::invalidate);
   }
 
   /**
@@ -597,11 +616,11 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * checksum page as outdated.
    */
   public void adopt(int slot) throws IOException {
-    ChecksumSubsystem on = kept.orElse(null);
-    if (on != null) {
-      on.keeper().load(slot);
-      on.keeper().replace(List.of(slot));
-      recoverFromMove(on);
+    ChecksumSubsystem active = subsystem.orElse(null);
+    if (active != null) {
+      active.writer().loadMarks(slot);
+      active.writer().clearAdoptedMarks(List.of(slot));
+      recoverFromMove(active);
     }
   }
 
@@ -611,29 +630,29 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * well as the lists of outdated pages in unused slots. This method transfers any entries in those
    * lists to this node's slot, and then recounts the blocks that have checksums.
    */
-  private void recoverFromMove(ChecksumSubsystem on) throws IOException {
+  private void recoverFromMove(ChecksumSubsystem active) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
     for (int unused : otherSlots()) {
-      if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
-        on.keeper().load(unused);
-        on.keeper().replace(List.of(unused));
+      if (!inUse.contains(unused) && !active.storage().readMarks(unused).isEmpty()) {
+        active.writer().loadMarks(unused);
+        active.writer().clearAdoptedMarks(List.of(unused));
       }
     }
-    on.coverage().rescan();
+    active.coverage().rescan();
   }
 
   /**
    * Copies the next checksum pages to the members that are being rebuilt, as {@link
-   * ChecksumWriter#copyFrom} does, and writes the label last.
+   * ChecksumWriter#copyToRebuildingMembers} does, and writes the label last.
    */
-  public int copyFrom(int page) throws IOException {
-    ChecksumSubsystem on = kept.orElse(null);
-    if (on == null) {
+  public int copyToRebuildingMembers(int page) throws IOException {
+    ChecksumSubsystem active = subsystem.orElse(null);
+    if (active == null) {
       return -1;
     }
-    int next = on.keeper().copyFrom(page);
+    int next = active.writer().copyToRebuildingMembers(page);
     if (next < 0) {
-      on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+      active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
     }
     return next;
   }
@@ -643,9 +662,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * bitmap bits, the caller must call this method and then flush the members.
    */
   public void writeMarks() throws IOException {
-    ChecksumSubsystem on = kept.orElse(null);
-    if (on != null) {
-      on.keeper().writeMarks();
+    ChecksumSubsystem active = subsystem.orElse(null);
+    if (active != null) {
+      active.writer().writeMarks();
     }
   }
 
@@ -653,7 +672,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * Discards the checksums of a range whose data may have changed without new checksums being
    * recorded.
    */
-  public void forget(SectorRange range) {
-    kept.ifPresent(on -> on.table().forget(range));
+  public void discardChecksums(SectorRange range) {
+    subsystem.ifPresent(active -> active.table().markUnknown(range));
   }
 }

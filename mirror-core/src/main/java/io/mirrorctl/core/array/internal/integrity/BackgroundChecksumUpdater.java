@@ -35,8 +35,8 @@ public final class BackgroundChecksumUpdater {
       System.getLogger(BackgroundChecksumUpdater.class.getName());
 
   /**
-   * Limits the share of time spent on storing checksum pages while clients are active. A
-   * value of 20 lets each periodic run use one twentieth of the interval between runs.
+   * Limits the share of time spent on storing checksum pages while clients are active. A value of
+   * 20 lets each periodic run use one twentieth of the interval between runs.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -47,7 +47,8 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The length, in timer ticks, of the aging period for outdated checksum pages. A page is recomputed after one to two such periods, even if clients keep writing to its blocks.
+   * The length, in timer ticks, of the aging period for outdated checksum pages. A page is
+   * recomputed after one to two such periods, even if clients keep writing to its blocks.
    */
   private static final int AGING_TICKS = 12;
 
@@ -63,7 +64,7 @@ public final class BackgroundChecksumUpdater {
   private final Set<Integer> computedPages = new HashSet<>();
 
   private int ticks;
-  private volatile Runnable waker = () -> {};
+  private volatile Runnable workListener = () -> {};
 
   BackgroundChecksumUpdater(
       WriteIntentBitmap bitmap, ClusterPort cluster, ArrayChecksumManager checksums) {
@@ -74,11 +75,11 @@ public final class BackgroundChecksumUpdater {
 
   /** Registers a callback that runs whenever there may be checksums to compute. */
   public void onWork(Runnable wake) {
-    waker = wake;
+    workListener = wake;
   }
 
   void wake() {
-    waker.run();
+    workListener.run();
   }
 
   /**
@@ -88,39 +89,43 @@ public final class BackgroundChecksumUpdater {
    *
    * @param sectors the approximate maximum length
    */
-  public Optional<SectorRange> unfilled(long from, long sectors) {
+  public Optional<SectorRange> nextRangeToCompute(long from, long sectors) {
     return checksums
-        .kept()
-        .flatMap(kept -> unfilled(kept, from, sectors, page -> isDue(kept, page)));
+        .subsystem()
+        .flatMap(subsystem ->
+            nextRangeToCompute(subsystem, from, sectors, page -> isDue(subsystem, page)));
   }
 
-  private boolean isDue(ChecksumSubsystem kept, int page) {
-    return kept.keeper().isIdle(page)
-        || kept.table().isOverdue(page)
-        || (!cluster.isShared() && kept.table().isUnknown(page));
+  private boolean isDue(ChecksumSubsystem subsystem, int page) {
+    return subsystem.writer().isIdle(page)
+        || subsystem.table().isOverdue(page)
+        || (!cluster.isShared() && subsystem.table().isUnknown(page));
   }
 
   /**
    * Returns the first range of blocks with stale checksums at or after {@code from}. The search
    * skips checksum pages that contain no valid checksum at all.
    */
-  public Optional<SectorRange> stale(long from) {
+  public Optional<SectorRange> nextStaleRange(long from) {
     return checksums
-        .kept()
-        .flatMap(kept -> unfilled(kept, from, 1, page -> !kept.table().isUnknown(page)));
+        .subsystem()
+        .flatMap(subsystem ->
+            nextRangeToCompute(subsystem, from, 1, page -> !subsystem.table().isUnknown(page)));
   }
 
-  private Optional<SectorRange> unfilled(
-      ChecksumSubsystem kept, long from, long sectors, IntPredicate due) {
-    if (!kept.keeper().mayStore()) {
+  private Optional<SectorRange> nextRangeToCompute(
+      ChecksumSubsystem subsystem, long from, long sectors, IntPredicate due) {
+    if (!subsystem.writer().mayStore()) {
       return Optional.empty();
     }
-    ChecksumTable table = kept.table();
+    ChecksumTable table = subsystem.table();
     SectorRange found = null;
-    int first = kept.area().firstPage(SectorRange.ofLength(from, 1));
-    for (int page = table.nextUnfilled(first); page >= 0; page = table.nextUnfilled(page + 1)) {
-      boolean wanted = due.test(page) && !bitmap.isAnyNeeded(kept.area().rangeOf(page));
-      SectorRange next = wanted ? table.unfilledIn(page, from).orElse(null) : null;
+    int first = subsystem.area().firstPage(SectorRange.ofLength(from, 1));
+    for (int page = table.nextPageToCompute(first);
+        page >= 0;
+        page = table.nextPageToCompute(page + 1)) {
+      boolean wanted = due.test(page) && !bitmap.isAnyNeeded(subsystem.area().rangeOf(page));
+      SectorRange next = wanted ? table.nextRangeToCompute(page, from).orElse(null) : null;
       if (found == null) {
         found = next;
       } else if (next != null && next.start() == found.end() && found.length() < sectors) {
@@ -134,13 +139,13 @@ public final class BackgroundChecksumUpdater {
 
   /** Returns whether the array has checksums and all nodes have finished computing them. */
   public boolean isComplete() {
-    return checksums.kept().filter(kept -> kept.coverage().isComplete()).isPresent();
+    return checksums.subsystem().filter(subsystem -> subsystem.coverage().isComplete()).isPresent();
   }
 
   /** Returns the first sector covered by the page that contains the checksum of {@code sector}. */
   public long startOfPage(long sector) {
     return checksums
-        .kept()
+        .subsystem()
         .map(ChecksumSubsystem::area)
         .filter(area -> sector < area.rangeOf(area.pages() - 1).end())
         .map(area -> area.rangeOf(area.firstPage(SectorRange.ofLength(sector, 1))).start())
@@ -152,7 +157,7 @@ public final class BackgroundChecksumUpdater {
    * Clears the cache, because other nodes may have changed pages.
    */
   public void beginTurn() {
-    checksums.kept().ifPresent(kept -> kept.table().clearCache());
+    checksums.subsystem().ifPresent(subsystem -> subsystem.table().clearCache());
   }
 
   /**
@@ -162,9 +167,10 @@ public final class BackgroundChecksumUpdater {
    * @param before the checksums that were expected for the range
    */
   public void recordComputed(
-      ChecksumSubsystem kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
-    if (kept.keeper().mayStore()) {
-      Set<Integer> pages = kept.table().learn(kept.lookup().retainValid(range, read), before);
+      ChecksumSubsystem subsystem, SectorRange range, BlockChecksums read, BlockChecksums before) {
+    if (subsystem.writer().mayStore()) {
+      Set<Integer> pages =
+          subsystem.table().recordComputed(subsystem.lookup().retainValid(range, read), before);
       synchronized (computedPages) {
         computedPages.addAll(pages);
       }
@@ -176,13 +182,13 @@ public final class BackgroundChecksumUpdater {
    * be called after one range is finished and before the next is started.
    */
   public void checkpoint() throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    boolean isMuch;
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    boolean isBatchFull;
     synchronized (computedPages) {
-      isMuch = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
+      isBatchFull = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
     }
-    if (kept != null && isMuch) {
-      storeComputed(kept);
+    if (subsystem != null && isBatchFull) {
+      storeComputed(subsystem);
     }
   }
 
@@ -191,25 +197,25 @@ public final class BackgroundChecksumUpdater {
    * holds the resync permit, which is the right to copy data between members.
    */
   public void endTurn() throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
     try {
-      if (kept != null) {
-        storeComputed(kept);
+      if (subsystem != null) {
+        storeComputed(subsystem);
       }
     } finally {
-      if (kept != null && cluster.isShared()) {
-        kept.table().forgetNotes();
+      if (subsystem != null && cluster.isShared()) {
+        subsystem.table().invalidateUnstored();
       }
     }
   }
 
-  private void storeComputed(ChecksumSubsystem kept) throws IOException {
+  private void storeComputed(ChecksumSubsystem subsystem) throws IOException {
     Set<Integer> pages;
     synchronized (computedPages) {
       pages = Set.copyOf(computedPages);
       computedPages.clear();
     }
-    kept.keeper().store(page -> cluster.isShared() || pages.contains(page), Long.MAX_VALUE);
+    subsystem.writer().store(page -> cluster.isShared() || pages.contains(page), Long.MAX_VALUE);
   }
 
   /**
@@ -217,29 +223,30 @@ public final class BackgroundChecksumUpdater {
    * chunk is dirty in the write-intent bitmap, a crash would invalidate its stored checksums. This
    * method therefore stores the checksums of dirty chunks only when it needs to free memory.
    *
-   * @param besideClients whether clients have issued requests since the previous call
+   * @param clientsActive whether clients have issued requests since the previous call
    */
-  public void tick(boolean besideClients) throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+  public void tick(boolean clientsActive) throws IOException {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return;
     }
     if (++ticks % AGING_TICKS == 0) {
-      kept.table().age();
+      subsystem.table().age();
     }
     if (cluster.isShared()) {
-      kept.coverage().pollMarks();
+      subsystem.coverage().pollMarks();
     } else {
       long nanos = TimeUnit.SECONDS.toNanos(bitmap.header().daemonSleep());
-      boolean isCrowded = kept.table().isCrowded();
-      kept.keeper()
+      boolean isMemoryLow = subsystem.table().isUnderMemoryPressure();
+      subsystem
+          .writer()
           .store(
-              page -> isCrowded || kept.keeper().isIdle(page),
-              nanos / (besideClients ? BUSY_TIME_DIVISOR : 2));
+              page -> isMemoryLow || subsystem.writer().isIdle(page),
+              nanos / (clientsActive ? BUSY_TIME_DIVISOR : 2));
     }
-    kept.keeper().writeMarks();
-    if (kept.keeper().mayStore()) {
-      kept.coverage().scan(cluster.isShared());
+    subsystem.writer().writeMarks();
+    if (subsystem.writer().mayStore()) {
+      subsystem.coverage().scan(cluster.isShared());
     }
     wake();
   }
@@ -250,15 +257,15 @@ public final class BackgroundChecksumUpdater {
    * outdated.
    */
   public void stop() {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return;
     }
     try {
       if (!cluster.isShared()) {
-        kept.keeper().store(_ -> true, STOP_TIMEOUT_NANOS);
+        subsystem.writer().store(_ -> true, STOP_TIMEOUT_NANOS);
       }
-      kept.keeper().writeMarks();
+      subsystem.writer().writeMarks();
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,

@@ -68,15 +68,15 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
    * @param label the label of the new area
    */
   ChecksumAreaRelocator(
-      ChecksumSubsystem kept,
+      ChecksumSubsystem subsystem,
       Executor io,
       MemberSetManager members,
       MemberWriteDispatcher writes,
       UUID uuid,
       int ownSlot,
       Label label) {
-    this.table = kept.table();
-    this.storage = kept.storage();
+    this.table = subsystem.table();
+    this.storage = subsystem.storage();
     this.io = io;
     this.members = members;
     this.writes = writes;
@@ -89,7 +89,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
 
   /** Returns whether the new area overwrites a part of the old one. */
   boolean overlaps() {
-    return ChecksumArea.labelAt(to.arrayBytes()) < from.end();
+    return ChecksumArea.labelOffset(to.arrayBytes()) < from.end();
   }
 
   /**
@@ -97,7 +97,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
    * overwritten before it is read.
    */
   void copyPages() throws IOException {
-    ChecksumStorage target = storage.at(to);
+    ChecksumStorage target = storage.withArea(to);
     for (int end = from.pages(); end > 0; end -= ChecksumStorage.MAX_BLOCKS) {
       int first = Math.max(0, end - ChecksumStorage.MAX_BLOCKS);
       List<Page> pages =
@@ -110,20 +110,20 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
         events = members.current().events();
         losses = writes.losses();
         target.writePages(first, pages, _ -> true);
-        writes.flushReceivers();
-        members.awaitSettled();
+        writes.flushWritableMembers();
+        members.awaitFailuresRecorded();
       } while (events != members.current().events() || losses != writes.losses());
     }
   }
 
   @Override
-  public void resized() {
+  public void afterResize() {
     table.grow(to, true);
   }
 
   /** Writes the outdated-page marks and the label of the new checksum area. */
   @Override
-  public List<ParallelMemberIo.Failure> resizing(MemberSet set) {
+  public List<ParallelMemberIo.Failure> beforeResize(MemberSet set) {
 
     if (!areMarksRead) {
       // A block of marks that one member cannot read is taken from the other members. If no member
@@ -134,16 +134,16 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
           });
       areMarksRead = true;
     }
-    return ParallelMemberIo.run(set.receiving(), leg -> writeMarks(leg.member()), io);
+    return ParallelMemberIo.run(set.writable(), leg -> writeMarks(leg.member()), io);
   }
 
   private void readMarks(Member member) throws IOException {
     for (int slot = 0; slot < from.slots(); slot++) {
       ByteBuffer image = ByteBuffer.allocate(from.markBlocks() * BLOCK_BYTES);
-      member.read(from.marksAt(slot, 0), image.duplicate());
+      member.read(from.markBlockOffset(slot, 0), image.duplicate());
       for (int index = 0; index < from.markBlocks(); index++) {
         List<Integer> key = List.of(slot, index);
-        ChecksumCodec.marks(image.slice(index * BLOCK_BYTES, BLOCK_BYTES), uuid, slot, index)
+        ChecksumCodec.decodeMarks(image.slice(index * BLOCK_BYTES, BLOCK_BYTES), uuid, slot, index)
             .ifPresent(valid -> marks.computeIfAbsent(key, _ -> new BitSet()).or(valid));
       }
     }
@@ -160,11 +160,11 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
             index,
             newMarks(slot, index));
       }
-      member.overwrite(to.marksAt(slot, 0), image, WriteOption.ONLY_DURABLE);
+      member.overwrite(to.markBlockOffset(slot, 0), image, WriteOption.ONLY_DURABLE);
     }
     ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
     ChecksumCodec.encodeLabel(block, uuid, label);
-    member.overwrite(ChecksumArea.labelAt(to.arrayBytes()), block, WriteOption.ONLY_DURABLE);
+    member.overwrite(ChecksumArea.labelOffset(to.arrayBytes()), block, WriteOption.ONLY_DURABLE);
   }
 
   /**

@@ -18,7 +18,7 @@ public final class ChecksumBlockSectorConverter {
   }
 
   /** Returns the numbers of the blocks that lie entirely within a range. */
-  static long[] within(SectorRange range) {
+  static long[] blocksWithin(SectorRange range) {
     return LongStream.range(
             Math.ceilDiv(range.startBytes(), BLOCK_BYTES),
             (range.startBytes() + range.lengthBytes()) / BLOCK_BYTES)
@@ -26,9 +26,9 @@ public final class ChecksumBlockSectorConverter {
   }
 
   /** Selects the blocks in a range that satisfy a condition, and returns their sectors. */
-  static BadBlockLog where(SectorRange range, LongPredicate condition) {
+  static BadBlockLog sectorsWhere(SectorRange range, LongPredicate condition) {
     return BadBlockLog.of(
-        LongStream.of(within(range))
+        LongStream.of(blocksWithin(range))
             .filter(condition)
             .mapToObj(ChecksumBlockSectorConverter::sectorsOf)
             .toList());
@@ -52,7 +52,7 @@ public final class ChecksumBlockSectorConverter {
 
   /** Returns whether every block has a checksum. */
   public static boolean areAllKnown(BlockChecksums values) {
-    return LongStream.range(values.first(), values.end())
+    return LongStream.range(values.firstBlock(), values.endBlock())
         .allMatch(block -> values.get(block) != BlockChecksums.NONE);
   }
 }

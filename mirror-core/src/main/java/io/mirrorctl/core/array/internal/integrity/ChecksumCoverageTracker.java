@@ -11,10 +11,11 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A tracker that measures how much of an array is covered by checksums. It periodically
- * checks which checksum pages other nodes have marked as outdated. It also scans the
- * stored pages once for blocks without a checksum, so that the missing checksums can be computed. A
- * block lacks a checksum if an earlier release of mirrorctl overwrote only part of it, or if its checksum page is damaged on all members.
+ * A tracker that measures how much of an array is covered by checksums. It periodically checks
+ * which checksum pages other nodes have marked as outdated. It also scans the stored pages once for
+ * blocks without a checksum, so that the missing checksums can be computed. A block lacks a
+ * checksum if an earlier release of mirrorctl overwrote only part of it, or if its checksum page is
+ * damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
@@ -28,7 +29,7 @@ final class ChecksumCoverageTracker {
   private final int ownSlot;
   private final ChecksumTable table;
   private final ChecksumStorage storage;
-  private final ReadChecksumCache hints;
+  private final ReadChecksumCache readCache;
 
   /**
    * The pages that other nodes had marked as outdated at the last poll. Guarded by this object's
@@ -40,18 +41,18 @@ final class ChecksumCoverageTracker {
    * The checksum pages that other nodes have rewritten since this node last counted their
    * checksums.
    */
-  private final BitSet changed = new BitSet();
+  private final BitSet changedPages = new BitSet();
 
   private final AtomicBoolean rescanRequested = new AtomicBoolean();
   private int nextMarkBlock;
   private int nextPage;
 
   ChecksumCoverageTracker(
-      int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadChecksumCache hints) {
+      int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadChecksumCache readCache) {
     this.ownSlot = ownSlot;
     this.table = table;
     this.storage = storage;
-    this.hints = hints;
+    this.readCache = readCache;
   }
 
   /** Reads the next block of the bitmaps in which the other nodes mark outdated checksum pages. */
@@ -75,15 +76,15 @@ final class ChecksumCoverageTracker {
           .map(mark -> first + mark)
           .forEach(page -> {
             peerMarks.clear(page);
-            changed.set(page);
-            hints.evict(page);
+            changedPages.set(page);
+            readCache.evict(page);
           });
       marks.stream().forEach(mark -> peerMarks.set(first + mark));
     }
   }
 
   /** Records that another node has marked the given page and all later pages as outdated. */
-  synchronized void markedByPeer(int firstPage) {
+  synchronized void recordPeerMarksFrom(int firstPage) {
     peerMarks.set(firstPage, table.area().pages());
   }
 
@@ -98,9 +99,9 @@ final class ChecksumCoverageTracker {
 
   /** Examines the next stored pages. */
   void scan(boolean isShared) throws IOException {
-    for (int page : changed.stream().limit(MAX_REREADS).toArray()) {
+    for (int page : changedPages.stream().limit(MAX_REREADS).toArray()) {
       table.countGaps(page, storage.readPages(page, 1).getFirst().newest());
-      changed.clear(page);
+      changedPages.clear(page);
     }
     if (rescanRequested.getAndSet(false)) {
       nextPage = 0;
@@ -115,7 +116,7 @@ final class ChecksumCoverageTracker {
     }
     // Take this snapshot first, because a page whose checksums are computed during the read would
     // appear to have none.
-    BitSet unknown = table.unknown();
+    BitSet unknown = table.unknownPages();
     for (ChecksumStorage.StoredPage found : storage.readPages(nextPage, count)) {
       if (!unknown.get(nextPage) && !isMarkedByPeer(nextPage)) {
         table.invalidateGaps(nextPage, found.newest());
@@ -139,6 +140,6 @@ final class ChecksumCoverageTracker {
    * members stays without a checksum.
    */
   synchronized boolean isComplete() {
-    return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;
+    return peerMarks.isEmpty() && table.nextPageToCompute(0) < 0;
   }
 }

@@ -33,13 +33,13 @@ import java.util.Optional;
  * <p>Threading: any thread. A method can block only if it declares {@link IOException}.
  */
 public final class ChecksumIoInterceptor implements DataIntegrityHook {
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final ClusterPort cluster;
   private final ArrayChecksumManager checksums;
 
   public ChecksumIoInterceptor(
-      RangeLock ranges, ClusterPort cluster, ArrayChecksumManager checksums) {
-    this.ranges = ranges;
+      RangeLock rangeLock, ClusterPort cluster, ArrayChecksumManager checksums) {
+    this.rangeLock = rangeLock;
     this.cluster = cluster;
     this.checksums = checksums;
   }
@@ -50,14 +50,14 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * @return an action to run when all members have the data, before the bitmap records the end of
    *     the write
    */
-  public Runnable writing(long offset, ByteBuffer data) {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+  public Runnable beforeWrite(long offset, ByteBuffer data) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return () -> {};
     }
     return cluster.isShared()
-        ? marking(kept, SectorRange.coveringBytes(offset, data.remaining()))
-        : noting(kept, BlockChecksums.of(offset, data));
+        ? invalidateBeforeWrite(subsystem, SectorRange.coveringBytes(offset, data.remaining()))
+        : recordAfterWrite(subsystem, BlockChecksums.of(offset, data));
   }
 
   /**
@@ -65,30 +65,32 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * unpins the bytes when the write has completed.
    */
   @Override
-  public Runnable writing(ParallelMemberIo.Write write) {
-    if (!cluster.isShared() && checksums.kept().isPresent()) {
+  public Runnable beforeWrite(ParallelMemberIo.Write write) {
+    if (!cluster.isShared() && checksums.subsystem().isPresent()) {
       write.bytes().pin();
     }
-    return writing(write.offset(), write.bytes().source());
+    return beforeWrite(write.offset(), write.bytes().source());
   }
 
-  /** Prepares for a write of zeroes; see {@link #writing(long, ByteBuffer)}. */
+  /** Prepares for a write of zeroes; see {@link #beforeWrite(long, ByteBuffer)}. */
   @Override
-  public Runnable zeroing(SectorRange range) {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+  public Runnable beforeZeroing(SectorRange range) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return () -> {};
     }
-    return cluster.isShared() ? marking(kept, range) : noting(kept, BlockChecksums.ofZeroes(range));
+    return cluster.isShared()
+        ? invalidateBeforeWrite(subsystem, range)
+        : recordAfterWrite(subsystem, BlockChecksums.ofZeroes(range));
   }
 
-  private static Runnable marking(ChecksumSubsystem kept, SectorRange range) {
-    kept.table().invalidate(range);
+  private static Runnable invalidateBeforeWrite(ChecksumSubsystem subsystem, SectorRange range) {
+    subsystem.table().invalidate(range);
     return () -> {};
   }
 
-  private static Runnable noting(ChecksumSubsystem kept, BlockChecksums values) {
-    return () -> kept.table().note(values);
+  private static Runnable recordAfterWrite(ChecksumSubsystem subsystem, BlockChecksums values) {
+    return () -> subsystem.table().recordWritten(values);
   }
 
   /**
@@ -98,10 +100,10 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * acquires the lock.
    */
   @Override
-  public SectorRange toHold(long offset, int length) {
+  public SectorRange rangeToLock(long offset, int length) {
     return cluster.isShared()
         ? SectorRange.coveringBytes(offset, length)
-        : SectorAlignmentAdapter.blocks(offset, length);
+        : SectorAlignmentAdapter.coveringBlocks(offset, length);
   }
 
   /**
@@ -109,16 +111,16 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * that is read.
    */
   @Override
-  public boolean waitsFor(long offset, int length) {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+  public boolean needsIoToVerify(long offset, int length) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return false;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
     return coversPartialBlock(offset, length)
         || (cluster.isShared()
-            ? kept.sharedReads().needsPages(range, checksums.verifiesAll())
-            : !kept.table().isCached(range) && readsPages(kept, range));
+            ? subsystem.clusteredVerifier().needsPages(range, checksums.verifiesAll())
+            : !subsystem.table().isCached(range) && shouldReadPages(subsystem, range));
   }
 
   /** Returns whether the read covers only part of a block that must be verified. */
@@ -126,27 +128,27 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     return checksums.verifiesAll() && ((offset | length) & (BLOCK_BYTES - 1)) != 0;
   }
 
-  private boolean readsPages(ChecksumSubsystem kept, SectorRange range) {
-    return checksums.verifiesAll() || kept.lookup().isCheap(range);
+  private boolean shouldReadPages(ChecksumSubsystem subsystem, SectorRange range) {
+    return checksums.verifiesAll() || subsystem.lookup().isCheapToLoad(range);
   }
 
   /** Returns whether this data may be returned to a client without calling {@link #verify}. */
   @Override
-  public boolean passes(long offset, ByteBuffer data) {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null) {
+  public boolean passesQuickCheck(long offset, ByteBuffer data) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null) {
       return true;
     }
     if (cluster.isShared()) {
       SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
-      return kept.sharedReads().suspects(offset, data).isEmpty()
-          && !kept.sharedReads().needsPages(range, checksums.verifiesAll());
+      return subsystem.clusteredVerifier().findSuspectBlocks(offset, data).isEmpty()
+          && !subsystem.clusteredVerifier().needsPages(range, checksums.verifiesAll());
     }
     Optional<BlockChecksums> values =
-        kept.lookup().cached(SectorRange.coveringBytes(offset, data.remaining()));
+        subsystem.lookup().cached(SectorRange.coveringBytes(offset, data.remaining()));
     return values.isPresent()
         ? !values.get().contradicts(offset, data)
-        : !checksums.verifiesAll() && !kept.table().cachesAll();
+        : !checksums.verifiesAll() && !subsystem.table().canCacheAll();
   }
 
   /**
@@ -154,23 +156,23 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * is corrupt.
    *
    * @param rangeHeld whether the caller has locked all blocks that the read touches. On a shared
-   *     array, {@link #verifyHeld} verifies such a read instead
+   *     array, {@link #verifyLocked} verifies such a read instead
    */
   @Override
   public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null || (rangeHeld && cluster.isShared())) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null || (rangeHeld && cluster.isShared())) {
       return;
     }
-    inReadUnits(
-        kept,
+    forEachReadUnit(
+        subsystem,
         offset,
         data,
         (at, piece) -> {
           if (cluster.isShared()) {
-            verifyShared(kept, at, piece);
-          } else if (isSuspect(kept, at, piece)) {
-            correct(kept, at, piece, rangeHeld);
+            verifyShared(subsystem, at, piece);
+          } else if (isSuspect(subsystem, at, piece)) {
+            correct(subsystem, at, piece, rangeHeld);
           }
         });
   }
@@ -183,22 +185,24 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * @return whether the range lock was released; if true, the caller must read again
    */
   @Override
-  public boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null || !cluster.isShared()) {
+  public boolean verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data)
+      throws IOException {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null || !cluster.isShared()) {
       return false;
     }
     List<SectorRange> disputed = new ArrayList<>(0);
-    inReadUnits(
-        kept,
+    forEachReadUnit(
+        subsystem,
         offset,
         data,
         (at, piece) ->
-            kept.sharedReads()
-                .disputed(at, piece, checksums.verifiesAll())
+            subsystem
+                .clusteredVerifier()
+                .findDisputedRange(at, piece, checksums.verifiesAll())
                 .ifPresent(disputed::add));
     for (SectorRange blocks : disputed) {
-      hold.releaseDuring(() -> resolveDisputed(kept, blocks, offset, data));
+      hold.releaseDuring(() -> resolveDisputed(subsystem, blocks, offset, data));
     }
     return !disputed.isEmpty();
   }
@@ -207,38 +211,40 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     void run(long offset, ByteBuffer piece) throws IOException;
   }
 
-  private static void inReadUnits(
-      ChecksumSubsystem kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
+  private static void forEachReadUnit(
+      ChecksumSubsystem subsystem, long offset, ByteBuffer data, PieceCheck check)
+      throws IOException {
     AlignedRangeSplitter.forEach(
         offset,
-        Math.min(offset + data.remaining(), kept.area().blocks() * BLOCK_BYTES),
+        Math.min(offset + data.remaining(), subsystem.area().blocks() * BLOCK_BYTES),
         ReadBalancingStrategy.UNIT_BYTES,
         (at, length) ->
             check.run(at, data.slice(data.position() + (int) (at - offset), (int) length)));
   }
 
-  private void verifyShared(ChecksumSubsystem kept, long offset, ByteBuffer data)
+  private void verifyShared(ChecksumSubsystem subsystem, long offset, ByteBuffer data)
       throws IOException {
     Optional<SectorRange> disputed =
-        kept.sharedReads().disputed(offset, data, checksums.verifiesAll());
+        subsystem.clusteredVerifier().findDisputedRange(offset, data, checksums.verifiesAll());
     if (disputed.isPresent()) {
-      resolveDisputed(kept, disputed.get(), offset, data);
+      resolveDisputed(subsystem, disputed.get(), offset, data);
     }
   }
 
   /**
-   * Rereads blocks whose copies appear to differ, while writes to them are suspended on all nodes. The incorrect copies are repaired.
+   * Rereads blocks whose copies appear to differ, while writes to them are suspended on all nodes.
+   * The incorrect copies are repaired.
    */
   private void resolveDisputed(
-      ChecksumSubsystem kept, SectorRange disputed, long offset, ByteBuffer data)
+      ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)
       throws IOException {
     try (ClusterPort.Permit permit = cluster.beginRepair();
         Closeable _ = () -> permit.announce(List.of())) {
       permit.announce(List.of(ClusterPort.Window.of(disputed)));
-      try (var _ = ranges.acquire(disputed)) {
-        if (checksums.kept().equals(Optional.of(kept))) {
-          kept.verifier().correct(disputed, offset, data);
-          kept.sharedReads().suspendVerificationIfUnresolved(disputed);
+      try (var _ = rangeLock.acquire(disputed)) {
+        if (checksums.subsystem().equals(Optional.of(subsystem))) {
+          subsystem.verifier().correct(disputed, offset, data);
+          subsystem.clusteredVerifier().suspendVerificationIfUnresolved(disputed);
         }
       }
     } catch (InterruptedException e) {
@@ -251,24 +257,24 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * Returns whether the data requires a full verification. A mismatch alone does not prove
    * corruption, because a write may have intervened.
    */
-  private boolean isSuspect(ChecksumSubsystem kept, long offset, ByteBuffer data)
+  private boolean isSuspect(ChecksumSubsystem subsystem, long offset, ByteBuffer data)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
     BlockChecksums values =
-        readsPages(kept, range)
-            ? kept.lookup().expected(range, true)
-            : kept.lookup().cached(range).orElse(BlockChecksums.EMPTY);
+        shouldReadPages(subsystem, range)
+            ? subsystem.lookup().expected(range, true)
+            : subsystem.lookup().cached(range).orElse(BlockChecksums.EMPTY);
     return values.contradicts(offset, data)
         || (coversPartialBlock(offset, data.remaining()) && !values.isEmpty());
   }
 
-  private void correct(ChecksumSubsystem kept, long offset, ByteBuffer data, boolean rangeHeld)
+  private void correct(ChecksumSubsystem subsystem, long offset, ByteBuffer data, boolean rangeHeld)
       throws IOException {
-    SectorRange blocks = toHold(offset, data.remaining());
-    try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {
+    SectorRange blocks = rangeToLock(offset, data.remaining());
+    try (var _ = rangeHeld ? null : rangeLock.acquire(blocks)) {
       // Checksums may have been turned off in the meantime.
-      if (checksums.kept().equals(Optional.of(kept))) {
-        kept.verifier().correct(blocks, offset, data);
+      if (checksums.subsystem().equals(Optional.of(subsystem))) {
+        subsystem.verifier().correct(blocks, offset, data);
       }
     }
   }

@@ -42,7 +42,7 @@ public final class ChecksumLookup {
   private final WriteIntentBitmap bitmap;
   private final ChecksumTable table;
   private final ChecksumStorage storage;
-  private final Lock readingPages;
+  private final Lock pageReadLock;
 
   private final ChecksumPageReadThrottle throttle;
   private final PeerWrittenBlockFinder peers;
@@ -50,7 +50,7 @@ public final class ChecksumLookup {
   /**
    * Creates a lookup for the given table.
    *
-   * @param readingPages the lock that prevents pages from being written
+   * @param pageReadLock the lock that prevents pages from being written
    */
   ChecksumLookup(
       MemberSetManager members,
@@ -60,7 +60,7 @@ public final class ChecksumLookup {
       Env env,
       ChecksumTable table,
       ChecksumStorage storage,
-      Lock readingPages) {
+      Lock pageReadLock) {
 
     this.members = members;
     this.writes = writes;
@@ -69,7 +69,7 @@ public final class ChecksumLookup {
     this.bitmap = bitmap;
     this.table = table;
     this.storage = storage;
-    this.readingPages = readingPages;
+    this.pageReadLock = pageReadLock;
     this.throttle = new ChecksumPageReadThrottle(env.ticker());
     this.peers = new PeerWrittenBlockFinder(cluster, bitmap, storage);
   }
@@ -86,12 +86,12 @@ public final class ChecksumLookup {
    * Returns whether the checksum pages for a client's read can currently be read at little cost.
    * Does not block.
    */
-  boolean isCheap(SectorRange range) {
-    return isFollowed(range) || throttle.permits();
+  boolean isCheapToLoad(SectorRange range) {
+    return shouldReadAhead(range) || throttle.allowsRead();
   }
 
-  private boolean isFollowed(SectorRange range) {
-    return table.cachesAll() || table.followsCached(range);
+  private boolean shouldReadAhead(SectorRange range) {
+    return table.canCacheAll() || table.isPreviousPageCached(range);
   }
 
   /** Returns the checksums of a range, from the cache if possible. */
@@ -111,12 +111,15 @@ public final class ChecksumLookup {
     if (cached.isPresent()) {
       return cached.get();
     }
-    long began = throttle.begin();
+    long startNanos = throttle.begin();
     Map<Integer, Page> pages =
-        read(range, isFollowed(range) ? ChecksumPageReadThrottle.READ_AHEAD : 1, forClient);
+        read(
+            range,
+            shouldReadAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD_PAGES : 1,
+            forClient);
     pages.replaceAll(table::cacheIfAbsent);
     BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
-    throttle.end(began);
+    throttle.end(startNanos);
     return values;
   }
 
@@ -124,21 +127,22 @@ public final class ChecksumLookup {
    * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the
    * array is shared, a resync window.
    *
-   * @param isFinal whether to exclude blocks that other nodes have written. Excluding those blocks
-   *     requires a cluster lock, and must be done before a copy is declared incorrect
+   * @param excludePeerWrites whether to exclude blocks that other nodes have written. Excluding
+   *     those blocks requires a cluster lock, and must be done before a copy is declared incorrect
    */
-  BlockChecksums authoritative(SectorRange range, boolean isFinal) throws IOException {
-    List<SectorRange> written = isFinal ? peers.in(clampToArray(range)) : List.of();
+  BlockChecksums authoritative(SectorRange range, boolean excludePeerWrites) throws IOException {
+    List<SectorRange> written =
+        excludePeerWrites ? peers.findWrittenRanges(clampToArray(range)) : List.of();
 
-    readingPages.lock();
+    pageReadLock.lock();
     try {
       Map<Integer, Page> pages = read(range, 1, false);
       pages.forEach(table::cache);
       BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
-      written.forEach(values::drop);
+      written.forEach(values::clear);
       return values;
     } finally {
-      readingPages.unlock();
+      pageReadLock.unlock();
     }
   }
 
@@ -150,23 +154,23 @@ public final class ChecksumLookup {
     var _ = retainValid(range, valid);
     var written = new BitSet();
     for (int i = 0; i < count; i++) {
-      written.set(i, valid.get(first + i) == BlockChecksums.NONE || table.isWritten(first + i));
+      written.set(i, valid.get(first + i) == BlockChecksums.NONE || table.mayBeWritten(first + i));
     }
     return written;
   }
 
-  private Map<Integer, Page> read(SectorRange range, int atLeast, boolean quickly)
+  private Map<Integer, Page> read(SectorRange range, int minPages, boolean skipSlowMembers)
       throws IOException {
     int first = table.area().firstPage(range);
     int end =
-        Math.min(table.area().pages(), Math.max(table.area().endPage(range), first + atLeast));
+        Math.min(table.area().pages(), Math.max(table.area().endPage(range), first + minPages));
     Map<Integer, Page> pages = new TreeMap<>();
     for (int page = first; page < end; ) {
       int count = Math.min(ChecksumStorage.MAX_BLOCKS, end - page);
-      for (ChecksumStorage.StoredPage found : storage.readPages(page, count, quickly)) {
+      for (ChecksumStorage.StoredPage found : storage.readPages(page, count, skipSlowMembers)) {
         pages.put(page, found.newest());
         if (found.isDamaged() && members.current().isComplete()) {
-          table.rewrite(page, cluster.isShared());
+          table.scheduleRewrite(page, cluster.isShared());
         }
         page++;
       }
@@ -183,15 +187,15 @@ public final class ChecksumLookup {
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);
-    if (writes.isDoubtful()) {
-      values.drop(range);
+    if (writes.isDurabilityInDoubt()) {
+      values.clear(range);
     } else if (bitmap.hasUntrackedWrites(inside)) {
       BitmapGeometry geometry = bitmap.geometry();
       long last = (inside.end() - 1) / geometry.chunkSectors();
       for (long chunk = inside.start() / geometry.chunkSectors(); chunk <= last; chunk++) {
         var all = SectorRange.ofLength(chunk * geometry.chunkSectors(), geometry.chunkSectors());
         if (bitmap.hasUntrackedWrites(clampToArray(all))) {
-          values.drop(all);
+          values.clear(all);
         }
       }
     }

@@ -11,10 +11,10 @@ import java.util.concurrent.TimeUnit;
  */
 final class ChecksumPageReadThrottle {
   /** The number of checksum pages to read at once when the caller will need consecutive pages. */
-  static final int READ_AHEAD = 16;
+  static final int READ_AHEAD_PAGES = 16;
 
   /** Limits the share of time spent on reading checksum pages; 20 means one twentieth. */
-  private static final int SHARE = 20;
+  private static final int TIME_DIVISOR = 20;
 
   private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);
 
@@ -27,18 +27,19 @@ final class ChecksumPageReadThrottle {
   }
 
   /** Returns whether a page may be read now. */
-  boolean permits() {
+  boolean allowsRead() {
     return ticker.read() - pausedUntil >= 0;
   }
 
   /** Records the start of a read, and returns the start time to pass to {@link #end}. */
   long begin() {
-    long began = ticker.read();
-    pausedUntil = began + MIN_PAUSE_NANOS;
-    return began;
+    long startNanos = ticker.read();
+    pausedUntil = startNanos + MIN_PAUSE_NANOS;
+    return startNanos;
   }
 
-  void end(long began) {
-    pausedUntil = began + Math.max(MIN_PAUSE_NANOS, SHARE * (ticker.read() - began));
+  void end(long startNanos) {
+    pausedUntil =
+        startNanos + Math.max(MIN_PAUSE_NANOS, TIME_DIVISOR * (ticker.read() - startNanos));
   }
 }

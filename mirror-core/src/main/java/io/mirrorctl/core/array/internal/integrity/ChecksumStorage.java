@@ -4,7 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
-import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
@@ -55,7 +55,7 @@ final class ChecksumStorage {
   private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final DiskIdentityMonitor expected;
+  private final DiskIdentityMonitor identityMonitor;
   private final Env env;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final UUID uuid;
@@ -74,14 +74,14 @@ final class ChecksumStorage {
       MemberIoQuiesceGate gate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      DiskIdentityMonitor expected,
+      DiskIdentityMonitor identityMonitor,
       Env env,
       Supplier<ChecksumArea> area) {
     this.members = members;
     this.gate = gate;
     this.writes = writes;
     this.bitmap = bitmap;
-    this.expected = expected;
+    this.identityMonitor = identityMonitor;
     this.env = env;
     this.uuid = uuid;
     this.area = area;
@@ -92,8 +92,9 @@ final class ChecksumStorage {
   }
 
   /** Returns a storage for another area on the same members. */
-  ChecksumStorage at(ChecksumArea other) {
-    return new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, () -> other);
+  ChecksumStorage withArea(ChecksumArea other) {
+    return new ChecksumStorage(
+        uuid, members, gate, writes, bitmap, identityMonitor, env, () -> other);
   }
 
   /**
@@ -108,17 +109,17 @@ final class ChecksumStorage {
    * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link
    * MemberIoQuiesceGate}.
    */
-  static List<Label> labels(UUID uuid, int slots, MemberSet set) {
+  static List<Label> readLabels(UUID uuid, int slots, MemberSet set) {
 
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
-    long at = ChecksumArea.labelAt(bytes);
+    long at = ChecksumArea.labelOffset(bytes);
     ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
     return set.inSync().stream()
         .filter(leg ->
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
         .filter(leg ->
             ParallelMemberIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
-        .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
+        .flatMap(_ -> ChecksumCodec.decodeLabel(block, uuid, bytes, slots).stream())
         .toList();
   }
 
@@ -126,7 +127,7 @@ final class ChecksumStorage {
   void writeLabel(Optional<Label> label) throws IOException {
     write(
         area(),
-        ChecksumArea.labelAt(area().arrayBytes()),
+        ChecksumArea.labelOffset(area().arrayBytes()),
         1,
         (block, _) ->
             label.ifPresentOrElse(
@@ -151,13 +152,14 @@ final class ChecksumStorage {
   /**
    * Reads checksum pages, like {@link #readPages(int, int)}.
    *
-   * @param quickly whether slow members may be skipped, in which case the pages may be outdated
+   * @param skipSlowMembers whether slow members may be skipped, in which case the pages may be
+   *     outdated
    */
-  List<StoredPage> readPages(int first, int count, boolean quickly) throws IOException {
+  List<StoredPage> readPages(int first, int count, boolean skipSlowMembers) throws IOException {
     return read(
-        _ -> area().pageAt(first),
+        _ -> area().pageOffset(first),
         count,
-        quickly,
+        skipSlowMembers,
         images -> {
           List<StoredPage> found = new ArrayList<>();
           for (int i = 0; i < count; i++) {
@@ -172,7 +174,8 @@ final class ChecksumStorage {
     Page newest =
         copies.stream()
             .limit(areEqual ? 1 : copies.size())
-            .flatMap(copy -> copy.flatMap(block -> ChecksumCodec.page(block, uuid, index)).stream())
+            .flatMap(copy ->
+                copy.flatMap(block -> ChecksumCodec.decodePage(block, uuid, index)).stream())
             .max(Comparator.comparingLong(Page::number))
             .orElse(Page.EMPTY);
     return new StoredPage(newest, !areEqual);
@@ -185,7 +188,7 @@ final class ChecksumStorage {
   void writePages(int first, List<Page> pages, Predicate<MirrorLeg> to) throws IOException {
     write(
         area(),
-        area().pageAt(first),
+        area().pageOffset(first),
         pages.size(),
         (block, i) -> ChecksumCodec.encodePage(block, uuid, first + i, pages.get(i)),
         to,
@@ -200,13 +203,13 @@ final class ChecksumStorage {
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
         read(
-            _ -> area().marksAt(slot, index),
+            _ -> area().markBlockOffset(slot, index),
             1,
             false,
             images ->
                 blocksAt(images, 0).stream()
                     .flatMap(copy ->
-                        copy.flatMap(b -> ChecksumCodec.marks(b, uuid, slot, index)).stream())
+                        copy.flatMap(b -> ChecksumCodec.decodeMarks(b, uuid, slot, index)).stream())
                     .toList());
     var marks = new BitSet();
     marks.set(0, MARKS_PER_BLOCK, valid.isEmpty());
@@ -253,7 +256,7 @@ final class ChecksumStorage {
       }
       write(
           into,
-          into.marksAt(slot, first),
+          into.markBlockOffset(slot, first),
           count,
           (block, i) ->
               ChecksumCodec.encodeMarks(block, uuid, slot, first + i, blocks.get(first + i)),
@@ -304,60 +307,67 @@ final class ChecksumStorage {
    * be marked as failed. This method does not wait for the member's failure to be recorded, because
    * the caller may hold the cluster's token lock.
    *
-   * @param place returns the offset in bytes from the start of a member's data
-   * @param quickly whether members that are currently slow, or write-mostly, may be skipped
-   * @param use receives each member's copy, which is empty if that member cannot read the blocks
+   * @param offsetOf returns the offset in bytes from the start of a member's data
+   * @param skipSlowMembers whether members that are currently slow, or write-mostly, may be skipped
+   * @param decoder receives each member's copy, which is empty if that member cannot read the
+   *     blocks
    */
   private <T> T read(
-      Function<Member, Long> place,
+      Function<Member, Long> offsetOf,
       int count,
-      boolean quickly,
-      Function<List<Optional<ByteBuffer>>, T> use)
+      boolean skipSlowMembers,
+      Function<List<Optional<ByteBuffer>>, T> decoder)
       throws IOException {
     Map<MirrorLeg, ByteBuffer> images = new LinkedHashMap<>();
     try {
       List<Optional<ByteBuffer>> copies = new ArrayList<>();
-      Optional<IOException> gone = Optional.empty();
-      List<ParallelMemberIo.Failure> failures = readInto(images, place, count, quickly);
+      Optional<IOException> memberError = Optional.empty();
+      List<ParallelMemberIo.Failure> failures = readInto(images, offsetOf, count, skipSlowMembers);
       for (MirrorLeg leg : images.keySet()) {
         ParallelMemberIo.Failure failure =
             failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
         if (failure == null) {
           copies.add(Optional.of(images.get(leg)));
-        } else if (!(failure.cause() instanceof LateException) && failure.isMediumError()) {
+        } else if (!(failure.cause() instanceof SlowReadException) && failure.isMediumError()) {
           copies.add(Optional.empty());
-        } else if (!(failure.cause() instanceof LateException) && !writes.lose(failure)) {
-          gone = Optional.of(failure.cause());
+        } else if (!(failure.cause() instanceof SlowReadException) && !writes.failMember(failure)) {
+          memberError = Optional.of(failure.cause());
         }
       }
       if (!copies.isEmpty()) {
-        return use.apply(copies);
+        return decoder.apply(copies);
       }
-      if (!quickly) {
-        throw gone.orElseGet(() -> new DeviceException(IoFailure.GONE, "no member can be read"));
+      if (!skipSlowMembers) {
+        throw memberError.orElseGet(
+            () -> new DeviceException(IoFailure.GONE, "no member can be read"));
       }
     } finally {
       images.values().forEach(buffers::release);
     }
-    return read(place, count, false, use);
+    return read(offsetOf, count, false, decoder);
   }
 
   private List<ParallelMemberIo.Failure> readInto(
-      Map<MirrorLeg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
+      Map<MirrorLeg, ByteBuffer> images,
+      Function<Member, Long> offsetOf,
+      int count,
+      boolean skipSlowMembers)
       throws IOException {
     gate.enter();
     try {
       for (MirrorLeg leg : members.readable()) {
         Member member = leg.member();
         boolean isSlow = member.isWriteMostly() || member.device().isLagging();
-        if (!(quickly && isSlow)) {
+        if (!(skipSlowMembers && isSlow)) {
           images.put(leg, buffers.acquire(count * BLOCK_BYTES));
         }
       }
-      boolean inTime = quickly && images.size() > 1;
+      boolean failIfSlow = skipSlowMembers && images.size() > 1;
       return ParallelMemberIo.run(
           List.copyOf(images.keySet()),
-          leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
+          leg ->
+              leg.member()
+                  .read(offsetOf.apply(leg.member()), images.get(leg).duplicate(), failIfSlow),
           env.io());
     } finally {
       gate.exit();
@@ -383,12 +393,12 @@ final class ChecksumStorage {
       for (int i = 0; i < count; i++) {
         encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
       }
-      writes.toReceivers(leg -> {
+      writes.runOnWritableMembers(leg -> {
         // This is checked inside the I/O gate, because a former checksum area may now hold client
         // data.
         boolean isCurrent = !closed && into.equals(area());
         if (isCurrent && to.test(leg)) {
-          expected.check(leg);
+          identityMonitor.check(leg);
           leg.member()
               .overwrite(
                   at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);

@@ -10,10 +10,10 @@ import io.mirrorctl.core.format.ChecksumArea;
 public record ChecksumSubsystem(
     ChecksumTable table,
     ChecksumStorage storage,
-    ChecksumWriter keeper,
+    ChecksumWriter writer,
     ChecksumLookup lookup,
     ChecksumCoverageTracker coverage,
-    ClusteredReadVerifier sharedReads,
+    ClusteredReadVerifier clusteredVerifier,
     ChecksumVerifier verifier) {
 
   /** Returns the current area, which changes when the array grows. */

@@ -37,10 +37,10 @@ public final class ChecksumSubsystemFactory {
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage slotStorage;
-  private final DiskIdentityMonitor expected;
+  private final DiskIdentityMonitor identityMonitor;
   private final ClusterPort cluster;
   private final Env env;
-  private final MemberRangeBuffers.Reader images;
+  private final MemberRangeBuffers.Reader copyReader;
 
   public ChecksumSubsystemFactory(
       ArrayAccessMode access,
@@ -50,10 +50,10 @@ public final class ChecksumSubsystemFactory {
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage slotStorage,
-      DiskIdentityMonitor expected,
+      DiskIdentityMonitor identityMonitor,
       ClusterPort cluster,
       Env env,
-      MemberRangeBuffers.Reader images) {
+      MemberRangeBuffers.Reader copyReader) {
     this.access = access;
     this.uuid = uuid;
     this.members = members;
@@ -61,25 +61,26 @@ public final class ChecksumSubsystemFactory {
     this.writes = writes;
     this.bitmap = bitmap;
     this.slotStorage = slotStorage;
-    this.expected = expected;
+    this.identityMonitor = identityMonitor;
     this.cluster = cluster;
     this.env = env;
-    this.images = images;
+    this.copyReader = copyReader;
   }
 
   /** Creates the components for a checksum area, with no page marked as outdated. */
-  ChecksumSubsystem create(ChecksumArea area, CorruptionReporter wrongData) {
+  ChecksumSubsystem create(ChecksumArea area, CorruptionReporter corruptionReporter) {
     // A shared array uses most of the cache budget for read hints. The rest caches pages while this
     // node holds the permit to copy data.
     long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
     Ticker ticker = env.ticker();
-    var hints = new ReadChecksumCache(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);
+    var readCache = new ReadChecksumCache(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);
     var table = new ChecksumTable(area, BUDGET_BYTES, cacheBytes);
     var storage =
-        new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, table::area);
-    var pages = new ReentrantReadWriteLock();
+        new ChecksumStorage(uuid, members, gate, writes, bitmap, identityMonitor, env, table::area);
+    var pageLock = new ReentrantReadWriteLock();
     var lookup =
-        new ChecksumLookup(members, writes, bitmap, cluster, env, table, storage, pages.readLock());
+        new ChecksumLookup(
+            members, writes, bitmap, cluster, env, table, storage, pageLock.readLock());
     return new ChecksumSubsystem(
         table,
         storage,
@@ -93,17 +94,25 @@ public final class ChecksumSubsystemFactory {
             env,
             table,
             storage,
-            pages.writeLock(),
-            hints::evict),
+            pageLock.writeLock(),
+            readCache::evict),
         lookup,
-        new ChecksumCoverageTracker(cluster.slot(), table, storage, hints),
+        new ChecksumCoverageTracker(cluster.slot(), table, storage, readCache),
         new ClusteredReadVerifier(
             table,
             storage,
-            hints,
+            readCache,
             new LocklessMirrorComparison(members, gate, env.io()),
             new ChecksumPageReadThrottle(ticker)),
         new ChecksumVerifier(
-            access, members, gate, writes, bitmap, cluster, images, lookup, wrongData));
+            access,
+            members,
+            gate,
+            writes,
+            bitmap,
+            cluster,
+            copyReader,
+            lookup,
+            corruptionReporter));
   }
 }

@@ -63,7 +63,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   private final ClusterPort cluster;
   private final MemberRangeBuffers.Reader reader;
   private final ChecksumLookup lookup;
-  private final CorruptionReporter wrongData;
+  private final CorruptionReporter corruptionReporter;
 
   ChecksumVerifier(
       ArrayAccessMode access,
@@ -74,7 +74,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
       ClusterPort cluster,
       MemberRangeBuffers.Reader reader,
       ChecksumLookup lookup,
-      CorruptionReporter wrongData) {
+      CorruptionReporter corruptionReporter) {
     this.access = access;
     this.members = members;
     this.gate = gate;
@@ -83,7 +83,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     this.cluster = cluster;
     this.reader = reader;
     this.lookup = lookup;
-    this.wrongData = wrongData;
+    this.corruptionReporter = corruptionReporter;
   }
 
   /**
@@ -124,28 +124,29 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   public void repair(MemberRangeBuffers copies, Evaluation evaluation) throws IOException {
     Map<Long, ByteBuffer> correct = new HashMap<>();
     for (long block : evaluation.wrong().keySet()) {
-      correctCopy(block, copies.copiesOf(block), evaluation.values().get(block))
+      findCorrectCopy(block, copies.copiesOf(block), evaluation.values().get(block))
           .ifPresent(data -> correct.put(block, data));
     }
     LongPredicate isUnresolved =
         block -> evaluation.wrong().containsKey(block) && !correct.containsKey(block);
     for (SectorRange run :
-        ChecksumBlockSectorConverter.where(copies.range(), isUnresolved.and(copies::areEqualAt))
+        ChecksumBlockSectorConverter.sectorsWhere(
+                copies.range(), isUnresolved.and(copies::areEqualAt))
             .ranges()) {
-      wrongData.unresolved(run, false);
+      corruptionReporter.unresolved(run, false);
     }
     for (SectorRange run :
-        ChecksumBlockSectorConverter.where(
+        ChecksumBlockSectorConverter.sectorsWhere(
                 copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
             .ranges()) {
-      wrongData.unresolved(run, true);
+      corruptionReporter.unresolved(run, true);
     }
     for (MirrorLeg leg : copies.images().keySet()) {
-      for (SectorRange run : copies.deviations(leg, correct)) {
-        wrongData.found(leg.member(), run, replace(copies, leg, run, correct));
+      for (SectorRange run : copies.differingRanges(leg, correct)) {
+        corruptionReporter.recordCorruption(leg.member(), run, replace(copies, leg, run, correct));
       }
     }
-    record(copies, evaluation.values());
+    recordDamage(copies, evaluation.values());
   }
 
   /**
@@ -153,14 +154,14 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * that is being rebuilt may supply the copy, because a matching checksum proves that its data is
    * current.
    */
-  private Optional<ByteBuffer> correctCopy(
+  private Optional<ByteBuffer> findCorrectCopy(
       long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
-    Optional<MirrorLeg> source = RepairSourceSelector.matching(inSync, checksum);
+    Optional<MirrorLeg> source = RepairSourceSelector.findMatching(inSync, checksum);
     if (source.isPresent()) {
       return source.map(inSync::get);
     }
     Map<MirrorLeg, ByteBuffer> recovering = readRecovering(block);
-    return RepairSourceSelector.matching(recovering, checksum).map(recovering::get);
+    return RepairSourceSelector.findMatching(recovering, checksum).map(recovering::get);
   }
 
   /** Reads a block from the members that are being rebuilt. */
@@ -169,15 +170,15 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /** Reads a block from the selected members, omitting those that cannot read it. */
-  private Map<MirrorLeg, ByteBuffer> readBlock(long block, Predicate<MirrorLeg> wanted)
+  private Map<MirrorLeg, ByteBuffer> readBlock(long block, Predicate<MirrorLeg> filter)
       throws IOException {
     Map<MirrorLeg, ByteBuffer> copies = new LinkedHashMap<>();
     long offset = block * BLOCK_BYTES;
     gate.enter();
     try {
-      for (MirrorLeg leg : members.current().receiving()) {
-        if (wanted.test(leg)
-            && !members.isCondemned(leg.member())
+      for (MirrorLeg leg : members.current().writable()) {
+        if (filter.test(leg)
+            && !members.isFailing(leg.member())
             && leg.member().canRead(offset, BLOCK_BYTES)) {
           ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
           if (ParallelMemberIo.attempt(leg, _ -> leg.member().read(offset, data.duplicate()))
@@ -215,11 +216,11 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     if (checksum == BlockChecksums.NONE || copies.isEmpty()) {
       return true;
     }
-    Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
+    Optional<ByteBuffer> correct = findCorrectCopy(block, copies, checksum);
     correct.ifPresentOrElse(
         copy -> ChecksumBlockSectorConverter.copyOverlap(range.startBytes(), copy, offset, data),
         () ->
-            wrongData.damage.compared(
+            corruptionReporter.damage.compared(
                 BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
     return correct.isPresent();
   }
@@ -228,29 +229,29 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * Updates the damage log with the blocks in which the members' copies still differ or do not
    * match the given valid checksums.
    */
-  public void record(MemberRangeBuffers copies, BlockChecksums values) {
+  public void recordDamage(MemberRangeBuffers copies, BlockChecksums values) {
     SectorRange range = copies.range();
     SortedMap<Long, List<MirrorLeg>> wrong = copies.mismatches(values);
     int count = copies.images().size();
     if ((count == 0 && !copies.isHole())
-        || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
+        || (wrong.isEmpty() && copies.areEqual() && !corruptionReporter.damage.isListed(range))) {
       return;
     }
     BadBlockLog damaged =
-        ChecksumBlockSectorConverter.where(
+        ChecksumBlockSectorConverter.sectorsWhere(
             range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
     // Members are expected to differ where a resync is pending.
     BadBlockLog differing =
-        ChecksumBlockSectorConverter.where(
+        ChecksumBlockSectorConverter.sectorsWhere(
             range,
             block ->
                 !copies.areEqualAt(block)
                     && !bitmap.mayDiffer(
                         ChecksumBlockSectorConverter.sectorsOf(block).start()
                             / bitmap.geometry().chunkSectors()));
-    wrongData.damage.compared(
+    corruptionReporter.damage.compared(
         BadBlockLog.of(range),
-        ChecksumBlockSectorConverter.where(
+        ChecksumBlockSectorConverter.sectorsWhere(
             range, block -> values.get(block) != BlockChecksums.NONE),
         damaged,
         differing.without(damaged));
@@ -263,13 +264,13 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   boolean replace(
       MemberRangeBuffers copies, MirrorLeg leg, SectorRange run, Map<Long, ByteBuffer> data)
       throws IOException {
-    for (long block : ChecksumBlockSectorConverter.within(run)) {
+    for (long block : ChecksumBlockSectorConverter.blocksWithin(run)) {
       copies.blocks(leg, block, 1).put(data.get(block).duplicate());
     }
     try {
       return !access.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
     } finally {
-      wrongData.stamps.changed(run);
+      corruptionReporter.changeCounters.recordChange(run);
     }
   }
 
@@ -278,7 +279,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * needed: if the write is interrupted, the checksum still identifies the corrupt member. A member
    * that does not retain the written data is failed.
    */
-  private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
+  private boolean rewrite(Member member, SectorRange range, ByteBuffer correctData)
+      throws IOException {
     Optional<ParallelMemberIo.Failure> failure;
     gate.enter();
     try {
@@ -287,13 +289,14 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
         return false;
       }
       failure =
-          ParallelMemberIo.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
+          ParallelMemberIo.attempt(
+              leg.get(), _ -> ReadRepair.overwrite(member, range, correctData));
     } finally {
       gate.exit();
     }
     if (failure.isPresent()) {
-      writes.lose(failure.get());
-      members.awaitSettled();
+      writes.failMember(failure.get());
+      members.awaitFailuresRecorded();
     }
     return failure.isEmpty();
   }
@@ -335,8 +338,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
           "sectors %s differ between the disks, and none matches its checksum"
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
-    ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
-    ChecksumBlockSectorConverter.copyOverlap(start, right, offset, into);
+    ByteBuffer correctData = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
+    ChecksumBlockSectorConverter.copyOverlap(start, correctData, offset, into);
   }
 
   /**
@@ -353,12 +356,12 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     private final String name;
     private final Consumer<ArrayEvent> events;
     private final Ticker ticker;
-    private final Map<String, Long> byDisk = new TreeMap<>();
+    private final Map<String, Long> corruptBlocksByDisk = new TreeMap<>();
     private final Map<List<Object>, Long> lastReported = new HashMap<>();
     private long unresolved;
 
     private final DamageLog damage;
-    private final RegionChangeCounters stamps = new RegionChangeCounters();
+    private final RegionChangeCounters changeCounters = new RegionChangeCounters();
 
     CorruptionReporter(String name, Consumer<ArrayEvent> events, Ticker ticker, DamageLog damage) {
       this.damage = damage;
@@ -367,16 +370,16 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
       this.ticker = ticker;
     }
 
-    public RegionChangeCounters stamps() {
-      return stamps;
+    public RegionChangeCounters changeCounters() {
+      return changeCounters;
     }
 
     /**
      * Counts a block that was corrupt when it was first read from a member, but correct when it was
      * read again.
      */
-    void misread(Member member, SectorRange range) {
-      found(member, range, false);
+    void recordMisread(Member member, SectorRange range) {
+      recordCorruption(member, range, false);
       if (isDue(List.of("misread", member.disk()))) {
         LOG.log(
             System.Logger.Level.WARNING,
@@ -388,11 +391,11 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     }
 
     /** Counts blocks that were corrupt on one member and correct on another. */
-    void found(Member member, SectorRange range, boolean isCorrected) {
+    void recordCorruption(Member member, SectorRange range, boolean isCorrected) {
       String disk = member.disk();
       damage.countWrongBlocks(member.uuid(), blocks(range));
       synchronized (this) {
-        byDisk.merge(disk, blocks(range), Long::sum);
+        corruptBlocksByDisk.merge(disk, blocks(range), Long::sum);
       }
       if (isCorrected) {
         report(new ArrayEvent.WrongDataCorrected(disk, range), disk);
@@ -429,8 +432,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
       return true;
     }
 
-    synchronized ImmutableMap<String, Long> byDisk() {
-      return ImmutableMap.copyOf(byDisk);
+    synchronized ImmutableMap<String, Long> corruptBlocksByDisk() {
+      return ImmutableMap.copyOf(corruptBlocksByDisk);
     }
 
     synchronized long unresolved() {

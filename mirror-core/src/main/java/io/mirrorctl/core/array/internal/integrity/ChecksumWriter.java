@@ -65,7 +65,7 @@ final class ChecksumWriter {
 
   private final ChecksumTable table;
   private final ChecksumStorage storage;
-  private final Lock changingPages;
+  private final Lock pageWriteLock;
   private final IntConsumer onPageChange;
 
   /** Whether pages must not change, because they are being moved. */
@@ -75,13 +75,14 @@ final class ChecksumWriter {
    * The lock that is held while the bitmap of outdated checksum pages is written. It keeps an older
    * version of that bitmap from overwriting a newer one.
    */
-  private final ReentrantLock marking = new ReentrantLock();
+  private final ReentrantLock marksLock = new ReentrantLock();
 
   /**
-   * The array's event count and lost-write count ({@link Epoch}) when this node last wrote its outdated-page marks. If either count has changed, a member may have lost some marks, so all
-   * of them must be written again. Guarded by {@code marking}.
+   * The array's event count and lost-write count ({@link Epoch}) when this node last wrote its
+   * outdated-page marks. If either count has changed, a member may have lost some marks, so all of
+   * them must be written again. Guarded by {@code marking}.
    */
-  private @Nullable Epoch marksWritten;
+  private @Nullable Epoch marksEpoch;
 
   /**
    * The page at which the next call of {@link #store} resumes, so that every page is eventually
@@ -98,7 +99,8 @@ final class ChecksumWriter {
   /**
    * Creates a writer for the given table.
    *
-   * @param changingPages the lock that keeps verifiers from reading checksum pages while they are written
+   * @param pageWriteLock the lock that keeps verifiers from reading checksum pages while they are
+   *     written
    */
   ChecksumWriter(
       ArrayAccessMode access,
@@ -110,7 +112,7 @@ final class ChecksumWriter {
       Env env,
       ChecksumTable table,
       ChecksumStorage storage,
-      Lock changingPages,
+      Lock pageWriteLock,
       IntConsumer onPageChange) {
     this.onPageChange = onPageChange;
     this.access = access;
@@ -123,7 +125,7 @@ final class ChecksumWriter {
 
     this.table = table;
     this.storage = storage;
-    this.changingPages = changingPages;
+    this.pageWriteLock = pageWriteLock;
   }
 
   private Epoch epoch() {
@@ -131,19 +133,20 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether checksum pages may be written now. The conditions for clearing bitmap bits apply here too; for example, the array must not be degraded.
+   * Returns whether checksum pages may be written now. The conditions for clearing bitmap bits
+   * apply here too; for example, the array must not be degraded.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
   }
 
   /** Stops or resumes the storing of pages. No page is being written when this returns. */
-  void freeze(boolean value) {
-    changingPages.lock();
+  void setFrozen(boolean value) {
+    pageWriteLock.lock();
     try {
       frozen = value;
     } finally {
-      changingPages.unlock();
+      pageWriteLock.unlock();
     }
   }
 
@@ -156,20 +159,20 @@ final class ChecksumWriter {
   }
 
   private void writeMarks(boolean durable) throws IOException {
-    marking.lock();
+    marksLock.lock();
     try {
       Epoch now = epoch();
-      boolean all = durable || !now.equals(marksWritten);
-      marksWritten = null;
+      boolean all = durable || !now.equals(marksEpoch);
+      marksEpoch = null;
       ChecksumArea area;
       do {
         area = table.area();
-        storage.writeMarks(area, cluster.slot(), table.takeMarks(all), _ -> true, durable);
+        storage.writeMarks(area, cluster.slot(), table.takeMarkBlocks(all), _ -> true, durable);
         all = true;
       } while (!area.equals(table.area()));
-      marksWritten = now;
+      marksEpoch = now;
     } finally {
-      marking.unlock();
+      marksLock.unlock();
     }
   }
 
@@ -177,15 +180,15 @@ final class ChecksumWriter {
    * Reads the given slot's list of outdated checksum pages from the members. This node then treats
    * the listed pages as outdated too.
    */
-  void load(int slot) throws IOException {
-    table.forget(storage.readMarks(slot));
+  void loadMarks(int slot) throws IOException {
+    table.markUnknown(storage.readMarks(slot));
   }
 
   /**
    * Clears the flags for outdated checksum pages in the given slots. Before clearing anything, this
    * method makes this node's own flags durable.
    */
-  void replace(List<Integer> slots) throws IOException {
+  void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);
     ChecksumArea area;
     do {
@@ -204,14 +207,14 @@ final class ChecksumWriter {
    * Writes the changed checksum pages to the members, after which they are no longer marked as
    * outdated. Does nothing if pages must not be written at the moment.
    *
-   * @param wanted selects the pages to write
-   * @param nanos the time limit, after which no further write is started
+   * @param pageFilter selects the pages to write
+   * @param timeLimitNanos the time limit, after which no further write is started
    */
-  void store(IntPredicate wanted, long nanos) throws IOException {
-    long began = env.ticker().read();
+  void store(IntPredicate pageFilter, long timeLimitNanos) throws IOException {
+    long startNanos = env.ticker().read();
     int start = cursor;
-    if (storeFrom(start, table.area().pages(), wanted, began, nanos)) {
-      boolean _ = storeFrom(0, start, wanted, began, nanos);
+    if (storeFrom(start, table.area().pages(), pageFilter, startNanos, timeLimitNanos)) {
+      boolean _ = storeFrom(0, start, pageFilter, startNanos, timeLimitNanos);
     }
   }
 
@@ -219,53 +222,54 @@ final class ChecksumWriter {
    * Stores the pending checksum pages between {@code from} and {@code end}. Returns false if this
    * method had to stop before reaching the end.
    */
-  private boolean storeFrom(int from, int end, IntPredicate wanted, long began, long nanos)
+  private boolean storeFrom(
+      int from, int end, IntPredicate pageFilter, long startNanos, long timeLimitNanos)
       throws IOException {
-    int first = next(from, end, wanted);
+    int first = nextPendingPage(from, end, pageFilter);
     while (first >= 0) {
       Epoch before = epoch();
-      if (!mayStore() || env.ticker().read() - began > nanos) {
+      if (!mayStore() || env.ticker().read() - startNanos > timeLimitNanos) {
         return false;
       }
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
       do {
-        int last = lastMergeablePage(first, end, wanted);
+        int last = lastMergeablePage(first, end, pageFilter);
         drafts.addAll(write(first, last - first + 1));
         cursor = last + 1;
-        first = next(last + 1, end, wanted);
+        first = nextPendingPage(last + 1, end, pageFilter);
       } while (first >= 0
           && drafts.size() < MAX_PAGES_PER_FLUSH
-          && env.ticker().read() - began <= nanos);
-      writes.flushReceivers();
+          && env.ticker().read() - startNanos <= timeLimitNanos);
+      writes.flushWritableMembers();
       if (mayStore() && epoch().equals(before)) {
-        drafts.forEach(table::stored);
+        drafts.forEach(table::markStored);
       }
       writeMarks();
     }
     return true;
   }
 
-  private int next(int from, int end, IntPredicate wanted) {
-    int page = table.nextPending(from);
-    while (page >= 0 && page < end && !wanted.test(page)) {
-      page = table.nextPending(page + 1);
+  private int nextPendingPage(int from, int end, IntPredicate pageFilter) {
+    int page = table.nextPendingPage(from);
+    while (page >= 0 && page < end && !pageFilter.test(page)) {
+      page = table.nextPendingPage(page + 1);
     }
     return page < end ? page : -1;
   }
 
-  private int lastMergeablePage(int first, int end, IntPredicate wanted) {
+  private int lastMergeablePage(int first, int end, IntPredicate pageFilter) {
     int limit = Math.min(end, first + ChecksumStorage.MAX_BLOCKS);
     int last = first;
     int next = first;
     while (next >= 0) {
       last = next;
-      next = next(last + 1, Math.min(limit, last + MERGE_DISTANCE_PAGES), wanted);
+      next = nextPendingPage(last + 1, Math.min(limit, last + MERGE_DISTANCE_PAGES), pageFilter);
     }
     return last;
   }
 
   private List<ChecksumTable.Draft> write(int first, int count) throws IOException {
-    changingPages.lock();
+    pageWriteLock.lock();
     try {
       if (frozen) {
         return List.of();
@@ -273,7 +277,8 @@ final class ChecksumWriter {
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
       List<Page> pages = new ArrayList<>();
       for (ChecksumStorage.StoredPage found : storage.readPages(first, count)) {
-        Optional<ChecksumTable.Draft> draft = table.draft(first + pages.size(), found.newest());
+        Optional<ChecksumTable.Draft> draft =
+            table.createDraft(first + pages.size(), found.newest());
         draft.ifPresent(drafts::add);
         pages.add(draft.map(ChecksumTable.Draft::page).orElse(found.newest()));
       }
@@ -284,7 +289,7 @@ final class ChecksumWriter {
       }
       return drafts;
     } finally {
-      changingPages.unlock();
+      pageWriteLock.unlock();
     }
   }
 
@@ -304,10 +309,10 @@ final class ChecksumWriter {
    *
    * @return the page at which to continue, or -1 if the copy is complete
    */
-  int copyFrom(int first) throws IOException {
+  int copyToRebuildingMembers(int first) throws IOException {
     if (first < table.area().pages()) {
       int count = Math.min(ChecksumStorage.MAX_BLOCKS, table.area().pages() - first);
-      changingPages.lock();
+      pageWriteLock.lock();
       try {
         List<Page> pages =
             storage.readPages(first, count).stream()
@@ -315,7 +320,7 @@ final class ChecksumWriter {
                 .toList();
         storage.writePages(first, pages, MirrorLeg::isRecovering);
       } finally {
-        changingPages.unlock();
+        pageWriteLock.unlock();
       }
       return first + count;
     }

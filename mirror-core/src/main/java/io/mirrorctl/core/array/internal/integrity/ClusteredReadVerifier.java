@@ -15,8 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Verifies reads from a shared array against its checksums. The
- * verification has up to three steps:
+ * Verifies reads from a shared array against its checksums. The verification has up to three steps:
  *
  * <ol>
  *   <li>The data is accepted if it matches the {@linkplain ReadChecksumCache cached checksum}, or
@@ -34,23 +33,23 @@ import java.util.Optional;
  * <p>Threading: any thread.
  */
 final class ClusteredReadVerifier {
-  private static final int COMPARISONS = 2;
+  private static final int MAX_COMPARISONS = 2;
 
   private final ChecksumTable table;
   private final ChecksumStorage storage;
-  private final ReadChecksumCache hints;
+  private final ReadChecksumCache readCache;
   private final LocklessMirrorComparison comparison;
   private final ChecksumPageReadThrottle throttle;
 
   ClusteredReadVerifier(
       ChecksumTable table,
       ChecksumStorage storage,
-      ReadChecksumCache hints,
+      ReadChecksumCache readCache,
       LocklessMirrorComparison comparison,
       ChecksumPageReadThrottle throttle) {
     this.table = table;
     this.storage = storage;
-    this.hints = hints;
+    this.readCache = readCache;
     this.comparison = comparison;
     this.throttle = throttle;
   }
@@ -59,19 +58,20 @@ final class ClusteredReadVerifier {
    * Returns whether checksum pages have to be read before a range can be verified. This method does
    * not block.
    *
-   * @param always whether the range is to be verified at any cost
+   * @param verifyAll whether the range is to be verified at any cost
    */
-  boolean needsPages(SectorRange range, boolean always) {
+  boolean needsPages(SectorRange range, boolean verifyAll) {
     ChecksumArea area = table.area();
-    return (always || range.lengthBytes() >= BLOCK_BYTES)
+    return (verifyAll || range.lengthBytes() >= BLOCK_BYTES)
         && comparison.isPossible()
-        && !hints.has(area.firstPage(range), area.endPage(range))
-        && (always || readsAhead(range) || throttle.permits());
+        && !readCache.hasFreshPages(area.firstPage(range), area.endPage(range))
+        && (verifyAll || shouldReadAhead(range) || throttle.allowsRead());
   }
 
-  private boolean readsAhead(SectorRange range) {
+  private boolean shouldReadAhead(SectorRange range) {
     int first = table.area().firstPage(range);
-    return table.area().pages() <= hints.capacity() || hints.has(first - 1, first);
+    return table.area().pages() <= readCache.capacity()
+        || readCache.hasFreshPages(first - 1, first);
   }
 
   private void readPages(SectorRange range) throws IOException {
@@ -79,31 +79,33 @@ final class ClusteredReadVerifier {
     int page = area.firstPage(range);
     int limit =
         Math.min(
-            area.pages(), page + (readsAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD : 1));
+            area.pages(),
+            page + (shouldReadAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD_PAGES : 1));
     int end = area.endPage(range);
-    while (end < limit && !hints.has(end, end + 1)) {
+    while (end < limit && !readCache.hasFreshPages(end, end + 1)) {
       end++;
     }
-    long began = throttle.begin();
+    long startNanos = throttle.begin();
     for (ChecksumStorage.StoredPage found : storage.readPages(page, end - page, true)) {
-      hints.put(page++, found.newest());
+      readCache.put(page++, found.newest());
     }
-    throttle.end(began);
+    throttle.end(startNanos);
   }
 
   /**
-   * Returns the blocks whose data does not match their cached checksums. This method does
-   * not block.
+   * Returns the blocks whose data does not match their cached checksums. This method does not
+   * block.
    */
-  List<Long> suspects(long offset, ByteBuffer data) {
-    BlockChecksums expected = hints.of(SectorRange.coveringBytes(offset, data.remaining()));
+  List<Long> findSuspectBlocks(long offset, ByteBuffer data) {
+    BlockChecksums expected =
+        readCache.checksumsOf(SectorRange.coveringBytes(offset, data.remaining()));
     if (expected.isEmpty() || !comparison.isPossible()) {
       return List.of();
     }
     BlockChecksums actual = BlockChecksums.of(offset, data);
     List<Long> suspects = new ArrayList<>(0);
-    for (long block = actual.first(); block < actual.end(); block++) {
-      if (expected.contradicts(actual, block) && !table.isWritten(block)) {
+    for (long block = actual.firstBlock(); block < actual.endBlock(); block++) {
+      if (expected.contradicts(actual, block) && !table.mayBeWritten(block)) {
         suspects.add(block);
       }
     }
@@ -116,21 +118,23 @@ final class ClusteredReadVerifier {
    * that data replaces the mismatching data in the buffer. The data must not exceed {@code
    * ReadBalancingStrategy.UNIT_BYTES}.
    *
-   * @param always whether to verify at any cost, including blocks that the data covers only partly
+   * @param verifyAll whether to verify at any cost, including blocks that the data covers only
+   *     partly
    * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
    */
-  Optional<SectorRange> disputed(long offset, ByteBuffer data, boolean always) throws IOException {
-    SectorRange blocks = SectorAlignmentAdapter.blocks(offset, data.remaining());
-    if (needsPages(SectorRange.coveringBytes(offset, data.remaining()), always)) {
+  Optional<SectorRange> findDisputedRange(long offset, ByteBuffer data, boolean verifyAll)
+      throws IOException {
+    SectorRange blocks = SectorAlignmentAdapter.coveringBlocks(offset, data.remaining());
+    if (needsPages(SectorRange.coveringBytes(offset, data.remaining()), verifyAll)) {
       readPages(blocks);
     }
     boolean hasPartialBlocks =
-        always
+        verifyAll
             && blocks.lengthBytes() > data.remaining()
             && comparison.isPossible()
-            && !hints.of(blocks).isEmpty();
+            && !readCache.checksumsOf(blocks).isEmpty();
     if (!hasPartialBlocks) {
-      List<Long> suspects = suspects(offset, data);
+      List<Long> suspects = findSuspectBlocks(offset, data);
       if (suspects.isEmpty()) {
         return Optional.empty();
       }
@@ -139,10 +143,10 @@ final class ClusteredReadVerifier {
               suspects.getFirst() * BLOCK_BYTES,
               (suspects.getLast() - suspects.getFirst() + 1) * BLOCK_BYTES);
     }
-    for (int attempt = 0; attempt < COMPARISONS; attempt++) {
+    for (int attempt = 0; attempt < MAX_COMPARISONS; attempt++) {
       Optional<ByteBuffer> common = comparison.commonData(blocks);
       if (common.isPresent()) {
-        suspects(blocks.startBytes(), common.get()).forEach(hints::outdate);
+        findSuspectBlocks(blocks.startBytes(), common.get()).forEach(readCache::markOutdated);
         copyOverlap(blocks.startBytes(), common.get(), offset, data);
         return Optional.empty();
       }
@@ -152,7 +156,8 @@ final class ClusteredReadVerifier {
 
   /**
    * Temporarily stops verifying the given blocks if their copies still differ. Later reads of the
-   * blocks that still differ then take no locks. This method is called after a repair attempt, while the cluster locks for the repair are still held.
+   * blocks that still differ then take no locks. This method is called after a repair attempt,
+   * while the cluster locks for the repair are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {
@@ -162,7 +167,7 @@ final class ClusteredReadVerifier {
         at < blocks.startBytes() + blocks.lengthBytes();
         at += BLOCK_BYTES) {
       if (comparison.commonData(SectorRange.coveringBytes(at, BLOCK_BYTES)).isEmpty()) {
-        hints.mute(at / BLOCK_BYTES);
+        readCache.suppress(at / BLOCK_BYTES);
       }
     }
   }

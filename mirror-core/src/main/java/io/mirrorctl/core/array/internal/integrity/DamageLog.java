@@ -31,7 +31,7 @@ import java.util.function.UnaryOperator;
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
  * {@link IOException}. A thread that needs both locks takes the cluster's token lock first and the
- * {@link #io} lock second.
+ * {@link #ioLock} lock second.
  */
 public final class DamageLog {
   private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
@@ -48,12 +48,12 @@ public final class DamageLog {
    */
   private final Supplier<SectorRange> scope;
 
-  private final OverwrittenCopyArchiver discarded = new OverwrittenCopyArchiver();
+  private final OverwrittenCopyArchiver archiver = new OverwrittenCopyArchiver();
   private final PostScrubWriteTracker recentWrites = new PostScrubWriteTracker();
   private final AtomicBoolean saveScheduled = new AtomicBoolean();
 
   /** Serializes access to the members, and guards {@link #stored}. */
-  private final ReentrantLock io = new ReentrantLock();
+  private final ReentrantLock ioLock = new ReentrantLock();
 
   private Stored stored = Stored.NONE;
   private volatile boolean closed;
@@ -99,10 +99,13 @@ public final class DamageLog {
    * archived if it might be the correct one, because recovery cannot prove it wrong.
    */
   public OverwrittenCopyArchiver discarded() {
-    return discarded;
+    return archiver;
   }
 
-  /** Clears the list of uncertain sectors, in which a recovery chose a copy that it could not verify. */
+  /**
+   * Clears the list of uncertain sectors, in which a recovery chose a copy that it could not
+   * verify.
+   */
   public void acknowledge() throws IOException {
     refresh();
     BadBlockLog seen = current.uncertain();
@@ -126,17 +129,17 @@ public final class DamageLog {
    * data.
    */
   public void rewritten(SectorRange range) {
-    recentWrites.written(range);
+    recentWrites.recordWrite(range);
     if (isListed(range)) {
       unlist(range);
       saveInBackground();
     }
   }
 
-  /** See {@link PostScrubWriteTracker#windowsChanged}. */
+  /** See {@link PostScrubWriteTracker#onWindowsChanged}. */
   public void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
     if (!scope.get().isEmpty()) {
-      recentWrites.windowsChanged(before, after);
+      recentWrites.onWindowsChanged(before, after);
     }
   }
 
@@ -152,11 +155,11 @@ public final class DamageLog {
    */
   public void compared(
       BadBlockLog compared, BadBlockLog intact, BadBlockLog damaged, BadBlockLog differing) {
-    damaged.with(differing).ranges().forEach(recentWrites::examining);
+    damaged.union(differing).ranges().forEach(recentWrites::onCheckStarted);
     update(r ->
         r.withSectors(
-            r.damaged().without(intact).with(damaged),
-            r.differing().without(compared).with(differing),
+            r.damaged().without(intact).union(damaged),
+            r.differing().without(compared).union(differing),
             r.uncertain()));
     saveInBackground();
   }
@@ -166,8 +169,8 @@ public final class DamageLog {
    * overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
-    sectors.ranges().forEach(recentWrites::examining);
-    update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().with(sectors)));
+    sectors.ranges().forEach(recentWrites::onCheckStarted);
+    update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().union(sectors)));
     save();
   }
 
@@ -201,7 +204,7 @@ public final class DamageLog {
 
   /** Reads the record from the members, and applies this node's unsaved changes to it. */
   public void refresh() throws IOException {
-    io.lock();
+    ioLock.lock();
     try {
       Stored newest = storage.read();
       if (newest.sequence() > stored.sequence()) {
@@ -209,7 +212,7 @@ public final class DamageLog {
         rebase(newest.record());
       }
     } finally {
-      io.unlock();
+      ioLock.unlock();
     }
   }
 
@@ -245,16 +248,16 @@ public final class DamageLog {
   }
 
   private boolean wasEverStored() {
-    io.lock();
+    ioLock.lock();
     try {
       return stored.sequence() > 0;
     } finally {
-      io.unlock();
+      ioLock.unlock();
     }
   }
 
   private void write() throws IOException {
-    io.lock();
+    ioLock.lock();
     try {
       if (closed) {
         return;
@@ -272,7 +275,7 @@ public final class DamageLog {
         unsaved.removeAll(included);
       }
     } finally {
-      io.unlock();
+      ioLock.unlock();
     }
   }
 

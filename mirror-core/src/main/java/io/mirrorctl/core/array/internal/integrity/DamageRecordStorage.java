@@ -31,7 +31,7 @@ public record DamageRecordStorage(
     MemberSetManager members,
     MemberIoQuiesceGate gate,
     MemberWriteDispatcher writes,
-    DiskIdentityMonitor expected,
+    DiskIdentityMonitor identityMonitor,
     Function<Member, Optional<DamageRecordArea>> areas) {
   /**
    * Returns the newest damage record on the in-sync members. This method fails only if no in-sync
@@ -63,11 +63,11 @@ public record DamageRecordStorage(
   void write(Stored stored) throws IOException {
     // Flush first, because a sector may be removed from the record only after its new data is
     // durable.
-    writes.flushReceivers();
-    writes.toReceivers(leg -> {
+    writes.flushWritableMembers();
+    writes.runOnWritableMembers(leg -> {
       Optional<DamageRecordArea> area = areas.apply(leg.member());
       if (area.isPresent()) {
-        expected.check(leg);
+        identityMonitor.check(leg);
         area.get().write(leg.member().device(), array, stored);
       }
     });

@@ -39,9 +39,9 @@ public record HoleVerifyingExtentReader(
 
   /** Returns at least one extent, starting at the beginning of the given part of the array. */
   @Override
-  public List<Extent> of(ReadMemberSelector.Part part) throws IOException {
-    ChecksumSubsystem kept = checksums.get().orElse(null);
-    if (kept == null) {
+  public List<Extent> readExtents(ReadMemberSelector.Part part) throws IOException {
+    ChecksumSubsystem subsystem = checksums.get().orElse(null);
+    if (subsystem == null) {
       return query(part.leg(), part.offset(), part.length());
     }
     List<Extent> verified = new ArrayList<>();
@@ -49,7 +49,7 @@ public record HoleVerifyingExtentReader(
     for (Extent extent : query(part.leg(), at, Math.min(part.length(), MAX_VERIFIED_BYTES))) {
       boolean isData = !extent.hole() && !extent.zero();
       verified.add(
-          isData || isConfirmed(kept, part.leg(), at, extent.length())
+          isData || isConfirmed(subsystem, part.leg(), at, extent.length())
               ? extent
               : new Extent(extent.length(), false, false));
       at += extent.length();
@@ -57,7 +57,8 @@ public record HoleVerifyingExtentReader(
     return verified;
   }
 
-  private boolean isConfirmed(ChecksumSubsystem kept, MirrorLeg reporter, long offset, long length)
+  private boolean isConfirmed(
+      ChecksumSubsystem subsystem, MirrorLeg reporter, long offset, long length)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     List<MirrorLeg> others;
@@ -76,9 +77,9 @@ public record HoleVerifyingExtentReader(
       // Another node's write may have made the checksums obsolete, so they can cast doubt on a hole
       // but cannot confirm it.
       return others.isEmpty()
-          && !LastKnownChecksums.read(kept, range).unmarked().contradictsZeroes();
+          && !LastKnownChecksums.read(subsystem, range).unmarked().contradictsZeroes();
     }
-    BlockChecksums values = kept.lookup().expected(range, true);
+    BlockChecksums values = subsystem.lookup().expected(range, true);
     return !values.contradictsZeroes()
         && (others.isEmpty() || ChecksumBlockSectorConverter.areAllKnown(values));
   }

@@ -18,17 +18,18 @@ import java.util.stream.IntStream;
  */
 record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChecksums unmarked) {
   /** Reads the pages of a range from the members. */
-  static LastKnownChecksums read(ChecksumSubsystem kept, SectorRange range) throws IOException {
-    ChecksumArea area = kept.area();
+  static LastKnownChecksums read(ChecksumSubsystem subsystem, SectorRange range)
+      throws IOException {
+    ChecksumArea area = subsystem.area();
     Map<Integer, Page> pages = new TreeMap<>();
     int end = area.endPage(range);
     for (int page = area.firstPage(range); page < end; ) {
       for (ChecksumStorage.StoredPage found :
-          kept.storage().readPages(page, Math.min(ChecksumStorage.MAX_BLOCKS, end - page))) {
+          subsystem.storage().readPages(page, Math.min(ChecksumStorage.MAX_BLOCKS, end - page))) {
         pages.put(page++, found.newest());
       }
     }
-    return new LastKnownChecksums(area, pages, kept.table().valuesOf(range, pages));
+    return new LastKnownChecksums(area, pages, subsystem.table().valuesOf(range, pages));
   }
 
   int get(long block) {

@@ -56,7 +56,7 @@ final class LocklessMirrorComparison {
       return copies.stream()
           .findFirst()
           .filter(first ->
-              allRead && !members.isUnsettled() && copies.stream().allMatch(first::equals));
+              allRead && !members.hasPendingFailures() && copies.stream().allMatch(first::equals));
     } finally {
       gate.exit();
     }

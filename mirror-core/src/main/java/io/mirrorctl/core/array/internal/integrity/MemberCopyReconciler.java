@@ -31,12 +31,12 @@ import java.util.stream.IntStream;
  */
 public final class MemberCopyReconciler {
   /** Identifies the member that serves reads of a range. */
-  public interface Reader {
+  public interface ReadMemberLocator {
     Optional<MirrorLeg> of(SectorRange range) throws IOException;
   }
 
   /** Receives the selected data, which is valid only during the call. */
-  public interface Outcome {
+  public interface ChosenDataConsumer {
     void accept(long offset, ByteBuffer data);
   }
 
@@ -61,13 +61,13 @@ public final class MemberCopyReconciler {
    * Returns true if it is certain that the range has never had checksums. This method does not
    * block.
    */
-  synchronized boolean isBlank(ChecksumSubsystem kept, SectorRange range) {
-    return IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
+  synchronized boolean isBlank(ChecksumSubsystem subsystem, SectorRange range) {
+    return IntStream.range(subsystem.area().firstPage(range), subsystem.area().endPage(range))
         .allMatch(blankPages::get);
   }
 
-  public synchronized void setBlank(ChecksumSubsystem kept, SectorRange range, boolean blank) {
-    IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
+  public synchronized void setBlank(ChecksumSubsystem subsystem, SectorRange range, boolean blank) {
+    IntStream.range(subsystem.area().firstPage(range), subsystem.area().endPage(range))
         .forEach(page -> blankPages.set(page, blank));
   }
 
@@ -80,44 +80,52 @@ public final class MemberCopyReconciler {
    *     identifies the correct copy
    */
   public void reconcile(
-      ChecksumSubsystem kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
+      ChecksumSubsystem subsystem,
+      SectorRange range,
+      ReadMemberLocator reader,
+      boolean equalizes,
+      ChosenDataConsumer consumer)
       throws IOException {
     boolean untracked = bitmap.hasUntrackedWrites(range);
-    if (untracked && isBlank(kept, range)) {
+    if (untracked && isBlank(subsystem, range)) {
       return;
     }
-    var lastKnown = LastKnownChecksums.read(kept, range);
+    var lastKnown = LastKnownChecksums.read(subsystem, range);
     if (untracked && lastKnown.isBlank()) {
-      setBlank(kept, range, true);
+      setBlank(subsystem, range, true);
       return;
     }
-    ChecksumVerifier verifier = kept.verifier();
+    ChecksumVerifier verifier = subsystem.verifier();
     try (MemberRangeBuffers copies = verifier.read(range)) {
       if (copies.images().isEmpty()) {
         return;
       }
-      MirrorLeg source = copies.legOf(reader.of(range));
+      MirrorLeg source = copies.preferredOrFirst(reader.of(range));
       ChecksumVerifier.Evaluation evaluation = verifier.evaluate(copies);
       verifier.repair(copies, evaluation);
       if (!copies.areEqual()) {
         chooseWithoutProof(verifier, copies, source, lastKnown, equalizes);
-        verifier.record(copies, evaluation.values());
+        verifier.recordDamage(copies, evaluation.values());
       }
       if (damage.isListed(range)) {
         unlistRestored(copies, source, lastKnown);
       }
       if (untracked && !isShared) {
-        listReturningCopies(verifier, copies, lastKnown.unmarked());
+        recordRebuildingCopies(verifier, copies, lastKnown.unmarked());
       }
-      outcome.accept(range.startBytes(), copies.images().get(source));
+      consumer.accept(range.startBytes(), copies.images().get(source));
     } catch (DeviceException e) {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
       if (range.lengthBytes() > BLOCK_BYTES) {
-        for (long block : ChecksumBlockSectorConverter.within(range)) {
+        for (long block : ChecksumBlockSectorConverter.blocksWithin(range)) {
           reconcile(
-              kept, ChecksumBlockSectorConverter.sectorsOf(block), reader, equalizes, outcome);
+              subsystem,
+              ChecksumBlockSectorConverter.sectorsOf(block),
+              reader,
+              equalizes,
+              consumer);
         }
       }
     }
@@ -132,7 +140,7 @@ public final class MemberCopyReconciler {
         BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
     damage.compared(
         BadBlockLog.EMPTY,
-        ChecksumBlockSectorConverter.where(
+        ChecksumBlockSectorConverter.sectorsWhere(
             copies.range(), block -> actual.get(block) == lastKnown.get(block)),
         BadBlockLog.EMPTY,
         BadBlockLog.EMPTY);
@@ -152,19 +160,20 @@ public final class MemberCopyReconciler {
     // member must win in this case too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
-    for (long block : ChecksumBlockSectorConverter.within(copies.range())) {
+    for (long block : ChecksumBlockSectorConverter.blocksWithin(copies.range())) {
       if (!copies.areEqualAt(block) && lastKnown.wasCovered(block)) {
         Map<MirrorLeg, ByteBuffer> candidates = copies.copiesOf(block);
         chosen.put(
             block,
             candidates.get(
-                RepairSourceSelector.withoutProof(
+                RepairSourceSelector.chooseUnverified(
                     candidates, reader, lastKnown.get(block), mayHaveBeenRead)));
       }
     }
-    damage.uncertain(ChecksumBlockSectorConverter.where(copies.range(), chosen::containsKey));
+    damage.uncertain(
+        ChecksumBlockSectorConverter.sectorsWhere(copies.range(), chosen::containsKey));
     for (MirrorLeg leg : copies.images().keySet()) {
-      for (SectorRange run : copies.deviations(leg, chosen)) {
+      for (SectorRange run : copies.differingRanges(leg, chosen)) {
         damage
             .discarded()
             .add(
@@ -177,24 +186,25 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Logs a block as uncertain if its checksum matches only the copy on a rebuilding member. The matching copy must not be used for a repair, because the in-sync members
-   * may have newer data rather than corrupt data. Data that was written just before a restart can
-   * be correct and still not match its stored checksum.
+   * Logs a block as uncertain if its checksum matches only the copy on a rebuilding member. The
+   * matching copy must not be used for a repair, because the in-sync members may have newer data
+   * rather than corrupt data. Data that was written just before a restart can be correct and still
+   * not match its stored checksum.
    */
-  private void listReturningCopies(
+  private void recordRebuildingCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)
       throws IOException {
     List<SectorRange> listed = new ArrayList<>();
     for (long block : copies.mismatches(unmarked).keySet()) {
-      Map<MirrorLeg, ByteBuffer> returning = verifier.readRecovering(block);
-      RepairSourceSelector.matching(returning, unmarked.get(block))
+      Map<MirrorLeg, ByteBuffer> rebuildingCopies = verifier.readRecovering(block);
+      RepairSourceSelector.findMatching(rebuildingCopies, unmarked.get(block))
           .ifPresent(leg -> {
             listed.add(ChecksumBlockSectorConverter.sectorsOf(block));
             damage
                 .discarded()
                 .add(
                     new OverwrittenCopyArchiver.Copy(
-                        leg.member().uuid(), listed.getLast(), returning.get(leg)));
+                        leg.member().uuid(), listed.getLast(), rebuildingCopies.get(leg)));
           });
     }
     if (!listed.isEmpty()) {

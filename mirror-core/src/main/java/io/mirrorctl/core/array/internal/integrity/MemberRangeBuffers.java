@@ -145,19 +145,19 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns the preferred member ({@code wanted}) if the range was read from it. Otherwise, returns
-   * the first member from which the range was read.
+   * Returns the preferred member ({@code preferred}) if the range was read from it. Otherwise,
+   * returns the first member from which the range was read.
    */
-  MirrorLeg legOf(Optional<MirrorLeg> wanted) {
+  MirrorLeg preferredOrFirst(Optional<MirrorLeg> preferred) {
     return images.keySet().stream()
-        .filter(leg -> wanted.isPresent() && leg.member() == wanted.get().member())
+        .filter(leg -> preferred.isPresent() && leg.member() == preferred.get().member())
         .findFirst()
         .orElse(images.keySet().iterator().next());
   }
 
   /** Returns the ranges in which a member's image differs from the given blocks. */
-  List<SectorRange> deviations(MirrorLeg leg, Map<Long, ByteBuffer> data) {
-    return ChecksumBlockSectorConverter.where(
+  List<SectorRange> differingRanges(MirrorLeg leg, Map<Long, ByteBuffer> data) {
+    return ChecksumBlockSectorConverter.sectorsWhere(
             range,
             block -> data.containsKey(block) && !data.get(block).equals(blocks(leg, block, 1)))
         .ranges();
@@ -171,14 +171,14 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /** Returns the checksums of the whole blocks that are identical on all members. */
-  public BlockChecksums common() {
+  public BlockChecksums commonChecksums() {
     if (images.isEmpty()) {
       return isHole ? BlockChecksums.ofZeroes(range) : BlockChecksums.none(range);
     }
     BlockChecksums values =
         BlockChecksums.of(range.startBytes(), images.values().iterator().next());
     if (!areEqual()) {
-      for (long block = values.first(); block < values.end(); block++) {
+      for (long block = values.firstBlock(); block < values.endBlock(); block++) {
         if (values.get(block) != BlockChecksums.NONE && !areEqualAt(block)) {
           values.set(block, BlockChecksums.NONE);
         }
@@ -194,9 +194,9 @@ public final class MemberRangeBuffers implements AutoCloseable {
       return wrong;
     }
     images.forEach((leg, image) -> {
-      BlockChecksums own = BlockChecksums.of(range.startBytes(), image);
-      for (long block = own.first(); block < own.end(); block++) {
-        if (values.contradicts(own, block)) {
+      BlockChecksums actual = BlockChecksums.of(range.startBytes(), image);
+      for (long block = actual.firstBlock(); block < actual.endBlock(); block++) {
+        if (values.contradicts(actual, block)) {
           wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);
         }
       }

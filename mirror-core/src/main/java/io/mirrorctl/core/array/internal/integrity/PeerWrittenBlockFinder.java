@@ -14,9 +14,9 @@ import java.util.BitSet;
 import java.util.List;
 
 /**
- * Finds the blocks of a shared array that another node may have written since their
- * checksums were stored. The stored checksum of a rewritten block may still match the old data, so
- * it cannot identify the correct copy.
+ * Finds the blocks of a shared array that another node may have written since their checksums were
+ * stored. The stored checksum of a rewritten block may still match the old data, so it cannot
+ * identify the correct copy.
  *
  * <p>A node's on-disk slot shows only roughly where the node has written: it lists dirty chunks and
  * outdated checksum pages. To learn the exact blocks, this class asks the node itself. A node does
@@ -40,9 +40,10 @@ final class PeerWrittenBlockFinder {
    * Returns the parts of the given range that other nodes may have written. The result may include
    * extra blocks but never omits a written block. The caller must hold a resync window for the
    * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
-   * while it does so. Otherwise, the scan would miss entries that a takeover moved into an already scanned slot.
+   * while it does so. Otherwise, the scan would miss entries that a takeover moved into an already
+   * scanned slot.
    */
-  List<SectorRange> in(SectorRange range) throws IOException {
+  List<SectorRange> findWrittenRanges(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();
     if (cluster.isShared() && !range.isEmpty()) {
       cluster.exclusively(() -> collect(range, written));
@@ -61,18 +62,18 @@ final class PeerWrittenBlockFinder {
   private List<SectorRange> writtenBy(int slot, SectorRange range) throws IOException {
     // Read the bitmap bits before the outdated-page marks. Otherwise, a sweep between the two reads
     // would hide a write.
-    List<SectorRange> bound = new ArrayList<>();
-    bound.addAll(dirtyIn(slot, range));
-    bound.addAll(markedIn(slot, range));
-    if (bound.isEmpty()) {
-      return bound;
+    List<SectorRange> possiblyWritten = new ArrayList<>();
+    possiblyWritten.addAll(dirtyIn(slot, range));
+    possiblyWritten.addAll(markedIn(slot, range));
+    if (possiblyWritten.isEmpty()) {
+      return possiblyWritten;
     }
     long first = range.startBytes() / BLOCK_BYTES;
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return cluster
         .writtenBlocks(slot, first, (int) (end - first))
         .map(reply -> rangesOf(first, reply))
-        .orElse(bound);
+        .orElse(possiblyWritten);
   }
 
   private static List<SectorRange> rangesOf(long first, BitSet blocks) {

@@ -23,7 +23,7 @@ final class PostScrubWriteTracker {
    * can take two intervals to arrive: one until a node saves it, and one until the other nodes read
    * it.
    */
-  private static final int SWEEPS = 4;
+  private static final int RETAINED_INTERVALS = 4;
 
   /**
    * The maximum number of written ranges that are tracked between two bitmap sweeps (the periodic
@@ -34,8 +34,8 @@ final class PostScrubWriteTracker {
 
   /**
    * The activity between two consecutive bitmap sweeps. The record holds the resync windows that
-   * other nodes finished in this interval, and the parts of those windows that
-   * this node wrote afterwards.
+   * other nodes finished in this interval, and the parts of those windows that this node wrote
+   * afterwards.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -52,33 +52,33 @@ final class PostScrubWriteTracker {
   private volatile boolean isWatching;
 
   /** Records that another node has replaced its resync windows. */
-  synchronized void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
+  synchronized void onWindowsChanged(List<SectorRange> before, List<SectorRange> after) {
     for (SectorRange range : before) {
-      intervals.getFirst().examined.add(of(range));
+      intervals.getFirst().examined.add(toRange(range));
       isWatching = true;
     }
-    after.forEach(this::examining);
+    after.forEach(this::onCheckStarted);
   }
 
   /**
    * Forgets the writes recorded so far for a range that another node is now checking. The check
    * will see the data of those writes, so they cannot make its findings obsolete.
    */
-  synchronized void examining(SectorRange range) {
+  synchronized void onCheckStarted(SectorRange range) {
     for (Interval interval : intervals) {
-      interval.examined.remove(of(range));
-      interval.written.remove(of(range));
+      interval.examined.remove(toRange(range));
+      interval.written.remove(toRange(range));
     }
   }
 
-  void written(SectorRange range) {
+  void recordWrite(SectorRange range) {
     if (!isWatching) {
       return;
     }
     synchronized (this) {
       for (Interval interval : intervals) {
         if (interval.written.asRanges().size() < MAX_RANGES) {
-          interval.written.addAll(interval.examined.subRangeSet(of(range)));
+          interval.written.addAll(interval.examined.subRangeSet(toRange(range)));
         }
       }
     }
@@ -96,13 +96,13 @@ final class PostScrubWriteTracker {
   /** Starts the next sweep interval. */
   synchronized void tick() {
     intervals.addFirst(new Interval());
-    if (intervals.size() > SWEEPS) {
+    if (intervals.size() > RETAINED_INTERVALS) {
       intervals.removeLast();
     }
     isWatching = intervals.stream().anyMatch(interval -> !interval.examined.isEmpty());
   }
 
-  private static Range<Long> of(SectorRange range) {
+  private static Range<Long> toRange(SectorRange range) {
     return Range.closedOpen(range.start(), range.end());
   }
 }

@@ -18,7 +18,7 @@ public final class RegionChangeCounters {
   private final AtomicLongArray changes = new AtomicLongArray(COUNTERS);
 
   /** Counts a change to a range. The caller must still hold the range lock. */
-  public void changed(SectorRange range) {
+  public void recordChange(SectorRange range) {
     for (long region = range.start() / REGION_SECTORS;
         region * REGION_SECTORS < range.end();
         region++) {
@@ -26,7 +26,7 @@ public final class RegionChangeCounters {
     }
   }
 
-  long of(SectorRange range) {
+  long stampOf(SectorRange range) {
     long stamp = 0;
     for (long region = range.start() / REGION_SECTORS;
         region * REGION_SECTORS < range.end();

@@ -33,7 +33,7 @@ final class RepairSourceSelector {
   /**
    * Returns a member whose copy matches the checksum; empty if none does or there is no checksum.
    */
-  static Optional<MirrorLeg> matching(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
+  static Optional<MirrorLeg> findMatching(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
     return copies.keySet().stream()
         .filter(leg -> BlockChecksums.of(0, copies.get(leg)).get(0) == checksum)
         .findFirst();
@@ -46,12 +46,12 @@ final class RepairSourceSelector {
    * @param reader the member that serves reads of the block
    * @param lastKnown a checksum that a later write may have superseded
    */
-  static MirrorLeg withoutProof(
+  static MirrorLeg chooseUnverified(
       Map<MirrorLeg, ByteBuffer> copies, MirrorLeg reader, int lastKnown, boolean mayHaveBeenRead) {
     if (mayHaveBeenRead) {
       return reader;
     }
-    return majority(copies).or(() -> matching(copies, lastKnown)).orElse(reader);
+    return majority(copies).or(() -> findMatching(copies, lastKnown)).orElse(reader);
   }
 
   private static Optional<MirrorLeg> majority(Map<MirrorLeg, ByteBuffer> copies) {

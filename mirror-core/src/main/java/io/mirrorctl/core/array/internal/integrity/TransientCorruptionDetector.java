@@ -24,13 +24,13 @@ import java.util.function.Supplier;
  */
 public record TransientCorruptionDetector(
     Supplier<Optional<ChecksumSubsystem>> checksums,
-    ChecksumIoInterceptor requests,
-    ChecksumVerifier.CorruptionReporter wrongData)
+    ChecksumIoInterceptor interceptor,
+    ChecksumVerifier.CorruptionReporter corruptionReporter)
     implements ReadDataVerifier {
   /** Records a completed write. The write must still hold its range lock. */
-  public void written(SectorRange range) {
+  public void recordWrite(SectorRange range) {
     if (checksums.get().isPresent()) {
-      wrongData.stamps().changed(range);
+      corruptionReporter.changeCounters().recordChange(range);
     }
   }
 
@@ -40,7 +40,7 @@ public record TransientCorruptionDetector(
    */
   @Override
   public long stamp(SectorRange range) {
-    return checksums.get().isPresent() ? wrongData.stamps().of(range) : -1;
+    return checksums.get().isPresent() ? corruptionReporter.changeCounters().stampOf(range) : -1;
   }
 
   /**
@@ -56,24 +56,25 @@ public record TransientCorruptionDetector(
       long stamp)
       throws IOException {
     if (checksums.get().isEmpty()) {
-      requests.verify(offset, data, rangeHeld);
+      interceptor.verify(offset, data, rangeHeld);
       return;
     }
-    if (!requests.waitsFor(offset, data.remaining()) && requests.passes(offset, data)) {
+    if (!interceptor.needsIoToVerify(offset, data.remaining())
+        && interceptor.passesQuickCheck(offset, data)) {
       return;
     }
     BlockChecksums first = BlockChecksums.of(offset, data);
-    requests.verify(offset, data, rangeHeld);
+    interceptor.verify(offset, data, rangeHeld);
     if (stamp(SectorRange.coveringBytes(offset, data.remaining())) != stamp) {
       return;
     }
     BlockChecksums verified = BlockChecksums.of(offset, data);
     for (ReadMemberSelector.Part part : sources) {
-      ChecksumBlockSectorConverter.where(
+      ChecksumBlockSectorConverter.sectorsWhere(
               SectorRange.coveringBytes(part.offset(), part.length()),
               block -> first.contradicts(verified, block))
           .ranges()
-          .forEach(run -> wrongData.misread(part.leg().member(), run));
+          .forEach(run -> corruptionReporter.recordMisread(part.leg().member(), run));
     }
   }
 }

@@ -45,17 +45,17 @@ public record UnsyncedBlockGuard(
     Supplier<Optional<ChecksumSubsystem>> checksums,
     MemberCopyReconciler reconciler,
     MemberSetManager members,
-    ReadMemberSelector readers,
-    RangeLock ranges,
+    ReadMemberSelector readSelector,
+    RangeLock rangeLock,
     WriteIntentBitmap bitmap)
     implements ClientIoResyncHook {
   /** Returns whether a read has to lock its range and call {@link #reconcile}. */
   @Override
   public boolean awaitsResync(SectorRange range) {
-    ChecksumSubsystem kept = checksums.get().orElse(null);
-    return kept != null
+    ChecksumSubsystem subsystem = checksums.get().orElse(null);
+    return subsystem != null
         && bitmap.hasUntrackedWrites(range)
-        && !reconciler.isBlank(kept, range)
+        && !reconciler.isBlank(subsystem, range)
         && members.current().inSync().size() > 1;
   }
 
@@ -69,7 +69,8 @@ public record UnsyncedBlockGuard(
   public boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
     return checksums.get().isPresent()
         && members.current().inSync().size() > 1
-        && ((bitmap.isAnyDirty(range) && !ranges.isFree(range)) || hasWriteFailed.getAsBoolean());
+        && ((bitmap.isAnyDirty(range) && !rangeLock.isFree(range))
+            || hasWriteFailed.getAsBoolean());
   }
 
   /**
@@ -84,7 +85,7 @@ public record UnsyncedBlockGuard(
         ReadBalancingStrategy.UNIT_BYTES,
         (at, length) -> {
           SectorRange blocks =
-              SectorAlignmentAdapter.blocks(at, length)
+              SectorAlignmentAdapter.coveringBlocks(at, length)
                   .intersection(
                       new SectorRange(
                           0,
@@ -101,15 +102,15 @@ public record UnsyncedBlockGuard(
                   (start, chosen) ->
                       ChecksumBlockSectorConverter.copyOverlap(start, chosen, offset, data));
             }
-            members.awaitSettled();
+            members.awaitFailuresRecorded();
           }
         });
   }
 
   private Optional<MirrorLeg> reader(SectorRange range) throws IOException {
     return Optional.of(
-        readers
-            .parts(members.current(), range.startBytes(), range.lengthBytes(), 1, true)
+        readSelector
+            .splitByMember(members.current(), range.startBytes(), range.lengthBytes(), 1, true)
             .getFirst()
             .leg());
   }
@@ -120,21 +121,22 @@ public record UnsyncedBlockGuard(
    */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {
-    ChecksumSubsystem kept = checksums.get().orElse(null);
-    if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
+    ChecksumSubsystem subsystem = checksums.get().orElse(null);
+    if (subsystem == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
       return List.of();
     }
     return LongStream.of(offset, offset + length)
         .filter(edge -> edge % BLOCK_BYTES != 0)
         .map(edge -> edge / BLOCK_BYTES)
-        .filter(block -> block < kept.area().blocks())
+        .filter(block -> block < subsystem.area().blocks())
         .distinct()
         .mapToObj(ChecksumBlockSectorConverter::sectorsOf)
         .filter(block ->
-            kept.lookup()
+            subsystem
+                .lookup()
                 .cached(block)
                 .map(values -> !values.isEmpty())
-                .orElseGet(() -> kept.lookup().isCheap(block)))
+                .orElseGet(() -> subsystem.lookup().isCheapToLoad(block)))
         .toList();
   }
 
@@ -145,10 +147,10 @@ public record UnsyncedBlockGuard(
   @Override
   public void verifyBeforeWrite(long offset, long length) throws IOException {
     for (SectorRange block : partialBlocks(offset, length)) {
-      try (var _ = ranges.acquire(block)) {
-        Optional<ChecksumSubsystem> kept = checksums.get();
-        if (kept.isPresent()) {
-          kept.get().verifier().repair(block);
+      try (var _ = rangeLock.acquire(block)) {
+        Optional<ChecksumSubsystem> subsystem = checksums.get();
+        if (subsystem.isPresent()) {
+          subsystem.get().verifier().repair(block);
         }
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.MEDIUM) {

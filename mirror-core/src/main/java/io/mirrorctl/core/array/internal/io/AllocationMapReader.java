@@ -7,5 +7,5 @@ import java.util.List;
 /** A source of extents, which show the parts of an array that are holes. */
 public interface AllocationMapReader {
   /** Returns one or more extents, beginning at the start of the part. */
-  List<BlockDevice.Extent> of(ReadMemberSelector.Part part) throws IOException;
+  List<BlockDevice.Extent> readExtents(ReadMemberSelector.Part part) throws IOException;
 }

@@ -30,9 +30,9 @@ public final class ArrayDevice implements BlockDevice {
   private static final int PREFERRED_BYTES = 4096;
 
   private final String name;
-  private final ArrayIoPath data;
-  private final SectorAlignmentAdapter requests;
-  private final AsyncArrayIoPath started;
+  private final ArrayIoPath ioPath;
+  private final SectorAlignmentAdapter alignmentAdapter;
+  private final AsyncArrayIoPath asyncIoPath;
   private final AtomicWriteExecutor atomic;
   private final List<InterruptedWriteOverlay> overlays;
   private final BlockSizes sizes;
@@ -41,30 +41,30 @@ public final class ArrayDevice implements BlockDevice {
   /**
    * Creates the device.
    *
-   * @param cutOff the data of interrupted writes, which reads return in place of the data on the
+   * @param overlays the data of interrupted writes, which reads return in place of the data on the
    *     members
    * @param alignment the additional alignment to require, in bytes, or 1 for none
    */
   public ArrayDevice(
       ArrayAccessMode access,
       SectorSize sectorSize,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       ClusterPort cluster,
-      ArrayIoPath data,
-      SectorAlignmentAdapter requests,
-      AsyncArrayIoPath started,
+      ArrayIoPath ioPath,
+      SectorAlignmentAdapter alignmentAdapter,
+      AsyncArrayIoPath asyncIoPath,
       AtomicWriteExecutor atomic,
-      List<? extends InterruptedWriteOverlay> cutOff,
+      List<? extends InterruptedWriteOverlay> overlays,
       int alignment) {
-    int unitBytes = unit.bytes();
+    int unitBytes = maxSectorSize.bytes();
     int minimum =
         Ints.max(alignment, sectorSize.logicalBlockSize(), cluster.isShared() ? unitBytes : 1);
     this.name = access.name();
-    this.data = data;
+    this.ioPath = ioPath;
     this.atomic = atomic;
-    this.overlays = List.copyOf(cutOff);
-    this.requests = requests;
-    this.started = started;
+    this.overlays = List.copyOf(overlays);
+    this.alignmentAdapter = alignmentAdapter;
+    this.asyncIoPath = asyncIoPath;
     this.sizes = new BlockSizes(minimum, Math.max(unitBytes, PREFERRED_BYTES), MAX_REQUEST_BYTES);
     this.readOnly = access.isReadOnly();
   }
@@ -76,7 +76,7 @@ public final class ArrayDevice implements BlockDevice {
 
   @Override
   public long sizeBytes() {
-    return data.sizeBytes() & -sizes.minimum();
+    return ioPath.sizeBytes() & -sizes.minimum();
   }
 
   @Override
@@ -91,14 +91,14 @@ public final class ArrayDevice implements BlockDevice {
       features.add(DeviceFeature.READ_ONLY);
       return Sets.immutableEnumSet(features);
     }
-    if (data.everyMemberHas(DeviceFeature.DISCARD_ZEROES)) {
+    if (ioPath.everyMemberHas(DeviceFeature.DISCARD_ZEROES)) {
       features.add(DeviceFeature.DISCARD);
       features.add(DeviceFeature.DISCARD_ZEROES);
     }
-    if (atomic.arePossible()) {
+    if (atomic.isSupported()) {
       features.add(DeviceFeature.ATOMIC_WRITES);
     }
-    if (data.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
+    if (ioPath.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
       features.add(DeviceFeature.FAST_ZEROES);
     }
     return Sets.immutableEnumSet(features);
@@ -109,9 +109,9 @@ public final class ArrayDevice implements BlockDevice {
     checkLength(into.remaining(), MAX_REQUEST_BYTES);
     checkAligned(offset, into.remaining());
     int start = into.position();
-    requests.read(offset, into);
-    for (InterruptedWriteOverlay one : overlays) {
-      one.showIn(offset, into.duplicate().flip().position(start));
+    alignmentAdapter.read(offset, into);
+    for (InterruptedWriteOverlay overlay : overlays) {
+      overlay.applyTo(offset, into.duplicate().flip().position(start));
     }
   }
 
@@ -120,7 +120,7 @@ public final class ArrayDevice implements BlockDevice {
     checkWritable();
     checkLength(from.remaining(), MAX_REQUEST_BYTES);
     checkAligned(offset, from.remaining());
-    requests.write(offset, from, options);
+    alignmentAdapter.write(offset, from, options);
   }
 
   @Override
@@ -130,7 +130,7 @@ public final class ArrayDevice implements BlockDevice {
         && overlays.isEmpty()
         && length <= MAX_REQUEST_BYTES
         && ((offset | length) & (sizes.minimum() - 1)) == 0
-        && started.start(batch, offset, buffer, transfer);
+        && asyncIoPath.start(batch, offset, buffer, transfer);
   }
 
   @Override
@@ -146,39 +146,39 @@ public final class ArrayDevice implements BlockDevice {
     checkWritable();
     checkLength(length, MAX_REQUEST_BYTES / 2);
     checkAligned(offset, length);
-    return requests.update(offset, length, update, options);
+    return alignmentAdapter.update(offset, length, update, options);
   }
 
   @Override
   public void flush() throws IOException {
     if (!readOnly) {
-      data.flush();
+      ioPath.flush();
     }
   }
 
   @Override
   public long losses() {
-    return data.losses();
+    return ioPath.losses();
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
     checkAligned(offset, length);
-    requests.discard(offset, length, options);
+    alignmentAdapter.discard(offset, length, options);
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
     checkAligned(offset, length);
-    requests.writeZeroes(offset, length, options);
+    alignmentAdapter.writeZeroes(offset, length, options);
   }
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
     return overlays.isEmpty()
-        ? requests.extents(offset, length)
+        ? alignmentAdapter.extents(offset, length)
         : List.of(
             new Extent(
                 length, false,
@@ -204,12 +204,12 @@ public final class ArrayDevice implements BlockDevice {
     }
   }
 
-  private void checkLength(int bytes, int most) throws DeviceException {
-    if (bytes > most) {
+  private void checkLength(int bytes, int maxBytes) throws DeviceException {
+    if (bytes > maxBytes) {
       throw new DeviceException(
           IoFailure.INVALID,
           "%s: a request of %d bytes is too large; at most %d are supported"
-              .formatted(name, bytes, most));
+              .formatted(name, bytes, maxBytes));
     }
   }
 

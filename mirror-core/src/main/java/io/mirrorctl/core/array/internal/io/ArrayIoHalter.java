@@ -14,7 +14,7 @@ public final class ArrayIoHalter {
   }
 
   /** Fails all waiting and future requests with this reason. */
-  public void run(String reason) {
+  public void halt(String reason) {
     gate.fail(reason);
     suspended.fail(reason);
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
-import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
@@ -42,101 +42,102 @@ public final class ArrayIoPath {
 
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
   private final ReadRepair repair;
-  private final DataIntegrityHook verifier;
-  private final ReadMemberSelector readers;
-  private final ClientIoResyncHook guard;
-  private final ReadDataVerifier misreads;
+  private final DataIntegrityHook integrityHook;
+  private final ReadMemberSelector readSelector;
+  private final ClientIoResyncHook resyncHook;
+  private final ReadDataVerifier readVerifier;
   private final AllocationMapReader extents;
   private final WriteIntentBitmap bitmap;
-  private final MaxMemberSectorSize unit;
-  private final BitmapTrackedWrite.Account account;
-  private final LongAdder requests = new LongAdder();
+  private final MaxMemberSectorSize maxSectorSize;
+  private final BitmapTrackedWrite.SharedState writeState;
+  private final LongAdder requestCount = new LongAdder();
 
-  private volatile boolean refusing;
+  private volatile boolean stopping;
 
   /**
    * The number of bytes that clients can access, if part of the array is hidden from them; see
    * {@code AtomicWrites}.
    */
-  private volatile long clientBytes = Long.MAX_VALUE;
+  private volatile long clientSizeLimit = Long.MAX_VALUE;
 
   public ArrayIoPath(
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
+      RangeLock rangeLock,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      MaxMemberSectorSize unit,
-      BitmapTrackedWrite.Account account,
-      ReadMemberSelector readers,
+      MaxMemberSectorSize maxSectorSize,
+      BitmapTrackedWrite.SharedState writeState,
+      ReadMemberSelector readSelector,
       ReadRepair repair,
-      DataIntegrityHook verifier,
-      ClientIoResyncHook guard,
-      ReadDataVerifier misreads,
+      DataIntegrityHook integrityHook,
+      ClientIoResyncHook resyncHook,
+      ReadDataVerifier readVerifier,
       AllocationMapReader extents) {
     this.members = members;
     this.gate = gate;
-    this.ranges = ranges;
+    this.rangeLock = rangeLock;
     this.writes = writes;
     this.bitmap = bitmap;
-    this.unit = unit;
-    this.account = account;
-    this.readers = readers;
+    this.maxSectorSize = maxSectorSize;
+    this.writeState = writeState;
+    this.readSelector = readSelector;
     this.repair = repair;
-    this.verifier = verifier;
-    this.guard = guard;
-    this.misreads = misreads;
+    this.integrityHook = integrityHook;
+    this.resyncHook = resyncHook;
+    this.readVerifier = readVerifier;
     this.extents = extents;
   }
 
   /** Returns the size of the array as clients see it. */
   long sizeBytes() {
-    return Math.min(clientBytes, wholeBytes());
+    return Math.min(clientSizeLimit, fullSizeBytes());
   }
 
   /** Returns the full size of the array. */
-  public long wholeBytes() {
+  public long fullSizeBytes() {
     return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
   }
 
   /**
-   * Limits clients to the given size. While the limit is set, client reads also lock their ranges, so that they never see a partial atomic write.
+   * Limits clients to the given size. While the limit is set, client reads also lock their ranges,
+   * so that they never see a partial atomic write.
    */
   public void limitClientSize(long bytes) {
-    clientBytes = bytes;
+    clientSizeLimit = bytes;
   }
 
   /** Gives clients access to the whole array again. */
   public void clearClientSizeLimit() {
-    clientBytes = Long.MAX_VALUE;
+    clientSizeLimit = Long.MAX_VALUE;
   }
 
   /** Returns whether reads lock their ranges, as writes do. */
-  boolean readsHoldRanges() {
-    return clientBytes != Long.MAX_VALUE;
+  boolean readsLockRanges() {
+    return clientSizeLimit != Long.MAX_VALUE;
   }
 
   ReadRepair repair() {
     return repair;
   }
 
-  public DataIntegrityHook verifier() {
-    return verifier;
+  public DataIntegrityHook integrityHook() {
+    return integrityHook;
   }
 
-  ClientIoResyncHook guard() {
-    return guard;
+  ClientIoResyncHook resyncHook() {
+    return resyncHook;
   }
 
-  ReadDataVerifier misreads() {
-    return misreads;
+  ReadDataVerifier readVerifier() {
+    return readVerifier;
   }
 
-  public long requests() {
-    return requests.sum();
+  public long requestCount() {
+    return requestCount.sum();
   }
 
   /**
@@ -144,8 +145,8 @@ public final class ArrayIoPath {
    * completed.
    */
   public void refuseWrites() throws IOException {
-    refusing = true;
-    ranges.acquire(new SectorRange(0, Long.MAX_VALUE)).close();
+    stopping = true;
+    rangeLock.acquire(new SectorRange(0, Long.MAX_VALUE)).close();
   }
 
   /**
@@ -153,7 +154,7 @@ public final class ArrayIoPath {
    * stop after this check, the range lock makes it wait for the caller.
    */
   public void checkNotStopping() throws DeviceException {
-    if (refusing) {
+    if (stopping) {
       throw new DeviceException(IoFailure.CLOSED, "the array is being stopped");
     }
   }
@@ -162,18 +163,18 @@ public final class ArrayIoPath {
   public void checkRequest(long offset, long length) throws IOException {
     checkNotInterrupted();
     gate.checkOpen();
-    if (!isInside(offset, length)) {
-      throw outside(offset, length);
+    if (!isInBounds(offset, length)) {
+      throw outOfBoundsError(offset, length);
     }
-    counted();
+    countRequest();
   }
 
   /** Counts a request that has started. */
-  void counted() {
-    requests.increment();
+  void countRequest() {
+    requestCount.increment();
   }
 
-  boolean isInside(long offset, long length) {
+  boolean isInBounds(long offset, long length) {
     return offset >= 0 && length >= 0 && offset <= sizeBytes() - length;
   }
 
@@ -182,7 +183,7 @@ public final class ArrayIoPath {
    * counted before it releases its range lock.
    */
   long failedWrites() {
-    return account.failed().get();
+    return writeState.failedWrites().get();
   }
 
   private static void checkNotInterrupted() throws InterruptedIOException {
@@ -191,7 +192,7 @@ public final class ArrayIoPath {
     }
   }
 
-  private DeviceException outside(long offset, long length) {
+  private DeviceException outOfBoundsError(long offset, long length) {
     return new DeviceException(
         IoFailure.INVALID,
         "%d bytes at offset %d are not inside the array of %d bytes"
@@ -199,15 +200,15 @@ public final class ArrayIoPath {
   }
 
   public boolean isAligned(long offset, long length) {
-    return ((offset | length) & (unit.bytes() - 1)) == 0;
+    return ((offset | length) & (maxSectorSize.bytes() - 1)) == 0;
   }
 
   public long alignDown(long offset) {
-    return offset & -unit.bytes();
+    return offset & -maxSectorSize.bytes();
   }
 
   public long alignUp(long offset) {
-    int bytes = unit.bytes(); // Read the sector size only once, because it may increase.
+    int bytes = maxSectorSize.bytes(); // Read the sector size only once, because it may increase.
     return (offset + bytes - 1) & -bytes;
   }
 
@@ -216,24 +217,25 @@ public final class ArrayIoPath {
    * on errors, and verifies the data.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
-   *     DataIntegrityHook#toHold range}
+   *     DataIntegrityHook#rangeToLock range}
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
     SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
     long failedBefore = failedWrites();
-    long stamp = misreads.stamp(range);
-    if (!guard.awaitsResync(range)) {
+    long stamp = readVerifier.stamp(range);
+    if (!resyncHook.awaitsResync(range)) {
       List<ReadMemberSelector.Part> sources = readParts(offset, into, rangeHeld);
       if (rangeHeld || !mayHaveSeenWrite(range, failedBefore)) {
-        misreads.verify(offset, all, rangeHeld, sources, stamp);
+        readVerifier.verify(offset, all, rangeHeld, sources, stamp);
         return;
       }
     }
-    try (var _ = rangeHeld ? null : ranges.acquire(verifier.toHold(offset, all.remaining()))) {
+    try (var _ =
+        rangeHeld ? null : rangeLock.acquire(integrityHook.rangeToLock(offset, all.remaining()))) {
       var _ = readParts(offset, into.position(all.position()), true);
-      guard.reconcile(offset, all);
-      verifier.verify(offset, all, true);
+      resyncHook.reconcile(offset, all);
+      integrityHook.verify(offset, all, true);
     }
   }
 
@@ -242,7 +244,7 @@ public final class ArrayIoPath {
    * ClientIoResyncHook#mayHaveSeenWrite}.
    */
   boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
-    return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
+    return resyncHook.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
   }
 
   /**
@@ -251,13 +253,13 @@ public final class ArrayIoPath {
   void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
     ByteBuffer all = into.duplicate();
     read(offset, into, true);
-    if (verifier.verifyHeld(hold, offset, all)) {
+    if (integrityHook.verifyLocked(hold, offset, all)) {
       read(offset, all, true);
     }
   }
 
   /** Reads into a new buffer. The caller must hold the range lock. */
-  public ByteBuffer readHeld(long offset, int length) throws IOException {
+  public ByteBuffer readLocked(long offset, int length) throws IOException {
     ByteBuffer read = ByteBuffer.allocate(length);
     read(offset, read, true);
     return read.flip();
@@ -273,26 +275,26 @@ public final class ArrayIoPath {
     while (into.hasRemaining()) {
       ParallelMemberIo.Failure failure = null;
       ReadMemberSelector.Part part;
-      boolean owed = false;
+      boolean mayBeRolledBack = false;
       int start = into.position();
       gate.enter();
       try {
         long failedBefore = failedWrites();
         MemberSet set = members.current();
-        part = readers.parts(set, at, into.remaining(), 1, raced).getFirst();
+        part = readSelector.splitByMember(set, at, into.remaining(), 1, raced).getFirst();
         int from = into.position();
         into.limit(from + (int) part.length());
         try {
-          part.leg().member().read(at, into, !raced && readers.hasAlternative(set, part));
-          raced = !raced && isRaced(set, part, failedBefore);
+          part.leg().member().read(at, into, !raced && readSelector.hasAlternative(set, part));
+          raced = !raced && racedWithWrite(set, part, failedBefore);
           if (raced) {
             into.position(from).limit(end);
             continue;
           }
-          owed = members.isUnsettled() && readers.mayBeUndone(set, part);
+          mayBeRolledBack = members.hasPendingFailures() && readSelector.mayBeRolledBack(set, part);
         } catch (InterruptedIOException e) {
           throw e;
-        } catch (LateException e) {
+        } catch (SlowReadException e) {
           into.position(from).limit(end);
           continue;
         } catch (IOException e) {
@@ -306,8 +308,8 @@ public final class ArrayIoPath {
       if (failure != null) {
         repair.read(failure, at, slice(into, (int) part.length()), rangeHeld);
         into.position(into.position() + (int) part.length());
-      } else if (owed) {
-        members.awaitSettled();
+      } else if (mayBeRolledBack) {
+        members.awaitFailuresRecorded();
         // Read again, because the member change that was just recorded may have rolled back the
         // data.
         into.position(start);
@@ -325,13 +327,14 @@ public final class ArrayIoPath {
    * read. No repeat is needed if the data came from the member that would be the source of a
    * resync.
    */
-  boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
+  boolean racedWithWrite(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
-    if (readers.isSettled(set, part.offset(), part.length()) && failedWrites() == failedBefore) {
+    if (readSelector.areCopiesIdentical(set, part.offset(), part.length())
+        && failedWrites() == failedBefore) {
       return false;
     }
     ReadMemberSelector.Part unsettled =
-        readers.parts(set, part.offset(), part.length(), 1, true).getFirst();
+        readSelector.splitByMember(set, part.offset(), part.length(), 1, true).getFirst();
     return unsettled.leg().member() != part.leg().member() || unsettled.length() < part.length();
   }
 
@@ -358,7 +361,7 @@ public final class ArrayIoPath {
     List<BlockDevice.Extent> all = new ArrayList<>();
     List<ReadMemberSelector.Part> parts;
     try {
-      parts = readers.parts(members.current(), offset, length, MAX_EXTENTS, false);
+      parts = readSelector.splitByMember(members.current(), offset, length, MAX_EXTENTS, false);
     } catch (DeviceException e) {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
@@ -366,7 +369,7 @@ public final class ArrayIoPath {
       return List.of(new BlockDevice.Extent(length, false, false)); // A read will report the error.
     }
     for (ReadMemberSelector.Part part : parts) {
-      all.addAll(extents.of(part));
+      all.addAll(extents.readExtents(part));
       long covered = all.stream().mapToLong(BlockDevice.Extent::length).sum();
       if (covered < part.offset() + part.length() - offset || all.size() > MAX_EXTENTS) {
         break;
@@ -381,22 +384,22 @@ public final class ArrayIoPath {
    * @return false, without writing, if the request no longer covers whole sectors
    */
   boolean write(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
-    try (var _ = ranges.acquire(SectorRange.coveringBytes(offset, from.remaining()))) {
+    try (var _ = rangeLock.acquire(SectorRange.coveringBytes(offset, from.remaining()))) {
       if (!isAligned(offset, from.remaining())) {
         return false;
       }
-      writeHeld(offset, from, durability);
+      writeLocked(offset, from, durability);
     }
     from.position(from.limit());
     return true;
   }
 
   /** Writes the data. The caller must already hold the range lock. */
-  void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
+  void writeLocked(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
     var write = new ParallelMemberIo.Write(offset, from, durable);
     try {
-      change(offset, from.remaining(), durability, verifier.writing(write), write);
+      applyWrite(offset, from.remaining(), durability, integrityHook.beforeWrite(write), write);
     } finally {
       write.bytes().unpin();
     }
@@ -416,10 +419,14 @@ public final class ArrayIoPath {
    * The caller must hold the range lock.
    */
   void continueWrite(long offset, ByteBuffer from, boolean durable) throws IOException {
-    SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
+    SectorRange range = checkedRange(offset, from.remaining(), fullSizeBytes());
     var write = new ParallelMemberIo.Write(offset, from, durable);
     try {
-      change(range, MirroredWriteOperation.Durable.of(durable), verifier.writing(write), write);
+      applyWrite(
+          range,
+          MirroredWriteOperation.Durability.of(durable),
+          integrityHook.beforeWrite(write),
+          write);
     } finally {
       write.bytes().unpin();
     }
@@ -441,7 +448,7 @@ public final class ArrayIoPath {
   void flush() throws IOException {
     checkNotInterrupted();
     writes.flush();
-    bitmap.flushed();
+    bitmap.onFlushCompleted();
     recordRepairedSectors();
   }
 
@@ -454,15 +461,16 @@ public final class ArrayIoPath {
   }
 
   boolean everyMemberHas(DeviceFeature feature) {
-    return members.current().receiving().stream()
+    return members.current().writable().stream()
         .allMatch(leg -> leg.member().device().features().contains(feature));
   }
 
-  private interface Zeroing {
-    void on(Member member, long offset, long length, Set<WriteOption> options) throws IOException;
+  private interface ZeroOperation {
+    void apply(Member member, long offset, long length, Set<WriteOption> options)
+        throws IOException;
   }
 
-  private void zero(long start, long end, Set<WriteOption> options, Zeroing how)
+  private void zero(long start, long end, Set<WriteOption> options, ZeroOperation operation)
       throws IOException {
     AlignedRangeSplitter.forEach(
         start,
@@ -470,50 +478,55 @@ public final class ArrayIoPath {
         PIECE_BYTES,
         (at, piece) -> {
           SectorRange range = SectorRange.coveringBytes(at, piece);
-          try (var _ = ranges.acquire(range)) {
-            Runnable note = verifier.zeroing(range);
-            change(at, piece, options, note, leg -> how.on(leg.member(), at, piece, options));
+          try (var _ = rangeLock.acquire(range)) {
+            Runnable recordChecksums = integrityHook.beforeZeroing(range);
+            applyWrite(
+                at,
+                piece,
+                options,
+                recordChecksums,
+                leg -> operation.apply(leg.member(), at, piece, options));
           }
         });
   }
 
   /** Applies a modifying operation to the members. The caller must hold the range lock. */
-  private void change(
+  private void applyWrite(
       long offset,
       long length,
       Set<WriteOption> options,
-      Runnable note,
+      Runnable recordChecksums,
       ParallelMemberIo.LegOperation operation)
       throws IOException {
     checkNotStopping();
-    change(
-        insideArray(offset, length, sizeBytes()),
-        MirroredWriteOperation.Durable.of(options.contains(WriteOption.DURABLE)),
-        note,
+    applyWrite(
+        checkedRange(offset, length, sizeBytes()),
+        MirroredWriteOperation.Durability.of(options.contains(WriteOption.DURABLE)),
+        recordChecksums,
         operation);
   }
 
-  private void change(
+  private void applyWrite(
       SectorRange range,
-      MirroredWriteOperation.Durable durable,
-      Runnable note,
+      MirroredWriteOperation.Durability durable,
+      Runnable recordChecksums,
       ParallelMemberIo.LegOperation operation)
       throws IOException {
-    BitmapTrackedWrite write = BitmapTrackedWrite.start(range, note, bitmap, account);
+    BitmapTrackedWrite write = BitmapTrackedWrite.start(range, recordChecksums, bitmap, writeState);
     try {
       ClientLivenessCheck.check();
       writes
-          .write(write.range(), durable, () -> write.end(false), operation)
+          .newWrite(write.range(), durable, () -> write.end(false), operation)
           .runUntilAcknowledgeable();
       recordRepairedSectors();
-      write.done();
+      write.complete();
     } catch (ClientLivenessCheck.ExpiredException e) {
       write.end(true);
       throw e;
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
-      write.failed(e);
+      write.fail(e);
       throw e;
     } finally {
       write.end(false);
@@ -524,18 +537,18 @@ public final class ArrayIoPath {
    * Prepares a write for registration with the bitmap. Returns empty if the write must not start.
    * The caller must hold the range lock.
    */
-  Optional<BitmapTrackedWrite> toCount(ParallelMemberIo.Write write) {
+  Optional<BitmapTrackedWrite> prepareTrackedWrite(ParallelMemberIo.Write write) {
     long offset = write.offset();
     int length = write.bytes().length();
     try {
-      return refusing || !isAligned(offset, length)
+      return stopping || !isAligned(offset, length)
           ? Optional.empty()
           : Optional.of(
               new BitmapTrackedWrite(
-                  insideArray(offset, length, sizeBytes()),
-                  verifier.writing(write),
+                  checkedRange(offset, length, sizeBytes()),
+                  integrityHook.beforeWrite(write),
                   bitmap,
-                  account));
+                  writeState));
     } catch (DeviceException e) {
       return Optional.empty(); // The blocking write path reports the same error.
     }
@@ -548,10 +561,10 @@ public final class ArrayIoPath {
    *
    * @param end the end of the array as the caller sees it
    */
-  private SectorRange insideArray(long offset, long length, long end) throws DeviceException {
+  private SectorRange checkedRange(long offset, long length, long end) throws DeviceException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     if (range.startBytes() >= end || alignUp(end) < offset + length) {
-      throw outside(offset, length);
+      throw outOfBoundsError(offset, length);
     }
     return new SectorRange(range.start(), Math.min(range.end(), end / SectorRange.SECTOR_BYTES));
   }

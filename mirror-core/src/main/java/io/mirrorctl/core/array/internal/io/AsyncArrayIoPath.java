@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.internal.member.DiskRequest;
-import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
@@ -41,45 +41,45 @@ public final class AsyncArrayIoPath {
   static final int MAX_THREADS = 256;
 
   private final MemberSetManager members;
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
-  private final DiskWatchdog watch;
-  private final ArrayIoPath data;
+  private final DiskWatchdog watchdog;
+  private final ArrayIoPath ioPath;
   private final MemberIoQuiesceGate gate;
   private final ReadRepair repair;
-  private final ReadMemberSelector readers;
+  private final ReadMemberSelector readSelector;
   private final Env env;
 
   public AsyncArrayIoPath(
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
+      RangeLock rangeLock,
       MemberWriteDispatcher writes,
-      DiskWatchdog watch,
+      DiskWatchdog watchdog,
       Env env,
-      ArrayIoPath data,
-      ReadMemberSelector readers) {
+      ArrayIoPath ioPath,
+      ReadMemberSelector readSelector) {
     this.members = members;
-    this.ranges = ranges;
+    this.rangeLock = rangeLock;
     this.writes = writes;
-    this.watch = watch;
-    this.data = data;
+    this.watchdog = watchdog;
+    this.ioPath = ioPath;
     this.gate = gate;
-    this.repair = data.repair();
-    this.readers = readers;
+    this.repair = ioPath.repair();
+    this.readSelector = readSelector;
     this.env = env;
   }
 
   /** Starts a request as described in {@link io.mirrorctl.core.block.BlockDevice#start}. */
   boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int length = buffer.remaining();
-    if (length == 0 || !data.isAligned(offset, length) || !data.isInside(offset, length)) {
+    if (length == 0 || !ioPath.isAligned(offset, length) || !ioPath.isInBounds(offset, length)) {
       return false;
     }
-    if (watch.threads().get() >= MAX_THREADS) {
+    if (watchdog.busyThreads().get() >= MAX_THREADS) {
       return false;
     }
-    if (transfer.isWrite() && !data.guard().partialBlocks(offset, length).isEmpty()) {
+    if (transfer.isWrite() && !ioPath.resyncHook().partialBlocks(offset, length).isEmpty()) {
       return false;
     }
     boolean started =
@@ -87,46 +87,47 @@ public final class AsyncArrayIoPath {
             ? write(batch, offset, buffer, transfer)
             : read(batch, offset, buffer, transfer);
     if (started) {
-      data.counted();
+      ioPath.countRequest();
     }
     return started;
   }
 
   private boolean write(Batch batch, long offset, ByteBuffer from, Transfer transfer) {
-    Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
-    if (held.isEmpty()) {
+    Optional<RangeLock.Hold> rangeHold =
+        rangeLock.tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
+    if (rangeHold.isEmpty()) {
       return false;
     }
     var write = new ParallelMemberIo.Write(offset, from, transfer.isDurable());
     boolean started = false;
     try {
-      Optional<BitmapTrackedWrite> toCount = data.toCount(write);
+      Optional<BitmapTrackedWrite> tracked = ioPath.prepareTrackedWrite(write);
       started =
-          toCount.isPresent() && new Write(held.get(), toCount.get(), write, transfer).start(batch);
+          tracked.isPresent()
+              && new Write(rangeHold.get(), tracked.get(), write, transfer).start(batch);
     } finally {
       if (!started) {
         write.bytes().unpin();
-        held.get().close();
+        rangeHold.get().close();
       }
     }
     return started;
   }
 
   /** A write in flight, together with the resources that it holds. */
-  private final class Write implements MirroredWriteOperation.Acknowledgement, BitmapWaiter {
-    private final RangeLock.Hold held;
-    private final BitmapTrackedWrite counted;
+  private final class Write implements MirroredWriteOperation.CompletionCallback, BitmapWaiter {
+    private final RangeLock.Hold rangeHold;
+    private final BitmapTrackedWrite tracked;
     private final ParallelMemberIo.Write write;
     private final Transfer transfer;
 
     private Write(
-        RangeLock.Hold held,
-        BitmapTrackedWrite counted,
+        RangeLock.Hold rangeHold,
+        BitmapTrackedWrite tracked,
         ParallelMemberIo.Write write,
         Transfer transfer) {
-      this.held = held;
-      this.counted = counted;
+      this.rangeHold = rangeHold;
+      this.tracked = tracked;
       this.write = write;
       this.transfer = transfer;
     }
@@ -137,34 +138,34 @@ public final class AsyncArrayIoPath {
      * bitmap.
      */
     private boolean start(Batch batch) {
-      return counted.tryStart() ? startCounted(batch) : counted.startFirst(batch, this);
+      return tracked.tryStart() ? startOnMembers(batch) : tracked.startFirstWrite(batch, this);
     }
 
-    private boolean startCounted(Batch batch) {
+    private boolean startOnMembers(Batch batch) {
       boolean started = false;
       try {
-        started = transfer.mayBegin() && onMembers().start(batch, this);
+        started = transfer.mayBegin() && newMirroredWrite().start(batch, this);
       } finally {
         if (!started) {
-          counted.end(true);
+          tracked.end(true);
         }
       }
       return started;
     }
 
-    private MirroredWriteOperation onMembers() {
-      return writes.write(
-          counted.range(),
-          MirroredWriteOperation.Durable.of(transfer.isDurable()),
-          () -> counted.end(false),
+    private MirroredWriteOperation newMirroredWrite() {
+      return writes.newWrite(
+          tracked.range(),
+          MirroredWriteOperation.Durability.of(transfer.isDurable()),
+          () -> tracked.end(false),
           write);
     }
 
     @Override
-    public void marked(Batch batch) {
+    public void onMarked(Batch batch) {
       boolean started = false;
       try {
-        started = startCounted(batch);
+        started = startOnMembers(batch);
       } finally {
         if (!started) {
           env.ioWhenPossible(this::continueBlocking);
@@ -173,8 +174,8 @@ public final class AsyncArrayIoPath {
     }
 
     @Override
-    public void unmarked() {
-      counted.end(true);
+    public void onMarkFailed() {
+      tracked.end(true);
       env.ioWhenPossible(this::continueBlocking);
     }
 
@@ -187,7 +188,7 @@ public final class AsyncArrayIoPath {
       Transfer.Outcome outcome = Transfer.Outcome.UNFINISHED;
       try {
         if (transfer.mayBegin()) {
-          data.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
+          ioPath.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
           outcome = Transfer.Outcome.DONE;
         }
       } catch (IOException e) {
@@ -195,25 +196,25 @@ public final class AsyncArrayIoPath {
       } catch (RuntimeException | Error e) { // The writer must always receive a completion.
         outcome = failure(new IOException("internal error: " + e, e));
       }
-      held.close();
+      rangeHold.close();
       transfer.ended(outcome);
     }
 
     @Override
-    public void done() {
+    public void onSuccess() {
       try {
-        counted.done();
+        tracked.complete();
       } finally {
-        held.close();
+        rangeHold.close();
         write.bytes().unpin();
         transfer.ended(Transfer.Outcome.DONE);
       }
     }
 
     @Override
-    public void failed(IOException cause) {
-      counted.failed(cause);
-      held.close();
+    public void onFailure(IOException cause) {
+      tracked.fail(cause);
+      rangeHold.close();
       write.bytes().unpin();
       transfer.ended(failure(cause));
     }
@@ -227,46 +228,53 @@ public final class AsyncArrayIoPath {
   }
 
   private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
-    if (into.isReadOnly() || data.verifier().waitsFor(offset, into.remaining())) {
+    if (into.isReadOnly() || ioPath.integrityHook().needsIoToVerify(offset, into.remaining())) {
       return false;
     }
-    if (!data.readsHoldRanges()) {
+    if (!ioPath.readsLockRanges()) {
       return read(batch, offset, into, transfer, Optional.empty());
     }
-    Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(data.verifier().toHold(offset, into.remaining()));
-    if (held.isEmpty()) {
+    Optional<RangeLock.Hold> rangeHold =
+        rangeLock.tryAcquire(ioPath.integrityHook().rangeToLock(offset, into.remaining()));
+    if (rangeHold.isEmpty()) {
       return false;
     }
     boolean started = false;
     try {
-      started = read(batch, offset, into, transfer, held);
+      started = read(batch, offset, into, transfer, rangeHold);
     } finally {
       if (!started) {
-        held.get().close();
+        rangeHold.get().close();
       }
     }
     return started;
   }
 
   private boolean read(
-      Batch batch, long offset, ByteBuffer into, Transfer transfer, Optional<RangeLock.Hold> held) {
+      Batch batch,
+      long offset,
+      ByteBuffer into,
+      Transfer transfer,
+      Optional<RangeLock.Hold> rangeHold) {
     if (!gate.tryEnter()) {
       return false;
     }
     boolean started = false;
     try {
-      long failedBefore = data.failedWrites();
+      long failedBefore = ioPath.failedWrites();
       MemberSet set = members.current();
       int length = into.remaining();
-      ReadMemberSelector.Part part = readers.parts(set, offset, length, 1, false).getFirst();
+      ReadMemberSelector.Part part =
+          readSelector.splitByMember(set, offset, length, 1, false).getFirst();
       Member member = part.leg().member();
       if (part.length() == length
-          && !data.guard().awaitsResync(SectorRange.coveringBytes(offset, length))
+          && !ioPath.resyncHook().awaitsResync(SectorRange.coveringBytes(offset, length))
           && member.fitsOneRequest(offset, length)
           && transfer.mayBegin()) {
-        Read read = new Read(set, part, failedBefore, into, transfer, held);
-        member.reading(offset, into, readers.hasAlternative(set, part)).submit(batch, false, read);
+        Read read = new Read(set, part, failedBefore, into, transfer, rangeHold);
+        member
+            .newReadRequest(offset, into, readSelector.hasAlternative(set, part))
+            .submit(batch, false, read);
         started = true;
       }
     } catch (IOException e) {
@@ -293,7 +301,7 @@ public final class AsyncArrayIoPath {
     private final Transfer transfer;
 
     /** The range lock, if reads lock their ranges. */
-    private final Optional<RangeLock.Hold> held;
+    private final Optional<RangeLock.Hold> rangeHold;
 
     private Read(
         MemberSet set,
@@ -301,19 +309,19 @@ public final class AsyncArrayIoPath {
         long failedBefore,
         ByteBuffer into,
         Transfer transfer,
-        Optional<RangeLock.Hold> held) {
+        Optional<RangeLock.Hold> rangeHold) {
       this.set = set;
       this.part = part;
       this.failedBefore = failedBefore;
       this.range = SectorRange.coveringBytes(part.offset(), part.length());
-      this.stamp = data.misreads().stamp(range);
+      this.stamp = ioPath.readVerifier().stamp(range);
       this.into = into;
       this.transfer = transfer;
-      this.held = held;
+      this.rangeHold = rangeHold;
     }
 
     private void end(Transfer.Outcome outcome) {
-      held.ifPresent(RangeLock.Hold::close);
+      rangeHold.ifPresent(RangeLock.Hold::close);
       transfer.ended(outcome);
     }
 
@@ -321,11 +329,11 @@ public final class AsyncArrayIoPath {
     public void ended(@Nullable Throwable failure) {
       boolean good;
       try {
-        good = failure == null && !mayBeUndone();
+        good = failure == null && !mayBeRolledBack();
       } finally {
         gate.exit();
       }
-      if (good && data.verifier().passes(part.offset(), into)) {
+      if (good && ioPath.integrityHook().passesQuickCheck(part.offset(), into)) {
         end(Transfer.Outcome.DONE);
       } else {
         env.ioWhenPossible(() -> end(completeBlocking(failure, good)));
@@ -337,11 +345,11 @@ public final class AsyncArrayIoPath {
      * of the checks matters. A failed write marks its range for resync first, and stops counting as
      * in flight afterwards.
      */
-    private boolean mayBeUndone() {
+    private boolean mayBeRolledBack() {
       try {
-        return data.isRaced(set, part, failedBefore)
-            || (held.isEmpty() && data.mayHaveSeenWrite(range, failedBefore))
-            || (members.isUnsettled() && readers.mayBeUndone(set, part));
+        return ioPath.racedWithWrite(set, part, failedBefore)
+            || (rangeHold.isEmpty() && ioPath.mayHaveSeenWrite(range, failedBefore))
+            || (members.hasPendingFailures() && readSelector.mayBeRolledBack(set, part));
       } catch (IOException e) {
         return true;
       }
@@ -350,24 +358,27 @@ public final class AsyncArrayIoPath {
     /**
      * Completes the read on a thread that may block.
      *
-     * @param isRead whether the data has been read and only remains to be verified
+     * @param hasData whether the data has been read and only remains to be verified
      */
-    private Transfer.Outcome completeBlocking(@Nullable Throwable thrown, boolean isRead) {
+    private Transfer.Outcome completeBlocking(@Nullable Throwable thrown, boolean hasData) {
       try {
-        if (isRead) {
-          data.misreads().verify(part.offset(), into, held.isPresent(), List.of(part), stamp);
-        } else if (thrown != null && !(thrown instanceof LateException)) {
+        if (hasData) {
+          ioPath
+              .readVerifier()
+              .verify(part.offset(), into, rangeHold.isPresent(), List.of(part), stamp);
+        } else if (thrown != null && !(thrown instanceof SlowReadException)) {
           repair.read(
               ParallelMemberIo.Failure.of(part.leg(), thrown),
               part.offset(),
               into.slice(),
-              held.isPresent());
-          data.verifier().verify(part.offset(), into, held.isPresent());
+              rangeHold.isPresent());
+          ioPath.integrityHook().verify(part.offset(), into, rangeHold.isPresent());
         } else {
-          data.read(part.offset(), into.duplicate(), held.isPresent());
+          ioPath.read(part.offset(), into.duplicate(), rangeHold.isPresent());
         }
-        if (held.isPresent() && data.verifier().verifyHeld(held.get(), part.offset(), into)) {
-          data.read(part.offset(), into.duplicate(), true);
+        if (rangeHold.isPresent()
+            && ioPath.integrityHook().verifyLocked(rangeHold.get(), part.offset(), into)) {
+          ioPath.read(part.offset(), into.duplicate(), true);
         }
         return Transfer.Outcome.DONE;
       } catch (IOException e) {

@@ -46,18 +46,19 @@ public final class BadBlockRepair {
    * Repairs the bad blocks in a range. The caller must hold the range lock, and no other node may
    * write to the range.
    *
-   * @param word the disk whose data is used where no member has valid data, or null for none
+   * @param fallbackDisk the disk whose data is used where no member has valid data, or null for
+   *     none
    */
-  public void run(SectorRange range, String word) throws IOException {
+  public void run(SectorRange range, String fallbackDisk) throws IOException {
     for (MirrorLeg leg : members.current().inSync()) {
       Member member = leg.member();
-      BadBlockLog bad = bad(member, BadBlockLog.of(range));
-      BadBlockLog good = bad.isEmpty() ? bad : rewrite(leg, bad, word);
+      BadBlockLog bad = badSectorsOf(member, BadBlockLog.of(range));
+      BadBlockLog rewritten = bad.isEmpty() ? bad : rewrite(leg, bad, fallbackDisk);
       if (member.logsMissingData()) {
-        member.onDevice(good).ranges().forEach(member.badBlocks()::written);
+        member.toDeviceSectors(rewritten).ranges().forEach(member.badBlocks()::recordWrite);
         members.recordRepairedSectors();
       } else {
-        members.unlog(Map.of(member, good));
+        members.clearBadBlocks(Map.of(member, rewritten));
       }
     }
   }
@@ -65,29 +66,31 @@ public final class BadBlockRepair {
   /**
    * Rewrites the bad sectors of a member, and returns the sectors that were rewritten successfully.
    */
-  private BadBlockLog rewrite(MirrorLeg leg, BadBlockLog bad, String word) throws IOException {
-    BadBlockLog good = BadBlockLog.EMPTY;
+  private BadBlockLog rewrite(MirrorLeg leg, BadBlockLog bad, String fallbackDisk)
+      throws IOException {
+    BadBlockLog rewritten = BadBlockLog.EMPTY;
     int failures = 0;
     for (SectorRange range : bad.ranges()) {
       for (long at = range.start(); at < range.end() && failures < MAX_FAILURES; ) {
         long end =
             Math.min(range.end(), (at / BadBlocks.PIECE_SECTORS + 1) * BadBlocks.PIECE_SECTORS);
         var piece = new SectorRange(at, end);
-        if (tryRewrite(leg, piece, word)) {
-          good = good.with(BadBlockLog.of(piece));
+        if (tryRewrite(leg, piece, fallbackDisk)) {
+          rewritten = rewritten.union(BadBlockLog.of(piece));
         } else {
           failures++;
         }
         at = end;
       }
     }
-    return good;
+    return rewritten;
   }
 
-  private boolean tryRewrite(MirrorLeg leg, SectorRange piece, String word) throws IOException {
+  private boolean tryRewrite(MirrorLeg leg, SectorRange piece, String fallbackDisk)
+      throws IOException {
     ByteBuffer data = ByteBuffer.allocate((int) piece.lengthBytes());
     try {
-      read(piece, data, word);
+      read(piece, data, fallbackDisk);
       data.flip();
       gate.enter();
       try {
@@ -104,28 +107,30 @@ public final class BadBlockRepair {
     }
   }
 
-  private static BadBlockLog bad(Member member, BadBlockLog sectors) {
-    return member.logsMissingData() ? member.loggedAmong(sectors) : member.badAmong(sectors);
+  private static BadBlockLog badSectorsOf(Member member, BadBlockLog sectors) {
+    return member.logsMissingData()
+        ? member.loggedSectorsIn(sectors)
+        : member.badSectorsIn(sectors);
   }
 
   /**
    * Returns whether every sector of the piece is valid on at least one in-sync member, according to
    * the bad-block logs.
    */
-  private static boolean isHeld(MemberSet set, SectorRange piece) {
+  private static boolean hasValidCopy(MemberSet set, SectorRange piece) {
     BadBlockLog lost = BadBlockLog.of(piece);
     for (MirrorLeg leg : set.inSync()) {
-      lost = bad(leg.member(), lost);
+      lost = badSectorsOf(leg.member(), lost);
     }
     return lost.isEmpty();
   }
 
-  private void read(SectorRange piece, ByteBuffer into, String word) throws IOException {
+  private void read(SectorRange piece, ByteBuffer into, String fallbackDisk) throws IOException {
     MemberSet set = members.current();
     Optional<MirrorLeg> source =
-        set.inSync().stream().filter(leg -> leg.member().disk().equals(word)).findFirst();
-    if (source.isEmpty() || isHeld(set, piece)) {
-      repair.gather(piece.startBytes(), into);
+        set.inSync().stream().filter(leg -> leg.member().disk().equals(fallbackDisk)).findFirst();
+    if (source.isEmpty() || hasValidCopy(set, piece)) {
+      repair.readPiecewise(piece.startBytes(), into);
       return;
     }
     gate.enter();

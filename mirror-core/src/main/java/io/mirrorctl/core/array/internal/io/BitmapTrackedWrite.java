@@ -19,41 +19,42 @@ public final class BitmapTrackedWrite {
   /**
    * The state that all writes of an array share.
    *
-   * @param failed the number of failed writes that may have left the members different; a write is
-   *     counted before it releases its range lock
-   * @param copyDue called when {@code failed} has increased
-   * @param written called when all members have the data of a write
+   * @param failedWrites the number of failed writes that may have left the members different; a
+   *     write is counted before it releases its range lock
+   * @param onResyncNeeded called when {@code failedWrites} has increased
+   * @param onWritten called when all members have the data of a write
    */
-  public record Account(
-      AtomicLong failed,
-      Runnable copyDue,
+  public record SharedState(
+      AtomicLong failedWrites,
+      Runnable onResyncNeeded,
       Consumer<ArrayEvent> events,
-      Consumer<SectorRange> written) {}
+      Consumer<SectorRange> onWritten) {}
 
   private final SectorRange range;
-  private final WriteIntentBitmap bits;
-  private final Account account;
-  private final Runnable note;
+  private final WriteIntentBitmap bitmap;
+  private final SharedState shared;
+  private final Runnable recordChecksums;
   private boolean ended;
 
   /**
    * Creates a write that is not registered yet.
    *
-   * @param note the action returned by {@code ChecksumIoInterceptor.writing}
+   * @param recordChecksums the action returned by {@code ChecksumIoInterceptor.beforeWrite}
    */
-  BitmapTrackedWrite(SectorRange range, Runnable note, WriteIntentBitmap bits, Account account) {
-    this.note = note;
+  BitmapTrackedWrite(
+      SectorRange range, Runnable recordChecksums, WriteIntentBitmap bitmap, SharedState shared) {
+    this.recordChecksums = recordChecksums;
     this.range = range;
-    this.bits = bits;
-    this.account = account;
+    this.bitmap = bitmap;
+    this.shared = shared;
   }
 
   /** Registers a write, and returns when the bits of its range are durable. */
   public static BitmapTrackedWrite start(
-      SectorRange range, Runnable note, WriteIntentBitmap bits, Account account)
+      SectorRange range, Runnable recordChecksums, WriteIntentBitmap bitmap, SharedState shared)
       throws IOException {
-    bits.startWrite(range);
-    return new BitmapTrackedWrite(range, note, bits, account);
+    bitmap.startWrite(range);
+    return new BitmapTrackedWrite(range, recordChecksums, bitmap, shared);
   }
 
   /**
@@ -61,15 +62,15 @@ public final class BitmapTrackedWrite {
    * the write was registered.
    */
   boolean tryStart() {
-    return bits.tryStartWrite(range);
+    return bitmap.tryStartWrite(range);
   }
 
   /**
    * Registers a write whose bitmap bits are not durable yet; see {@link
-   * WriteIntentBitmap#startFirstWrite}.
+   * WriteIntentBitmap#tryStartWriteAsync}.
    */
-  boolean startFirst(Batch batch, BitmapWaiter hearer) {
-    return bits.startFirstWrite(range, batch, hearer);
+  boolean startFirstWrite(Batch batch, BitmapWaiter waiter) {
+    return bitmap.tryStartWriteAsync(range, batch, waiter);
   }
 
   /** Returns the range of the write, in sectors of the array. */
@@ -81,35 +82,35 @@ public final class BitmapTrackedWrite {
    * Completes a write that all members have received: records its checksums, and then unregisters
    * it.
    */
-  public void done() {
-    boolean noted = false;
+  public void complete() {
+    boolean recorded = false;
     try {
-      note.run();
-      noted = true;
-      account.written.accept(range);
+      recordChecksums.run();
+      recorded = true;
+      shared.onWritten.accept(range);
     } finally {
-      end(noted);
+      end(recorded);
     }
   }
 
   /** Unregisters the write, unless that has already been done. */
-  void end(boolean everywhere) {
+  void end(boolean reachedAllMembers) {
     if (ended) {
       return;
     }
     ended = true;
-    if (!everywhere) {
-      account.failed.incrementAndGet();
+    if (!reachedAllMembers) {
+      shared.failedWrites.incrementAndGet();
     }
-    bits.endWrite(range, everywhere);
-    if (!everywhere) {
-      account.copyDue.run();
+    bitmap.endWrite(range, reachedAllMembers);
+    if (!reachedAllMembers) {
+      shared.onResyncNeeded.run();
     }
   }
 
   /** Reports the failure of the write, and unregisters it. */
-  void failed(IOException cause) {
-    account.events.accept(new ArrayEvent.WriteFailed(range, cause.getMessage()));
+  void fail(IOException cause) {
+    shared.events.accept(new ArrayEvent.WriteFailed(range, cause.getMessage()));
     end(false);
   }
 }

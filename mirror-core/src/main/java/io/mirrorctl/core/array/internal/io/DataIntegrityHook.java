@@ -18,22 +18,22 @@ public interface DataIntegrityHook {
   /**
    * Announces a write, and returns a callback to run once the write has succeeded on the members.
    */
-  Runnable writing(ParallelMemberIo.Write write);
+  Runnable beforeWrite(ParallelMemberIo.Write write);
 
   /**
    * Announces that a range is about to be zeroed, and returns the action to run after the zeroing
    * has succeeded.
    */
-  Runnable zeroing(SectorRange range);
+  Runnable beforeZeroing(SectorRange range);
 
   /** Returns the range that a read has to lock so that it can be verified. */
-  SectorRange toHold(long offset, int length);
+  SectorRange rangeToLock(long offset, int length);
 
   /** Returns whether verifying a read of the given range needs further I/O. */
-  boolean waitsFor(long offset, int length);
+  boolean needsIoToVerify(long offset, int length);
 
   /** Returns whether the data can be accepted without calling {@link #verify}. */
-  boolean passes(long offset, ByteBuffer data);
+  boolean passesQuickCheck(long offset, ByteBuffer data);
 
   /** Verifies the data of a read, and replaces the parts that are wrong. */
   void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
@@ -42,5 +42,5 @@ public interface DataIntegrityHook {
    * Verifies a read for a caller that holds the range lock. This method may release the range lock
    * temporarily in order to repair the data. Returns whether the caller has to repeat the read.
    */
-  boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
+  boolean verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
 }

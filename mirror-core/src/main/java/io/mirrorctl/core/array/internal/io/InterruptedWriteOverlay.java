@@ -11,5 +11,5 @@ public interface InterruptedWriteOverlay {
    * Copies the data of an interrupted atomic write over the result of a read that started at the
    * given offset. Only the data that overlaps the read is copied.
    */
-  void showIn(long at, ByteBuffer read);
+  void applyTo(long at, ByteBuffer read);
 }

@@ -3,9 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.internal.io.MirroredWriteOperation.Durable;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation.Durability;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.Member.FailedFlush;
+import io.mirrorctl.core.array.internal.member.Member.FlushFailedException;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.DeviceException;
@@ -29,18 +29,18 @@ public final class MemberWriteDispatcher {
 
   private static final long OUT_OF_SPACE_MILLIS = 10_000;
 
-  private final MirroredWriteOperation.Context way;
+  private final MirroredWriteOperation.Context context;
   private final MemberSetManager members;
   private final Consumer<ArrayEvent> events;
-  private volatile Runnable afterLoss = () -> {};
+  private volatile Runnable lossListener = () -> {};
 
   /**
    * The number of times that the last in-sync member may have lost acknowledged writes. The field
-   * {@code lastLoss} holds the reason for the most recent loss.
+   * {@code lastLossReason} holds the reason for the most recent loss.
    */
   private final AtomicLong losses = new AtomicLong();
 
-  private volatile String lastLoss = "";
+  private volatile String lastLossReason = "";
 
   /**
    * The number of write-loss events ({@code losses}) that clients have already been told about
@@ -49,21 +49,22 @@ public final class MemberWriteDispatcher {
   private volatile long reportedLosses;
 
   /**
-   * The number of storage restarts in which writes were lost. The {@code restartsKnown} field holds
-   * the value that this counter had at the start of the last successful flush.
+   * The number of storage restarts in which writes were lost. The {@code restartsAtLastFlush} field
+   * holds the value that this counter had at the start of the last successful flush.
    */
   private final AtomicLong restarts = new AtomicLong();
 
-  private volatile long restartsKnown;
+  private volatile long restartsAtLastFlush;
 
-  private volatile boolean doubtful;
+  private volatile boolean durabilityInDoubt;
 
   /** The last time at which all in-sync members refused a write for lack of space. */
   private volatile OptionalLong outOfSpaceAt = OptionalLong.empty();
 
-  public MemberWriteDispatcher(MirroredWriteOperation.Context way, Consumer<ArrayEvent> events) {
-    this.way = way;
-    this.members = way.members();
+  public MemberWriteDispatcher(
+      MirroredWriteOperation.Context context, Consumer<ArrayEvent> events) {
+    this.context = context;
+    this.members = context.members();
     this.events = events;
   }
 
@@ -71,8 +72,8 @@ public final class MemberWriteDispatcher {
    * Sets the listener to call if the last in-sync member may have lost unflushed writes. The
    * listener runs before the member can be flushed again.
    */
-  public void afterLoss(Runnable listener) {
-    afterLoss = listener;
+  public void setLossListener(Runnable listener) {
+    lossListener = listener;
   }
 
   /**
@@ -83,9 +84,9 @@ public final class MemberWriteDispatcher {
    */
   void flush() throws IOException {
     long restarted = restarts.get();
-    long known = reportedLosses;
+    long alreadyReported = reportedLosses;
     try {
-      write(EMPTY_RANGE, Durable.EVERYTHING, () -> {}, new ParallelMemberIo.Flush())
+      newWrite(EMPTY_RANGE, Durability.ALL_WRITES, () -> {}, new ParallelMemberIo.Flush())
           .runUntilAcknowledgeable();
     } catch (InterruptedIOException e) {
       throw e;
@@ -95,15 +96,15 @@ public final class MemberWriteDispatcher {
       }
       long now = losses.get();
       reportedLosses = now;
-      throw now > known ? asLoss(e) : e;
+      throw now > alreadyReported ? toLossError(e) : e;
     }
     long now = losses.get();
-    if (now > known) {
+    if (now > alreadyReported) {
       reportedLosses = now;
       throw new DeviceException(
-          IoFailure.OTHER, lastLoss + ": writes since the previous flush may be lost");
+          IoFailure.OTHER, lastLossReason + ": writes since the previous flush may be lost");
     }
-    restartsKnown = restarted;
+    restartsAtLastFlush = restarted;
   }
 
   /**
@@ -119,15 +120,15 @@ public final class MemberWriteDispatcher {
    * may be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A
    * flush that fails before reaching the disks does not count as a loss.
    */
-  public boolean hasLost() {
-    return restarts.get() > restartsKnown;
+  public boolean hasLostWrites() {
+    return restarts.get() > restartsAtLastFlush;
   }
 
   /**
    * Converts a flush error into a kind that callers do not retry. A retried flush would succeed
    * even though writes were lost.
    */
-  private static IOException asLoss(IOException e) {
+  private static IOException toLossError(IOException e) {
     return switch (DeviceException.kindOf(e)) {
       case MEDIUM, OTHER -> e;
       default -> new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
@@ -138,11 +139,12 @@ public final class MemberWriteDispatcher {
    * Returns whether the members recently ran out of space; see {@link MirrorArray#isOutOfSpace}.
    */
   public boolean isOutOfSpace() {
-    return outOfSpaceAt.stream().anyMatch(time -> way.env().millis() - time < OUT_OF_SPACE_MILLIS);
+    return outOfSpaceAt.stream()
+        .anyMatch(time -> context.env().millis() - time < OUT_OF_SPACE_MILLIS);
   }
 
   private void recordLoss(String loss) {
-    lastLoss = loss;
+    lastLossReason = loss;
     losses.incrementAndGet();
   }
 
@@ -150,8 +152,8 @@ public final class MemberWriteDispatcher {
    * Flushes every member that receives writes. The array requests this flush for its own purposes,
    * not for a client.
    */
-  public void flushReceivers() throws IOException {
-    toReceivers(Durable.EVERYTHING, new ParallelMemberIo.Flush());
+  public void flushWritableMembers() throws IOException {
+    runOnWritableMembers(Durability.ALL_WRITES, new ParallelMemberIo.Flush());
   }
 
   /**
@@ -159,8 +161,8 @@ public final class MemberWriteDispatcher {
    * has failed, the writes that preceded it may be lost in a power failure, even if later flushes
    * succeed. No bitmap bit may be cleared once this method returns true.
    */
-  public boolean isDoubtful() {
-    return doubtful;
+  public boolean isDurabilityInDoubt() {
+    return durabilityInDoubt;
   }
 
   /**
@@ -168,21 +170,22 @@ public final class MemberWriteDispatcher {
    * earlier acknowledged writes on the member may never become durable. A failed durable (FUA)
    * write puts only its own data at risk, and its caller receives the error.
    */
-  public void doubt(ParallelMemberIo.Failure failure, Durable asked) {
+  public void recordDurabilityFailure(ParallelMemberIo.Failure failure, Durability requested) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
-      outOfSpaceAt = OptionalLong.of(way.env().millis());
+      outOfSpaceAt = OptionalLong.of(context.env().millis());
     }
-    Durable durable = failure.cause() instanceof FailedFlush ? Durable.EVERYTHING : asked;
+    Durability durable =
+        failure.cause() instanceof FlushFailedException ? Durability.ALL_WRITES : requested;
     boolean refused =
         switch (DeviceException.kindOf(failure.cause())) {
           case NO_SPACE, INVALID, NOT_SUPPORTED -> true;
           default -> false;
         };
-    if (durable == Durable.NOTHING || (durable == Durable.ITSELF && refused)) {
+    if (durable == Durability.NONE || (durable == Durability.THIS_WRITE && refused)) {
       return;
     }
-    doubtful = true;
-    if (durable == Durable.ITSELF) {
+    durabilityInDoubt = true;
+    if (durable == Durability.THIS_WRITE) {
       return;
     }
     recordLoss(
@@ -193,56 +196,56 @@ public final class MemberWriteDispatcher {
    * Creates an operation without starting it.
    *
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation; any member change that
-   *     is waiting for the operation runs after this call
+   * @param onFailure called if no in-sync member could complete the operation; any member change
+   *     that is waiting for the operation runs after this call
    */
-  public MirroredWriteOperation write(
+  public MirroredWriteOperation newWrite(
       SectorRange range,
-      Durable durable,
-      Runnable failed,
+      Durability durable,
+      Runnable onFailure,
       ParallelMemberIo.LegOperation operation) {
-    return new MirroredWriteOperation(this, way, range, durable, failed, operation);
+    return new MirroredWriteOperation(this, context, range, durable, onFailure, operation);
   }
 
   /** Sends an internal operation of the array to every receiving member. */
-  public void toReceivers(ParallelMemberIo.LegOperation operation) throws IOException {
-    toReceivers(Durable.NOTHING, operation);
+  public void runOnWritableMembers(ParallelMemberIo.LegOperation operation) throws IOException {
+    runOnWritableMembers(Durability.NONE, operation);
   }
 
-  private void toReceivers(Durable durable, ParallelMemberIo.LegOperation operation)
+  private void runOnWritableMembers(Durability durable, ParallelMemberIo.LegOperation operation)
       throws IOException {
-    write(EMPTY_RANGE, durable, () -> {}, operation).runOnReceivers();
+    newWrite(EMPTY_RANGE, durable, () -> {}, operation).runOnWritableMembers();
   }
 
   /**
-   * Stops using a member that has failed, unless it is the last one in sync. If the last
-   * in-sync member has lost cached writes, this method calls {@code acknowledgeLoss} on the
-   * member's device.
+   * Stops using a member that has failed, unless it is the last one in sync. If the last in-sync
+   * member has lost cached writes, this method calls {@code acknowledgeLoss} on the member's
+   * device.
    *
    * @return false if the member is the last in-sync member, which remains in use
    */
   @CanIgnoreReturnValue
-  public boolean lose(ParallelMemberIo.Failure failure) {
+  public boolean failMember(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
     boolean restarted = failure.isCacheLoss();
     if (restarted) {
       events.accept(new ArrayEvent.UnflushedWritesLost(member.disk()));
     }
-    boolean hadAlone = restarted && members.current().isOnlyHolder(failure.leg());
-    boolean condemned = members.condemn(failure);
-    if (hadAlone && condemned) {
+    boolean heldOnlyCopy = restarted && members.current().holdsOnlyCopy(failure.leg());
+    boolean markedFailing = members.markFailing(failure);
+    if (heldOnlyCopy && markedFailing) {
       recordLoss(
           "the storage of %s was restarted, and it held the only copy of sectors where other members have bad blocks"
               .formatted(member));
     }
-    if (restarted && !condemned) {
+    if (restarted && !markedFailing) {
       recordLoss("the storage of the last in-sync member was restarted");
-      afterLoss.run();
+      lossListener.run();
       member.device().acknowledgeLoss();
     }
-    if (restarted && (hadAlone || !condemned)) {
+    if (restarted && (heldOnlyCopy || !markedFailing)) {
       restarts.incrementAndGet();
     }
-    return condemned;
+    return markedFailing;
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.io;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectorsException;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
@@ -24,7 +24,8 @@ import java.util.Set;
 
 /**
  * A write operation that is sent to all writable members. The operation is retried until each of
- * these members has either completed it or failed and been taken out of use (docs/decisions.md, decision 2).
+ * these members has either completed it or failed and been taken out of use (docs/decisions.md,
+ * decision 2).
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -41,16 +42,16 @@ public final class MirroredWriteOperation {
       Env env) {}
 
   /** The durability that an operation guarantees. */
-  public enum Durable {
-    NOTHING,
+  public enum Durability {
+    NONE,
     /** Only the operation's own data becomes durable. */
-    ITSELF,
+    THIS_WRITE,
     /** All earlier writes become durable. */
-    EVERYTHING;
+    ALL_WRITES;
 
     /** Returns the durability of a write. */
-    static Durable of(boolean isDurable) {
-      return isDurable ? ITSELF : NOTHING;
+    static Durability of(boolean isDurable) {
+      return isDurable ? THIS_WRITE : NONE;
     }
   }
 
@@ -62,7 +63,7 @@ public final class MirroredWriteOperation {
      * The operation has completed on all members except those that are about to be marked faulty.
      * At least one member failure has not been recorded yet.
      */
-    UNSETTLED,
+    FAILURE_UNRECORDED,
     /** The operation failed on a member and may have to be retried. */
     FAILED
   }
@@ -71,10 +72,10 @@ public final class MirroredWriteOperation {
    * A callback that is called exactly once with the result of an operation. The operation has
    * either failed or is ready to be acknowledged.
    */
-  interface Acknowledgement {
-    void done();
+  interface CompletionCallback {
+    void onSuccess();
 
-    void failed(IOException cause);
+    void onFailure(IOException cause);
   }
 
   private final MemberWriteDispatcher writes;
@@ -83,12 +84,12 @@ public final class MirroredWriteOperation {
   private final SuspendedWriteRanges suspended;
   private final Env env;
   private final SectorRange range;
-  private final Durable durable;
-  private final Runnable failed;
+  private final Durability durability;
+  private final Runnable failureHook;
   private final ParallelMemberIo.LegOperation operation;
 
   /** The members that have completed the operation. */
-  private final Set<Member> done = new HashSet<>(4);
+  private final Set<Member> completedMembers = new HashSet<>(4);
 
   /**
    * The sectors that are listed in a bad-block log and that this operation has overwritten with
@@ -101,63 +102,63 @@ public final class MirroredWriteOperation {
    *
    * @param writes the handler for members that fail
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation; any member change that
-   *     is waiting for the operation runs after this call
+   * @param failureHook called if no in-sync member could complete the operation; any member change
+   *     that is waiting for the operation runs after this call
    */
   MirroredWriteOperation(
       MemberWriteDispatcher writes,
-      Context way,
+      Context context,
       SectorRange range,
-      Durable durable,
-      Runnable failed,
+      Durability durability,
+      Runnable failureHook,
       ParallelMemberIo.LegOperation operation) {
     this.writes = writes;
-    this.members = way.members;
-    this.gate = way.gate;
-    this.suspended = way.suspended;
-    this.env = way.env;
+    this.members = context.members;
+    this.gate = context.gate;
+    this.suspended = context.suspended;
+    this.env = context.env;
     this.range = range;
-    this.durable = durable;
-    this.failed = failed;
+    this.durability = durability;
+    this.failureHook = failureHook;
     this.operation = operation;
   }
 
   /**
-   * Runs the operation and blocks until it may be acknowledged. When this method
-   * returns, the operation has completed on every member that receives writes, and all member
-   * failures have been recorded.
+   * Runs the operation and blocks until it may be acknowledged. When this method returns, the
+   * operation has completed on every member that receives writes, and all member failures have been
+   * recorded.
    */
   public void runUntilAcknowledgeable() throws IOException {
-    settle(attempt());
+    retryUntilDone(attempt());
   }
 
   /**
    * Runs the operation like {@link #runUntilAcknowledgeable}. If a member fails, however, this
    * method does not wait for the failure to be recorded in the superblocks.
    */
-  void runOnReceivers() throws IOException {
+  void runOnWritableMembers() throws IOException {
     Outcome outcome = Outcome.FAILED;
     while (outcome == Outcome.FAILED) {
       outcome = attempt();
     }
   }
 
-  private void settle(Outcome first) throws IOException {
+  private void retryUntilDone(Outcome first) throws IOException {
     Outcome outcome = first;
     while (outcome != Outcome.DONE) {
-      members.awaitSettled();
-      if (!range.isEmpty() && (suspended.isShared() || isAnyBad())) {
+      members.awaitFailuresRecorded();
+      if (!range.isEmpty() && (suspended.isShared() || hasAnyBadBlocks())) {
         // Repeat the write on all members. Another node may have copied old data over the write, or
         // a member that had the only copy of some sectors may have failed.
-        done.clear();
+        completedMembers.clear();
         overwritten = Map.of();
       }
       outcome = attempt();
     }
     if (!overwritten.isEmpty()) {
-      members.unlog(overwritten);
-      if (!members.current().lost(BadBlockLog.of(range), null).isEmpty()) {
-        failed.run();
+      members.clearBadBlocks(overwritten);
+      if (!members.current().sectorsWithoutValidCopy(BadBlockLog.of(range), null).isEmpty()) {
+        failureHook.run();
         throw badBlocksError();
       }
     }
@@ -171,15 +172,14 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Adds the operation to a batch, provided that it can run without waiting. The next
-   * call to {@link Batch#submit} starts the operation. Apart from running asynchronously, this
-   * method works like {@link #runUntilAcknowledgeable}. The caller must not block before submitting
-   * the batch.
+   * Adds the operation to a batch, provided that it can run without waiting. The next call to
+   * {@link Batch#submit} starts the operation. Apart from running asynchronously, this method works
+   * like {@link #runUntilAcknowledgeable}. The caller must not block before submitting the batch.
    *
-   * @param then notified on a thread that must not block
+   * @param callback notified on a thread that must not block
    * @return false if the operation was not started, in which case nothing has happened
    */
-  boolean start(Batch batch, Acknowledgement then) {
+  boolean start(Batch batch, CompletionCallback callback) {
     if (!gate.tryEnter()) {
       return false;
     }
@@ -189,10 +189,14 @@ public final class MirroredWriteOperation {
     }
     boolean started = false;
     try {
-      if (isPlain()) {
-        List<MirrorLeg> targets = members.current().receiving();
+      if (canAcknowledgeDirectly()) {
+        List<MirrorLeg> targets = members.current().writable();
         ParallelMemberIo.start(
-            targets, operation, batch, env, failures -> ended(targets, failures, then));
+            targets,
+            operation,
+            batch,
+            env,
+            failures -> onAttemptCompleted(targets, failures, callback));
         started = true;
       }
     } finally {
@@ -207,31 +211,35 @@ public final class MirroredWriteOperation {
    * Returns whether an operation that has completed on all members can be acknowledged immediately,
    * without a metadata update first.
    */
-  private boolean isPlain() {
-    return !members.isUnsettled() && !isAnyBad() && !members.current().hasRepairedSectors();
+  private boolean canAcknowledgeDirectly() {
+    return !members.hasPendingFailures()
+        && !hasAnyBadBlocks()
+        && !members.current().hasRepairedSectors();
   }
 
   /**
    * Handles the completion of an asynchronously started operation, which has not yet left the
    * {@link MemberIoQuiesceGate}.
    */
-  private void ended(
-      List<MirrorLeg> targets, List<ParallelMemberIo.Failure> failures, Acknowledgement then) {
-    if (failures.isEmpty() && isPlain()) {
+  private void onAttemptCompleted(
+      List<MirrorLeg> targets,
+      List<ParallelMemberIo.Failure> failures,
+      CompletionCallback callback) {
+    if (failures.isEmpty() && canAcknowledgeDirectly()) {
       exit();
-      then.done();
+      callback.onSuccess();
     } else {
       env.ioWhenPossible(() -> {
         try {
-          settle(evaluateAttempt(targets, failures));
+          retryUntilDone(evaluateAttempt(targets, failures));
         } catch (IOException e) {
-          then.failed(e);
+          callback.onFailure(e);
           return;
         } catch (RuntimeException | Error e) {
-          then.failed(new DeviceException(IoFailure.OTHER, "internal error: " + e, e));
+          callback.onFailure(new DeviceException(IoFailure.OTHER, "internal error: " + e, e));
           throw e;
         }
-        then.done();
+        callback.onSuccess();
       });
     }
   }
@@ -245,7 +253,7 @@ public final class MirroredWriteOperation {
     try {
       targets = targets();
       if (targets.isEmpty()) {
-        return withoutFailure();
+        return successOutcome();
       }
       failures = ParallelMemberIo.run(targets, operation, env.io());
       tried = true;
@@ -260,57 +268,57 @@ public final class MirroredWriteOperation {
   /** Evaluates the result of an attempt, and leaves the {@link MemberIoQuiesceGate}. */
   private Outcome evaluateAttempt(List<MirrorLeg> targets, List<ParallelMemberIo.Failure> failures)
       throws IOException {
-    boolean nowhere = false;
-    Outcome withoutFailure;
+    boolean failedEverywhere = false;
+    Outcome successOutcome;
     try {
-      withoutFailure = withoutFailure();
+      successOutcome = successOutcome();
       for (MirrorLeg leg : targets) {
-        done.add(leg.member());
+        completedMembers.add(leg.member());
       }
-      failures.forEach(failure -> done.remove(failure.leg().member()));
-      if (!members.current().isOnAll(done)) {
-        members.missed();
+      failures.forEach(failure -> completedMembers.remove(failure.leg().member()));
+      if (!members.current().reachedAllWritable(completedMembers)) {
+        members.recordMissedWrite();
       }
-      if (!failures.isEmpty() || isAnyBad()) {
-        noteOverwritten(targets);
+      if (!failures.isEmpty() || hasAnyBadBlocks()) {
+        recordOverwrittenBadBlocks(targets);
         boolean isLoss =
             !failures.isEmpty()
                 && failures.stream().allMatch(ParallelMemberIo.Failure::isCacheLoss);
-        nowhere = !isDone(failures) && !isLoss;
-        if (nowhere) {
-          failed.run();
+        failedEverywhere = !reachedInSyncMember(failures) && !isLoss;
+        if (failedEverywhere) {
+          failureHook.run();
         }
       }
     } finally {
       exit();
     }
-    if (failures.isEmpty() && nowhere) {
+    if (failures.isEmpty() && failedEverywhere) {
       throw badBlocksError();
     }
     if (failures.isEmpty()) {
-      return withoutFailure;
+      return successOutcome;
     }
-    if (nowhere) {
-      failures.forEach(failure -> writes.doubt(failure, durable));
-      members.allFailed();
+    if (failedEverywhere) {
+      failures.forEach(failure -> writes.recordDurabilityFailure(failure, durability));
+      members.reportAllFailed();
       throw failures.getFirst().cause();
     }
     for (ParallelMemberIo.Failure failure : failures) {
-      if (!writes.lose(failure) && !failure.isCacheLoss()) {
-        writes.doubt(failure, durable);
+      if (!writes.failMember(failure) && !failure.isCacheLoss()) {
+        writes.recordDurabilityFailure(failure, durability);
       }
     }
     return Outcome.FAILED;
   }
 
-  private void noteOverwritten(List<MirrorLeg> targets) {
+  private void recordOverwrittenBadBlocks(List<MirrorLeg> targets) {
     overwritten = new LinkedHashMap<>(overwritten);
     for (MirrorLeg leg : targets) {
       Member member = leg.member();
       overwritten.put(
           member,
-          done.contains(member)
-              ? member.overwrittenAmong(BadBlockLog.of(range))
+          completedMembers.contains(member)
+              ? member.rewritableBadSectorsIn(BadBlockLog.of(range))
               : BadBlockLog.EMPTY);
     }
     overwritten.values().removeIf(BadBlockLog::isEmpty);
@@ -318,14 +326,15 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns the outcome of a write attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. A completed change would hide the fact that the write skipped a failing member.
+   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. A
+   * completed change would hide the fact that the write skipped a failing member.
    */
-  private Outcome withoutFailure() {
-    return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
+  private Outcome successOutcome() {
+    return members.hasPendingFailures() ? Outcome.FAILURE_UNRECORDED : Outcome.DONE;
   }
 
-  private boolean isAnyBad() {
-    for (MirrorLeg leg : members.current().receiving()) {
+  private boolean hasAnyBadBlocks() {
+    for (MirrorLeg leg : members.current().writable()) {
       if (!leg.member().badBlocks().isEmpty()) {
         return true;
       }
@@ -339,25 +348,29 @@ public final class MirroredWriteOperation {
    *
    * @param failures the failures, which may include members that completed a part
    */
-  private boolean isDone(List<ParallelMemberIo.Failure> failures) {
+  private boolean reachedInSyncMember(List<ParallelMemberIo.Failure> failures) {
     BadBlockLog missing = BadBlockLog.of(range);
-    boolean somewhere = false;
+    boolean reachedAnyMember = false;
     for (MirrorLeg leg : members.current().inSync()) {
       Member member = leg.member();
       BadBlockLog refused =
           failures.stream()
               .filter(failure -> failure.leg().member() == member)
               .findFirst()
-              .map(BadSectors::of)
+              .map(BadSectorsException::sectorsOf)
               .orElse(BadBlockLog.EMPTY);
-      if ((done.contains(member) || !refused.isEmpty()) && !members.isCondemned(member)) {
-        somewhere = true;
+      if ((completedMembers.contains(member) || !refused.isEmpty()) && !members.isFailing(member)) {
+        reachedAnyMember = true;
         BadBlockLog logged =
-            member.badAmong(missing).without(overwritten.getOrDefault(member, BadBlockLog.EMPTY));
-        missing = missing.and(refused.with(logged));
+            member
+                .badSectorsIn(missing)
+                .without(overwritten.getOrDefault(member, BadBlockLog.EMPTY));
+        missing = missing.intersection(refused.union(logged));
       }
     }
-    return failures.isEmpty() ? !somewhere || missing.isEmpty() : somewhere && missing.isEmpty();
+    return failures.isEmpty()
+        ? !reachedAnyMember || missing.isEmpty()
+        : reachedAnyMember && missing.isEmpty();
   }
 
   /**
@@ -380,12 +393,12 @@ public final class MirroredWriteOperation {
   }
 
   private ImmutableList<MirrorLeg> targets() {
-    ImmutableList<MirrorLeg> receiving = members.current().receiving();
-    if (done.isEmpty() && !members.isUnsettled()) {
+    ImmutableList<MirrorLeg> receiving = members.current().writable();
+    if (completedMembers.isEmpty() && !members.hasPendingFailures()) {
       return receiving;
     }
     return receiving.stream()
-        .filter(leg -> !done.contains(leg.member()) && !members.isCondemned(leg.member()))
+        .filter(leg -> !completedMembers.contains(leg.member()) && !members.isFailing(leg.member()))
         .collect(toImmutableList());
   }
 }

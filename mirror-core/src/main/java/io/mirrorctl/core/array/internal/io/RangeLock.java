@@ -46,8 +46,8 @@ public final class RangeLock {
      */
     private final SectorRange second;
 
-    private final Condition turn = lock.newCondition();
-    private int ahead;
+    private final Condition granted = lock.newCondition();
+    private int blockerCount;
 
     private Hold(SectorRange range, SectorRange second) {
       this.range = range;
@@ -107,8 +107,8 @@ public final class RangeLock {
   public Hold acquire(SectorRange range, SectorRange second) throws InterruptedIOException {
     return acquire(
             new Hold(range, second),
-            turn -> {
-              turn.await();
+            granted -> {
+              granted.await();
               return true;
             })
         .orElseThrow();
@@ -121,10 +121,10 @@ public final class RangeLock {
       if (!isFreeLocked(range)) {
         return Optional.empty();
       }
-      Hold mine = new Hold(range, NONE);
-      queue.add(mine);
+      Hold request = new Hold(range, NONE);
+      queue.add(request);
       size = queue.size();
-      return Optional.of(mine);
+      return Optional.of(request);
     } finally {
       lock.unlock();
     }
@@ -133,15 +133,15 @@ public final class RangeLock {
   /** Acquires a range, waiting for at most the given time. Returns an empty result on timeout. */
   public Optional<Hold> acquire(SectorRange range, long nanos, Env env)
       throws InterruptedIOException {
-    long end = env.ticker().read() + nanos;
+    long deadline = env.ticker().read() + nanos;
     return acquire(
         new Hold(range, NONE),
-        turn -> {
-          long left = end - env.ticker().read();
-          if (left > 0) {
-            env.await(lock, turn, left);
+        granted -> {
+          long remainingNanos = deadline - env.ticker().read();
+          if (remainingNanos > 0) {
+            env.await(lock, granted, remainingNanos);
           }
-          return left > 0;
+          return remainingNanos > 0;
         });
   }
 
@@ -149,40 +149,41 @@ public final class RangeLock {
    * A strategy for waiting until the lock is signalled. The strategy returns false if the timeout
    * has expired.
    */
-  private interface Wait {
-    boolean on(Condition turn) throws InterruptedException;
+  private interface WaitStrategy {
+    boolean await(Condition granted) throws InterruptedException;
   }
 
-  private Optional<Hold> acquire(Hold mine, Wait wait) throws InterruptedIOException {
+  private Optional<Hold> acquire(Hold request, WaitStrategy wait) throws InterruptedIOException {
     lock.lock();
     try {
       for (Hold earlier : queue) {
-        if (earlier.overlaps(mine)) {
-          mine.ahead++;
+        if (earlier.overlaps(request)) {
+          request.blockerCount++;
         }
       }
-      queue.add(mine);
+      queue.add(request);
       size = queue.size();
-      while (mine.ahead > 0) {
+      while (request.blockerCount > 0) {
         try {
-          if (!wait.on(mine.turn)) {
-            leave(mine);
+          if (!wait.await(request.granted)) {
+            dequeue(request);
             return Optional.empty();
           }
         } catch (InterruptedException e) {
-          leave(mine);
+          dequeue(request);
           Thread.currentThread().interrupt();
-          throw new InterruptedIOException("interrupted while waiting for sectors " + mine.range);
+          throw new InterruptedIOException(
+              "interrupted while waiting for sectors " + request.range);
         }
       }
-      return Optional.of(mine);
+      return Optional.of(request);
     } finally {
       lock.unlock();
     }
   }
 
   /** Returns all ranges that are held or waited for. */
-  public List<SectorRange> inUse() {
+  public List<SectorRange> rangesInUse() {
     lock.lock();
     try {
       return queue.stream().flatMap(hold -> Stream.of(hold.range, hold.second)).toList();
@@ -222,20 +223,20 @@ public final class RangeLock {
   private void release(Hold hold) {
     lock.lock();
     try {
-      leave(hold);
+      dequeue(hold);
     } finally {
       lock.unlock();
     }
   }
 
-  private void leave(Hold hold) {
-    int place = queue.indexOf(hold);
-    queue.remove(place);
+  private void dequeue(Hold hold) {
+    int index = queue.indexOf(hold);
+    queue.remove(index);
     size = queue.size();
-    for (int i = place; i < queue.size(); i++) {
+    for (int i = index; i < queue.size(); i++) {
       Hold later = queue.get(i);
-      if (later.overlaps(hold) && --later.ahead == 0) {
-        later.turn.signal();
+      if (later.overlaps(hold) && --later.blockerCount == 0) {
+        later.granted.signal();
       }
     }
   }

@@ -16,26 +16,28 @@ public enum ReadBalancingStrategy {
   LOCAL {
     @Override
     public Optional<MirrorLeg> choose(
-        MemberSet set, long unit, boolean settled, Predicate<MirrorLeg> usable) {
-      return settled ? byHash(set, unit, usable) : first(set, usable);
+        MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable) {
+      return identical ? byHash(set, unit, usable) : byLowestRole(set, usable);
     }
   },
   BALANCED {
     @Override
     public Optional<MirrorLeg> choose(
-        MemberSet set, long unit, boolean settled, Predicate<MirrorLeg> usable) {
-      return settled ? byHash(set, TURN.incrementAndGet(), usable) : first(set, usable);
+        MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable) {
+      return identical
+          ? byHash(set, ROUND_ROBIN_COUNTER.incrementAndGet(), usable)
+          : byLowestRole(set, usable);
     }
   },
   CLUSTERED {
     @Override
     public Optional<MirrorLeg> choose(
-        MemberSet set, long unit, boolean settled, Predicate<MirrorLeg> usable) {
+        MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable) {
       return byHash(set, unit, usable);
     }
 
     @Override
-    boolean dependsOnSettled() {
+    boolean needsIdenticalCheck() {
       return false;
     }
   };
@@ -46,7 +48,7 @@ public enum ReadBalancingStrategy {
    */
   public static final int UNIT_BYTES = 1 << 20;
 
-  private static final AtomicLong TURN = new AtomicLong();
+  private static final AtomicLong ROUND_ROBIN_COUNTER = new AtomicLong();
 
   /** Returns the implementation of a policy. */
   public static ReadBalancingStrategy of(ReadPolicy policy) {
@@ -61,21 +63,21 @@ public enum ReadBalancingStrategy {
    * Returns the member to read from, or an empty result if no in-sync member is usable.
    *
    * @param unit the offset of the read divided by {@link #UNIT_BYTES}
-   * @param settled whether the in-sync members hold the same data in the range to be read
+   * @param identical whether the in-sync members hold the same data in the range to be read
    * @param usable excludes members, for example those that have just failed to read the range
    */
   public abstract Optional<MirrorLeg> choose(
-      MemberSet set, long unit, boolean settled, Predicate<MirrorLeg> usable);
+      MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable);
 
   /**
    * Returns whether this policy needs to know if the members hold the same data. If this method
    * returns false, the caller need not compute the {@code settled} argument of {@code choose}.
    */
-  boolean dependsOnSettled() {
+  boolean needsIdenticalCheck() {
     return true;
   }
 
-  private static Optional<MirrorLeg> first(MemberSet set, Predicate<MirrorLeg> usable) {
+  private static Optional<MirrorLeg> byLowestRole(MemberSet set, Predicate<MirrorLeg> usable) {
     return set.inSync().stream()
         .filter(usable)
         .min(
@@ -86,14 +88,14 @@ public enum ReadBalancingStrategy {
   private static Optional<MirrorLeg> byHash(MemberSet set, long unit, Predicate<MirrorLeg> usable) {
     MirrorLeg best = null;
     for (MirrorLeg leg : set.inSync()) {
-      if (usable.test(leg) && (best == null || isBefore(leg, best, unit))) {
+      if (usable.test(leg) && (best == null || ranksHigher(leg, best, unit))) {
         best = leg;
       }
     }
     return Optional.ofNullable(best);
   }
 
-  private static boolean isBefore(MirrorLeg leg, MirrorLeg best, long unit) {
+  private static boolean ranksHigher(MirrorLeg leg, MirrorLeg best, long unit) {
     if (leg.member().isWriteMostly() != best.member().isWriteMostly()) {
       return best.member().isWriteMostly();
     }

@@ -11,8 +11,8 @@ import java.util.List;
  */
 public interface ReadDataVerifier {
   /**
-   * Returns the range's change count (stamp), which lets {@link #verify} detect concurrent writes. The caller must obtain the stamp before the read
-   * starts.
+   * Returns the range's change count (stamp), which lets {@link #verify} detect concurrent writes.
+   * The caller must obtain the stamp before the read starts.
    */
   long stamp(SectorRange range);
 

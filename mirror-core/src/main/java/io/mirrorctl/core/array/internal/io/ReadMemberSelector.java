@@ -16,22 +16,22 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * Chooses the member that serves a read, by applying the {@link ReadPolicy}
- * to the members that have valid data.
+ * Chooses the member that serves a read, by applying the {@link ReadPolicy} to the members that
+ * have valid data.
  */
 public final class ReadMemberSelector {
   private final MemberSetManager members;
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final WriteIntentBitmap bitmap;
   private final ReadBalancingStrategy policy;
 
   public ReadMemberSelector(
       ReadBalancingStrategy policy,
       MemberSetManager members,
-      RangeLock ranges,
+      RangeLock rangeLock,
       WriteIntentBitmap bitmap) {
     this.members = members;
-    this.ranges = ranges;
+    this.rangeLock = rangeLock;
     this.bitmap = bitmap;
     this.policy = policy;
   }
@@ -42,21 +42,21 @@ public final class ReadMemberSelector {
   /**
    * Splits a range into at most the given number of parts, starting at the offset.
    *
-   * @param unsettled true to assume that the members may differ in the range; false to let this
+   * @param mayDiffer true to assume that the members may differ in the range; false to let this
    *     method check
    */
-  public List<Part> parts(MemberSet set, long offset, long length, int most, boolean unsettled)
-      throws IOException {
+  public List<Part> splitByMember(
+      MemberSet set, long offset, long length, int maxParts, boolean mayDiffer) throws IOException {
     List<Part> parts = new ArrayList<>(2);
     long at = offset;
     while (at < offset + length) {
       long end = Math.min(endOfRun(set, at), offset + length);
-      boolean settled = !unsettled && isSettled(set, at, end - at);
-      MirrorLeg leg = reader(set, at, end - at, settled);
+      boolean identical = !mayDiffer && areCopiesIdentical(set, at, end - at);
+      MirrorLeg leg = chooseMember(set, at, end - at, identical);
       Part last = parts.isEmpty() ? null : parts.getLast();
       if (last != null && last.leg().member() == leg.member()) {
         parts.set(parts.size() - 1, new Part(leg, last.offset(), last.length() + end - at));
-      } else if (parts.size() == most) {
+      } else if (parts.size() == maxParts) {
         return parts;
       } else {
         parts.add(new Part(leg, at, end - at));
@@ -76,28 +76,30 @@ public final class ReadMemberSelector {
     }
     long unit = ReadBalancingStrategy.UNIT_BYTES;
     long start = at / unit * unit;
-    boolean bad = set.inSync().stream().anyMatch(leg -> !leg.member().isGood(start, unit));
+    boolean bad =
+        set.inSync().stream().anyMatch(leg -> !leg.member().hasNoStoredBadBlocks(start, unit));
     long run = bad ? BadBlocks.PIECE_BYTES : unit;
     return (at / run + 1) * run;
   }
 
-  private MirrorLeg reader(MemberSet set, long offset, long length, boolean settled)
+  private MirrorLeg chooseMember(MemberSet set, long offset, long length, boolean identical)
       throws IOException {
     long unitNumber = offset / ReadBalancingStrategy.UNIT_BYTES;
     Predicate<MirrorLeg> usable = leg -> isUsable(leg, offset, length);
     Predicate<MirrorLeg> better =
-        settled
-            ? leg -> !policy.dependsOnSettled() || !leg.member().device().isLagging()
-            : leg -> leg.member().isGood(offset, length);
+        identical
+            ? leg -> !policy.needsIdenticalCheck() || !leg.member().device().isLagging()
+            : leg -> leg.member().hasNoStoredBadBlocks(offset, length);
     long bytes = BadBlocks.PIECE_BYTES;
     long start = offset / bytes * bytes;
     long end = Math.ceilDiv(offset + length, bytes) * bytes;
     // Prefer the member from which a resync would copy these pieces.
-    Predicate<MirrorLeg> best = settled ? better : leg -> leg.member().isGood(start, end - start);
-    Optional<MirrorLeg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
+    Predicate<MirrorLeg> best =
+        identical ? better : leg -> leg.member().hasNoStoredBadBlocks(start, end - start);
+    Optional<MirrorLeg> reader = policy.choose(set, unitNumber, identical, usable.and(best));
     return reader
-        .or(() -> policy.choose(set, unitNumber, settled, usable.and(better)))
-        .or(() -> policy.choose(set, unitNumber, settled, usable))
+        .or(() -> policy.choose(set, unitNumber, identical, usable.and(better)))
+        .or(() -> policy.choose(set, unitNumber, identical, usable))
         .orElseThrow(() ->
             new DeviceException(
                 IoFailure.MEDIUM,
@@ -106,7 +108,7 @@ public final class ReadMemberSelector {
   }
 
   private boolean isUsable(MirrorLeg leg, long offset, long length) {
-    return leg.member().canRead(offset, length) && !members.isCondemned(leg.member());
+    return leg.member().canRead(offset, length) && !members.isFailing(leg.member());
   }
 
   /**
@@ -116,8 +118,8 @@ public final class ReadMemberSelector {
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1
-        && policy.dependsOnSettled()
-        && isSettled(set, part.offset(), part.length())
+        && policy.needsIdenticalCheck()
+        && areCopiesIdentical(set, part.offset(), part.length())
         && set.inSync().stream()
             .filter(leg -> leg.member() != part.leg().member())
             .anyMatch(leg ->
@@ -128,12 +130,12 @@ public final class ReadMemberSelector {
    * Returns whether all in-sync members have the same data in the range. If the {@link ReadPolicy}
    * does not need this information to choose a member, the result is always true.
    */
-  boolean isSettled(MemberSet set, long offset, long length) {
-    if (set.inSync().size() == 1 || !policy.dependsOnSettled()) {
+  boolean areCopiesIdentical(MemberSet set, long offset, long length) {
+    if (set.inSync().size() == 1 || !policy.needsIdenticalCheck()) {
       return true;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return ranges.isFree(range) && !bitmap.isAnyNeeded(range);
+    return rangeLock.isFree(range) && !bitmap.isAnyNeeded(range);
   }
 
   /**
@@ -141,8 +143,9 @@ public final class ReadMemberSelector {
    * member's failure is recorded on disk, a restart of the array could bring back the member's old
    * data.
    */
-  boolean mayBeUndone(MemberSet set, Part part) {
+  boolean mayBeRolledBack(MemberSet set, Part part) {
     return set.inSync().size() > 1
-        && (!policy.dependsOnSettled() || !isSettled(set, part.offset(), part.length()));
+        && (!policy.needsIdenticalCheck()
+            || !areCopiesIdentical(set, part.offset(), part.length()));
   }
 }

@@ -31,14 +31,15 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The handler for a read that has failed on one member. It reads the data from another member, rewrites the unreadable sectors, and reads them back to verify them. The
- * range stays locked during the repair, so that older data cannot overwrite a concurrent write. A
- * member is marked faulty if the repair fails, the member has had too many errors, or the disk has
- * disappeared. The last in-sync member is never marked faulty, and the client receives the read
- * error instead. On a read-only array nothing is repaired.
+ * The handler for a read that has failed on one member. It reads the data from another member,
+ * rewrites the unreadable sectors, and reads them back to verify them. The range stays locked
+ * during the repair, so that older data cannot overwrite a concurrent write. A member is marked
+ * faulty if the repair fails, the member has had too many errors, or the disk has disappeared. The
+ * last in-sync member is never marked faulty, and the client receives the read error instead. On a
+ * read-only array nothing is repaired.
  */
 public final class ReadRepair {
-  private final RangeLock ranges;
+  private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
@@ -55,12 +56,12 @@ public final class ReadRepair {
       MaxMemberSectorSize unit,
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
+      RangeLock rangeLock,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       Consumer<ArrayEvent> events,
       ClusterPort cluster) {
-    this.ranges = ranges;
+    this.rangeLock = rangeLock;
     this.writes = writes;
     this.bitmap = bitmap;
     this.events = events;
@@ -72,35 +73,36 @@ public final class ReadRepair {
   }
 
   /**
-   * Sets the supplier of the {@code ReadRepairDataVerifier}, which checks data before a repair writes it. A verifier exists only if the array currently has checksums.
+   * Sets the supplier of the {@code ReadRepairDataVerifier}, which checks data before a repair
+   * writes it. A verifier exists only if the array currently has checksums.
    */
-  public void verifyBy(Supplier<Optional<ReadRepairDataVerifier>> current) {
+  public void setVerifier(Supplier<Optional<ReadRepairDataVerifier>> current) {
     verifier = current;
   }
 
   /**
    * Fills the buffer from a readable member, and repairs the failed member if possible.
    *
-   * @param rangeHeld whether the caller has already locked the range. If it has, and the array is clustered, nothing is repaired, because another node may be copying
-   *     the range.
+   * @param rangeHeld whether the caller has already locked the range. If it has, and the array is
+   *     clustered, nothing is repaired, because another node may be copying the range.
    */
   void read(ParallelMemberIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     if (rangeHeld) {
-      readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
+      readLocked(failure, offset, into, failure.leg().member(), !cluster.isShared());
       return;
     }
-    SectorRange range = toHold(offset, into.remaining());
+    SectorRange range = rangeToLock(offset, into.remaining());
     try (ClusterPort.Permit permit = cluster.beginRepair()) {
       try {
         // Suspend the other nodes' writes to the range, because the repair could otherwise
         // overwrite them with old data.
         permit.announce(List.of(ClusterPort.Window.of(range)));
-        try (var _ = ranges.acquire(range)) {
+        try (var _ = rangeLock.acquire(range)) {
           // If the range needs a resync, a write has failed in the meantime and the members may
           // differ.
           boolean same = !bitmap.isAnyNeeded(range);
-          readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
+          readLocked(failure, offset, into, same ? failure.leg().member() : null, true);
         }
       } finally {
         permit.announce(List.of());
@@ -117,7 +119,7 @@ public final class ReadRepair {
    */
   public void readInWindow(ParallelMemberIo.Failure failure, long offset, ByteBuffer into)
       throws IOException {
-    readHeld(failure, offset, into, failure.leg().member(), true);
+    readLocked(failure, offset, into, failure.leg().member(), true);
   }
 
   /**
@@ -130,19 +132,19 @@ public final class ReadRepair {
    */
   public BadBlockLog salvage(Optional<ParallelMemberIo.Failure> first, long offset, ByteBuffer into)
       throws IOException {
-    var errors = new Errors();
+    var errors = new ReadErrors();
     if (first.isPresent()) {
-      count(first.get(), errors);
+      recordError(first.get(), errors);
     }
-    Member asked = first.map(failure -> failure.leg().member()).orElse(null);
-    if (tryRead(offset, into.duplicate(), errors, asked)) {
+    Member preferredMember = first.map(failure -> failure.leg().member()).orElse(null);
+    if (tryRead(offset, into.duplicate(), errors, preferredMember)) {
       return BadBlockLog.EMPTY;
     }
     BadBlockLog lost = BadBlockLog.EMPTY;
     int step = unit.bytes();
     for (int at = 0; at < into.remaining(); at += step) {
-      if (!tryRead(offset + at, into.slice(into.position() + at, step), errors, asked)) {
-        lost = lost.with(BadBlockLog.of(SectorRange.coveringBytes(offset + at, step)));
+      if (!tryRead(offset + at, into.slice(into.position() + at, step), errors, preferredMember)) {
+        lost = lost.union(BadBlockLog.of(SectorRange.coveringBytes(offset + at, step)));
       }
     }
     return lost;
@@ -151,15 +153,15 @@ public final class ReadRepair {
   /**
    * Returns the range to lock. A checksum can be verified only while its entire block is locked.
    */
-  private SectorRange toHold(long offset, int length) {
+  private SectorRange rangeToLock(long offset, int length) {
     SectorRange sectors = SectorRange.coveringBytes(offset, length);
     var array = new SectorRange(0, Math.max(sectors.end(), members.current().sizeSectors()));
     return verifier.get().isEmpty()
         ? sectors
-        : SectorAlignmentAdapter.blocks(offset, length).intersection(array);
+        : SectorAlignmentAdapter.coveringBlocks(offset, length).intersection(array);
   }
 
-  private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
+  private boolean verifyRepairData(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
     Optional<ReadRepairDataVerifier> current = verifier.get();
     return current.isEmpty()
@@ -167,13 +169,14 @@ public final class ReadRepair {
         || current.get().verifyReplacement(offset, data, unreadable);
   }
 
-  private boolean tryRead(long offset, ByteBuffer into, Errors errors, Member asked)
+  private boolean tryRead(long offset, ByteBuffer into, ReadErrors errors, Member preferredMember)
       throws IOException {
     try {
-      readPiece(offset, into, errors, asked, true);
+      readPiece(offset, into, errors, preferredMember, true);
       return true;
     } catch (UnreadableException e) {
-      if (errors.others || (e.last != null && !isResponsive(e.last.leg().member()))) {
+      if (errors.hasNonMediumError
+          || (e.lastFailure != null && !isResponsive(e.lastFailure.leg().member()))) {
         throw toCallerError(e);
       }
       return false;
@@ -199,31 +202,35 @@ public final class ReadRepair {
     }
   }
 
-  private void readHeld(
-      ParallelMemberIo.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
+  private void readLocked(
+      ParallelMemberIo.Failure first,
+      long offset,
+      ByteBuffer into,
+      Member preferredMember,
+      boolean shouldRepair)
       throws IOException {
-    var errors = new Errors();
-    count(first, errors);
-    readPieces(offset, into, errors, asked, mends);
+    var errors = new ReadErrors();
+    recordError(first, errors);
+    readPieces(offset, into, errors, preferredMember, shouldRepair);
   }
 
-  private void count(ParallelMemberIo.Failure failure, Errors errors) throws IOException {
+  private void recordError(ParallelMemberIo.Failure failure, ReadErrors errors) throws IOException {
     errors.add(failure);
     if (!failure.isMediumError()) {
-      writes.lose(failure);
-      members.awaitSettled();
+      writes.failMember(failure);
+      members.awaitFailuresRecorded();
     }
   }
 
   /** The errors of one request. */
-  private static final class Errors {
+  private static final class ReadErrors {
     private final Set<Member> counted = new HashSet<>();
 
     /** Whether an error occurred that was not a medium error. */
-    private boolean others;
+    private boolean hasNonMediumError;
 
     void add(ParallelMemberIo.Failure failure) {
-      others |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
+      hasNonMediumError |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
       if (failure.isMediumError() && counted.add(failure.leg().member())) {
         failure.leg().member().readErrors().incrementAndGet();
       }
@@ -235,11 +242,11 @@ public final class ReadRepair {
     private static final long serialVersionUID = 1L;
 
     private final transient SectorRange range;
-    private final transient ParallelMemberIo.@Nullable Failure last;
+    private final transient ParallelMemberIo.@Nullable Failure lastFailure;
 
-    UnreadableException(SectorRange range, ParallelMemberIo.@Nullable Failure last) {
+    UnreadableException(SectorRange range, ParallelMemberIo.@Nullable Failure lastFailure) {
       this.range = range;
-      this.last = last;
+      this.lastFailure = lastFailure;
     }
   }
 
@@ -247,17 +254,19 @@ public final class ReadRepair {
    * Fills the buffer piece by piece. Each piece is read from the member that normally serves reads
    * at that offset. The caller must hold both the range lock and a resync window for the range.
    */
-  public void gather(long offset, ByteBuffer into) throws IOException {
-    readPieces(offset, into, new Errors(), null, true);
+  public void readPiecewise(long offset, ByteBuffer into) throws IOException {
+    readPieces(offset, into, new ReadErrors(), null, true);
   }
 
   /**
    * Reads a range piece by piece.
    *
-   * @param asked the preferred member, or null for any member. Each piece is read from the
-   *     preferred member if possible, so that a consistency check compares the data of that member.
+   * @param preferredMember the preferred member, or null for any member. Each piece is read from
+   *     the preferred member if possible, so that a consistency check compares the data of that
+   *     member.
    */
-  private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
+  private void readPieces(
+      long offset, ByteBuffer into, ReadErrors errors, Member preferredMember, boolean shouldRepair)
       throws IOException {
     int start = into.position();
     int end = into.limit();
@@ -266,7 +275,7 @@ public final class ReadRepair {
       int piece =
           (int) Math.min(BadBlocks.PIECE_BYTES - at % BadBlocks.PIECE_BYTES, end - into.position());
       try {
-        readPiece(at, into.slice(into.position(), piece), errors, asked, mends);
+        readPiece(at, into.slice(into.position(), piece), errors, preferredMember, shouldRepair);
       } catch (UnreadableException e) {
         throw toCallerError(e);
       }
@@ -274,23 +283,25 @@ public final class ReadRepair {
     }
   }
 
-  private void readPiece(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
+  private void readPiece(
+      long offset, ByteBuffer into, ReadErrors errors, Member preferredMember, boolean shouldRepair)
       throws IOException {
     Set<Member> unreadable = new LinkedHashSet<>();
-    ParallelMemberIo.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
+    ParallelMemberIo.Failure failure =
+        readOther(offset, into.duplicate(), unreadable, preferredMember, null);
     while (failure != null) {
       Member bad = failure.leg().member();
       unreadable.add(bad);
-      count(failure, errors);
+      recordError(failure, errors);
       if (failure.isCacheLoss()) {
         unreadable.remove(bad);
       }
-      failure = readOther(offset, into.duplicate(), unreadable, asked, failure);
+      failure = readOther(offset, into.duplicate(), unreadable, preferredMember, failure);
     }
-    if (mends && !options.readOnly() && isVerified(offset, into, unreadable)) {
+    if (shouldRepair && !options.readOnly() && verifyRepairData(offset, into, unreadable)) {
       repairAll(unreadable, offset, into.duplicate());
     }
-    members.awaitSettled();
+    members.awaitFailuresRecorded();
   }
 
   /**
@@ -298,28 +309,33 @@ public final class ReadRepair {
    * failed too.
    */
   private ParallelMemberIo.Failure readOther(
-      long offset, ByteBuffer into, Set<Member> failed, Member asked, ParallelMemberIo.Failure last)
+      long offset,
+      ByteBuffer into,
+      Set<Member> failed,
+      Member preferredMember,
+      ParallelMemberIo.Failure lastFailure)
       throws IOException {
     gate.enter();
     try {
       Predicate<MirrorLeg> readable =
           leg ->
               !failed.contains(leg.member())
-                  && !members.isCondemned(leg.member())
+                  && !members.isFailing(leg.member())
                   && leg.member().canRead(offset, into.remaining());
       MemberSet set = members.current();
       ReadBalancingStrategy policy = ReadBalancingStrategy.of(options.readPolicy());
       long unit = offset / ReadBalancingStrategy.UNIT_BYTES;
       Predicate<MirrorLeg> good =
-          leg -> readable.test(leg) && leg.member().isGood(offset, into.remaining());
+          leg -> readable.test(leg) && leg.member().hasNoStoredBadBlocks(offset, into.remaining());
       Optional<MirrorLeg> other =
           set.inSync().stream()
-              .filter(leg -> leg.member() == asked && readable.test(leg))
+              .filter(leg -> leg.member() == preferredMember && readable.test(leg))
               .findFirst()
               .or(() -> policy.choose(set, unit, false, good))
               .or(() -> policy.choose(set, unit, false, readable));
       if (other.isEmpty()) {
-        throw new UnreadableException(SectorRange.coveringBytes(offset, into.remaining()), last);
+        throw new UnreadableException(
+            SectorRange.coveringBytes(offset, into.remaining()), lastFailure);
       }
       return ParallelMemberIo.attempt(
               other.get(), leg -> leg.member().read(offset, into.duplicate()))
@@ -331,16 +347,18 @@ public final class ReadRepair {
 
   /** Returns the error to report to the caller of the read. */
   private IOException toCallerError(UnreadableException e) {
-    ParallelMemberIo.Failure last = e.last;
-    if (last == null) {
+    ParallelMemberIo.Failure lastFailure = e.lastFailure;
+    if (lastFailure == null) {
       return new DeviceException(
           IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
     }
     events.accept(
-        new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
-    return last.isMediumError()
-        ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
-        : last.cause();
+        new ArrayEvent.ReadFailed(
+            lastFailure.leg().member().disk(), e.range, lastFailure.cause().getMessage()));
+    return lastFailure.isMediumError()
+        ? new DeviceException(
+            IoFailure.MEDIUM, lastFailure.cause().getMessage(), lastFailure.cause())
+        : lastFailure.cause();
   }
 
   private void repairAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
@@ -356,7 +374,7 @@ public final class ReadRepair {
         // Mark the range in the bitmap, so that the member receives this data if it is later
         // re-added.
         bitmap.markMissed(SectorRange.coveringBytes(offset, good.remaining()));
-        writes.lose(failure);
+        writes.failMember(failure);
       }
     }
   }
@@ -380,14 +398,14 @@ public final class ReadRepair {
   /** Reads back data that was written, and throws an exception if the data differs. */
   static void verifyWritten(Member member, SectorRange range, ByteBuffer written)
       throws IOException {
-    ByteBuffer again = ByteBuffer.allocate(written.remaining());
+    ByteBuffer readBack = ByteBuffer.allocate(written.remaining());
     try {
-      member.read(range.startBytes(), again);
+      member.read(range.startBytes(), readBack);
     } catch (DeviceException e) {
-      throw e.failure() == IoFailure.MEDIUM ? member.unreadable(range, e) : e;
+      throw e.failure() == IoFailure.MEDIUM ? member.recordReadBackFailure(range, e) : e;
     }
-    if (!again.flip().equals(written)) {
-      throw member.unreadable(
+    if (!readBack.flip().equals(written)) {
+      throw member.recordReadBackFailure(
           range,
           new DeviceException(
               IoFailure.MEDIUM,
@@ -398,7 +416,7 @@ public final class ReadRepair {
   private void rewrite(Member member, SectorRange range, ByteBuffer good, int count)
       throws IOException {
     overwrite(member, range, good);
-    member.readCorrected();
+    member.countCorrectedRead();
     events.accept(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
   }
 

@@ -24,24 +24,25 @@ public final class SectorAlignmentAdapter {
   /** The size of the pieces in which unaligned requests are copied. */
   private static final long COPY_PIECE_BYTES = 4L << 20;
 
-  private final ArrayIoPath data;
-  private final RangeLock ranges;
+  private final ArrayIoPath ioPath;
+  private final RangeLock rangeLock;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
 
-  public SectorAlignmentAdapter(RangeLock ranges, ArrayIoPath data) {
-    this.data = data;
-    this.ranges = ranges;
+  public SectorAlignmentAdapter(RangeLock rangeLock, ArrayIoPath ioPath) {
+    this.ioPath = ioPath;
+    this.rangeLock = rangeLock;
   }
 
   void read(long offset, ByteBuffer into) throws IOException {
-    data.checkRequest(offset, into.remaining());
-    if (!data.readsHoldRanges()) {
+    ioPath.checkRequest(offset, into.remaining());
+    if (!ioPath.readsLockRanges()) {
       read(offset, into, false);
       return;
     }
-    try (var hold = ranges.acquire(data.verifier().toHold(offset, into.remaining()))) {
-      if (data.isAligned(offset, into.remaining())) {
-        data.read(offset, into, hold);
+    try (var hold =
+        rangeLock.acquire(ioPath.integrityHook().rangeToLock(offset, into.remaining()))) {
+      if (ioPath.isAligned(offset, into.remaining())) {
+        ioPath.read(offset, into, hold);
       } else {
         read(offset, into, true);
       }
@@ -49,8 +50,8 @@ public final class SectorAlignmentAdapter {
   }
 
   private void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
-    if (data.isAligned(offset, into.remaining())) {
-      data.read(offset, into, rangeHeld);
+    if (ioPath.isAligned(offset, into.remaining())) {
+      ioPath.read(offset, into, rangeHeld);
       return;
     }
     AlignedRangeSplitter.forEach(
@@ -58,20 +59,20 @@ public final class SectorAlignmentAdapter {
         offset + into.remaining(),
         COPY_PIECE_BYTES,
         (at, piece) -> {
-          long start = data.alignDown(at);
+          long start = ioPath.alignDown(at);
           int skip = (int) (at - start);
-          ByteBuffer around = buffers.acquire((int) (data.alignUp(at + piece) - start));
+          ByteBuffer alignedBuffer = buffers.acquire((int) (ioPath.alignUp(at + piece) - start));
           try {
-            data.read(start, around, rangeHeld);
-            into.put(around.position(skip).limit(skip + (int) piece));
+            ioPath.read(start, alignedBuffer, rangeHeld);
+            into.put(alignedBuffer.position(skip).limit(skip + (int) piece));
           } finally {
-            buffers.release(around);
+            buffers.release(alignedBuffer);
           }
         });
   }
 
   void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    data.checkRequest(offset, from.remaining());
+    ioPath.checkRequest(offset, from.remaining());
     writePart(offset, from, durability(options));
   }
 
@@ -81,8 +82,8 @@ public final class SectorAlignmentAdapter {
     if (length == 0) {
       return;
     }
-    data.guard().verifyBeforeWrite(offset, length);
-    if (data.isAligned(offset, length) && data.write(offset, from, durability)) {
+    ioPath.resyncHook().verifyBeforeWrite(offset, length);
+    if (ioPath.isAligned(offset, length) && ioPath.write(offset, from, durability)) {
       return;
     }
     int start = from.position();
@@ -114,56 +115,56 @@ public final class SectorAlignmentAdapter {
    * size. The sector size may increase while the caller waits for the range lock, but the rounded
    * range stays valid.
    */
-  public static SectorRange blocks(long offset, long length) {
-    long start = blockDown(offset);
-    return SectorRange.coveringBytes(start, blockUp(offset + length) - start);
+  public static SectorRange coveringBlocks(long offset, long length) {
+    long start = alignDownToBlock(offset);
+    return SectorRange.coveringBytes(start, alignUpToBlock(offset + length) - start);
   }
 
-  private static long blockDown(long offset) {
+  private static long alignDownToBlock(long offset) {
     return offset & -MaxMemberSectorSize.MAX_BYTES;
   }
 
-  private static long blockUp(long offset) {
-    return blockDown(offset + MaxMemberSectorSize.MAX_BYTES - 1);
+  private static long alignUpToBlock(long offset) {
+    return alignDownToBlock(offset + MaxMemberSectorSize.MAX_BYTES - 1);
   }
 
   /** Performs an update on all sectors that the range touches; see {@link BlockDevice#update}. */
   boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
       throws IOException {
-    data.checkRequest(offset, length);
-    data.guard().verifyBeforeWrite(offset, length);
+    ioPath.checkRequest(offset, length);
+    ioPath.resyncHook().verifyBeforeWrite(offset, length);
     return length > 0 && rewrite(offset, length, update, durability(options));
   }
 
   private boolean rewrite(
       long offset, int length, BlockDevice.Update update, Set<WriteOption> durability)
       throws IOException {
-    try (var hold = ranges.acquire(blocks(offset, length))) {
-      long start = data.alignDown(offset);
-      int span = (int) (data.alignUp(offset + length) - start);
-      ByteBuffer around = buffers.acquire(span);
+    try (var hold = rangeLock.acquire(coveringBlocks(offset, length))) {
+      long start = ioPath.alignDown(offset);
+      int span = (int) (ioPath.alignUp(offset + length) - start);
+      ByteBuffer alignedBuffer = buffers.acquire(span);
       try {
-        data.read(start, around, hold);
-        boolean written = update.apply(around.slice((int) (offset - start), length));
+        ioPath.read(start, alignedBuffer, hold);
+        boolean written = update.apply(alignedBuffer.slice((int) (offset - start), length));
         if (written) {
-          data.writeHeld(start, around.position(0).limit(span), durability);
+          ioPath.writeLocked(start, alignedBuffer.position(0).limit(span), durability);
         }
         return written;
       } finally {
-        buffers.release(around);
+        buffers.release(alignedBuffer);
       }
     }
   }
 
   void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    data.checkRequest(offset, length);
+    ioPath.checkRequest(offset, length);
     if (options.contains(WriteOption.FAST_ONLY)
-        && !data.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
+        && !ioPath.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
       throw new DeviceException(IoFailure.NOT_SUPPORTED, "a member does not support fast zeroing");
     }
-    Set<WriteOption> each = new HashSet<>(options);
-    each.remove(WriteOption.FAST_ONLY);
-    zero(offset, length, options, (start, end) -> data.writeZeroes(start, end, each));
+    Set<WriteOption> memberOptions = new HashSet<>(options);
+    memberOptions.remove(WriteOption.FAST_ONLY);
+    zero(offset, length, options, (start, end) -> ioPath.writeZeroes(start, end, memberOptions));
   }
 
   /**
@@ -172,29 +173,29 @@ public final class SectorAlignmentAdapter {
    * discarded range reading as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    data.checkRequest(offset, length);
-    zero(offset, length, options, (start, end) -> data.discard(start, end, durability(options)));
+    ioPath.checkRequest(offset, length);
+    zero(offset, length, options, (start, end) -> ioPath.discard(start, end, durability(options)));
   }
 
   /** An action that zeroes whole blocks, from the start offset to the end offset. */
-  private interface Zeroing {
+  private interface ZeroOperation {
     void run(long start, long end) throws IOException;
   }
 
-  private void zero(long offset, long length, Set<WriteOption> options, Zeroing whole)
+  private void zero(long offset, long length, Set<WriteOption> options, ZeroOperation zeroBlocks)
       throws IOException {
-    long start = Math.min(blockUp(offset), offset + length);
-    long end = Math.max(blockDown(offset + length), start);
+    long start = Math.min(alignUpToBlock(offset), offset + length);
+    long end = Math.max(alignDownToBlock(offset + length), start);
     writePart(offset, ByteBuffer.allocate((int) (start - offset)), durability(options));
-    whole.run(start, end);
+    zeroBlocks.run(start, end);
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 
   /** Returns the extents of a range. An unaligned range is reported as a single data extent. */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
-    data.checkRequest(offset, length);
-    return data.isAligned(offset, length)
-        ? data.extents(offset, length)
+    ioPath.checkRequest(offset, length);
+    return ioPath.isAligned(offset, length)
+        ? ioPath.extents(offset, length)
         : List.of(new BlockDevice.Extent(length, false, false));
   }
 

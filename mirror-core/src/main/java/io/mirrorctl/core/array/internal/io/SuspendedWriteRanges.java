@@ -39,7 +39,7 @@ public final class SuspendedWriteRanges {
   private final List<Waiter> waiting = new ArrayList<>();
   private final boolean shared;
   private final Ticker ticker;
-  private String closed;
+  private String closeReason;
   private volatile BiConsumer<List<SectorRange>, List<SectorRange>> listener = (_, _) -> {};
 
   /** A waiting write. Instances are compared by identity. */
@@ -118,8 +118,8 @@ public final class SuspendedWriteRanges {
     waiting.add(waiter);
     try {
       while (isSuspended(range)) {
-        if (closed != null) {
-          throw new DeviceException(IoFailure.CLOSED, closed);
+        if (closeReason != null) {
+          throw new DeviceException(IoFailure.CLOSED, closeReason);
         }
         changed.await();
       }
@@ -141,12 +141,12 @@ public final class SuspendedWriteRanges {
     try {
       List<ArrayWait> waits = new ArrayList<>();
       windows.forEach((slot, ranges) -> {
-        List<Waiter> behind =
+        List<Waiter> blocked =
             waiting.stream().filter(waiter -> overlaps(waiter.range, ranges)).toList();
-        if (!behind.isEmpty()) { // The waiters are in order of arrival.
-          long nanos = ticker.read() - behind.getFirst().since;
+        if (!blocked.isEmpty()) { // The waiters are in order of arrival.
+          long nanos = ticker.read() - blocked.getFirst().since;
           waits.add(
-              new ArrayWait.Suspended(slot, behind.size(), TimeUnit.NANOSECONDS.toMillis(nanos)));
+              new ArrayWait.Suspended(slot, blocked.size(), TimeUnit.NANOSECONDS.toMillis(nanos)));
         }
       });
       return waits;
@@ -191,7 +191,7 @@ public final class SuspendedWriteRanges {
   void fail(String reason) {
     lock.lock();
     try {
-      closed = reason;
+      closeReason = reason;
       changed.signalAll();
     } finally {
       lock.unlock();

@@ -1,11 +1,11 @@
 package io.mirrorctl.core.array.internal.lifecycle;
 
-import io.mirrorctl.core.array.ArrayException;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.assembly.ArrayAssemblyWarnings;
@@ -51,7 +51,7 @@ import java.util.function.LongSupplier;
  * array is written before anything else is written to the members. After the array has stopped,
  * this node writes nothing more to the members.
  *
- * <p>Threading: {@link #begin} must be called first; the other methods may be called from any
+ * <p>Threading: {@link #start} must be called first; the other methods may be called from any
  * thread.
  */
 public final class ArrayLifecycle {
@@ -61,35 +61,35 @@ public final class ArrayLifecycle {
   private final UUID uuid;
   private final BitmapKind kind;
   private final MemberIoQuiesceGate gate;
-  private final ArrayIoHalter halt;
+  private final ArrayIoHalter halter;
   private final MemberWriteDispatcher writes;
   private final MetadataAreaLocator areas;
-  private final DiskIdentityMonitor expected;
-  private final PendingMemberChange proposed;
+  private final DiskIdentityMonitor identityMonitor;
+  private final PendingMemberChange pendingChange;
   private final Consumer<ArrayEvent> events;
   private final Env env;
   private final ArrayChecksumManager checksums;
-  private final ArrayStartupMetadataWriter start;
-  private final ArrayShutdownMetadataWriter stop;
+  private final ArrayStartupMetadataWriter startupWriter;
+  private final ArrayShutdownMetadataWriter shutdownWriter;
   private final MemberSetManager members;
   private final ClusterPort cluster;
   private final ArrayOptions options;
-  private final AtomicWriteCrashRecovery replay;
-  private final PeriodicArrayMaintenance daemon;
-  private final UnresponsiveDiskPolicy silent;
+  private final AtomicWriteCrashRecovery atomicRecovery;
+  private final PeriodicArrayMaintenance maintenance;
+  private final UnresponsiveDiskPolicy unresponsivePolicy;
   private final LongSupplier clientRequests;
-  private long requests;
+  private long lastRequestCount;
 
   /** Whether clients made requests between the last two disk checks. */
   private boolean isBusy;
 
   private final Optional<OwnershipClaimManager> claims;
   private volatile ArrayAssemblyWarnings notices;
-  private final ReentrantLock ending = new ReentrantLock();
+  private final ReentrantLock stopLock = new ReentrantLock();
   private final Runnable afterCleanStop;
-  private boolean ended;
-  private volatile boolean keptAll;
-  private volatile boolean isOverruled;
+  private boolean stopped;
+  private volatile boolean stoppedDurably;
+  private volatile boolean ownershipLost;
 
   public ArrayLifecycle(
       String name,
@@ -98,50 +98,50 @@ public final class ArrayLifecycle {
       ArrayOptions options,
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      ArrayIoHalter halt,
+      ArrayIoHalter halter,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       MetadataAreaLocator areas,
-      DiskIdentityMonitor expected,
-      PendingMemberChange proposed,
+      DiskIdentityMonitor identityMonitor,
+      PendingMemberChange pendingChange,
       Consumer<ArrayEvent> events,
       ClusterPort cluster,
       Env env,
       AssembledArrayState assembly,
       ArrayChecksumManager checksums,
-      AtomicWriteCrashRecovery replay,
-      ArrayStartupMetadataWriter start,
-      ArrayShutdownMetadataWriter stop,
+      AtomicWriteCrashRecovery atomicRecovery,
+      ArrayStartupMetadataWriter startupWriter,
+      ArrayShutdownMetadataWriter shutdownWriter,
       Runnable afterCleanStop,
-      UnresponsiveDiskPolicy silent,
+      UnresponsiveDiskPolicy unresponsivePolicy,
       LongSupplier clientRequests) {
     this.name = name;
     this.uuid = uuid;
     this.kind = kind;
     this.gate = gate;
-    this.halt = halt;
+    this.halter = halter;
     this.writes = writes;
     this.areas = areas;
-    this.expected = expected;
-    this.proposed = proposed;
+    this.identityMonitor = identityMonitor;
+    this.pendingChange = pendingChange;
     this.events = events;
     this.env = env;
     this.members = members;
     this.cluster = cluster;
     this.options = options;
     this.checksums = checksums;
-    this.replay = replay;
-    this.stop = stop;
-    this.start = start;
+    this.atomicRecovery = atomicRecovery;
+    this.shutdownWriter = shutdownWriter;
+    this.startupWriter = startupWriter;
     this.afterCleanStop = afterCleanStop;
-    this.silent = silent;
+    this.unresponsivePolicy = unresponsivePolicy;
     this.clientRequests = clientRequests;
     this.notices = new ArrayAssemblyWarnings(assembly.notices(), assembly.members());
-    this.daemon = new PeriodicArrayMaintenance(this::checkDisks, bitmap, this::tick, env);
-    this.claims = claims();
+    this.maintenance = new PeriodicArrayMaintenance(this::checkDisks, bitmap, this::tick, env);
+    this.claims = createClaimManager();
   }
 
-  private Optional<OwnershipClaimManager> claims() {
+  private Optional<OwnershipClaimManager> createClaimManager() {
     if (kind != BitmapKind.CLUSTERED || options.readOnly()) {
       return Optional.empty();
     }
@@ -150,14 +150,12 @@ public final class ArrayLifecycle {
             ? cluster.claimant()
             : options.claimedBy().map(node -> new StandaloneClaimant(node, env, this::halt));
     return claimant.map(
-        of -> new OwnershipClaimManager(uuid, members, areas, expected, cluster, env, of));
+        of -> new OwnershipClaimManager(uuid, members, areas, identityMonitor, cluster, env, of));
   }
 
-  /**
-   * Halts the array on a standalone node. In a cluster, the cluster layer halts it instead.
-   */
+  /** Halts the array on a standalone node. In a cluster, the cluster layer halts it instead. */
   private void halt(String reason) {
-    halt.run(reason);
+    halter.halt(reason);
     events.accept(new ArrayEvent.Overruled(reason));
   }
 
@@ -165,9 +163,9 @@ public final class ArrayLifecycle {
    * Stops all I/O, like {@link #overruled}, because another cluster or node has changed the array's
    * members. The ownership records on the disks identify the cluster or node that made the change.
    */
-  public void changedByOtherOwner(String reason) {
+  public void onChangedByOtherOwner(String reason) {
     claims.ifPresent(OwnershipClaimManager::checkNow);
-    if (claims.filter(OwnershipClaimManager::isOverruled).isEmpty()) {
+    if (claims.filter(OwnershipClaimManager::isOwnershipLost).isEmpty()) {
       overruled(reason);
     }
   }
@@ -177,10 +175,10 @@ public final class ArrayLifecycle {
    * nothing more is written.
    */
   public void overruled(String reason) {
-    if (isOverruled) {
+    if (ownershipLost) {
       return;
     }
-    isOverruled = true;
+    ownershipLost = true;
     cluster.claimant().ifPresentOrElse(node -> node.overruled(reason), () -> halt(reason));
   }
 
@@ -189,20 +187,20 @@ public final class ArrayLifecycle {
    * unreachable are checked.
    */
   private void checkDisks() {
-    silent.poll();
+    unresponsivePolicy.poll();
     long now = clientRequests.getAsLong();
-    isBusy = now != requests;
+    isBusy = now != lastRequestCount;
     if (!isBusy) {
       return;
     }
-    requests = now;
-    var how =
+    lastRequestCount = now;
+    var checkLevel =
         cluster.isShared()
-            ? DiskIdentityMonitor.CheckLevel.PATIENT
+            ? DiskIdentityMonitor.CheckLevel.FULL_WITH_GRACE
             : DiskIdentityMonitor.CheckLevel.BRIEF;
-    for (MirrorLeg leg : members.current().receiving()) {
+    for (MirrorLeg leg : members.current().writable()) {
       try {
-        expected.check(leg, how);
+        identityMonitor.check(leg, checkLevel);
       } catch (DeviceException e) {
         LOG.log(Level.DEBUG, "{0} has failed: {1}", leg.member(), e.getMessage());
       }
@@ -214,10 +212,12 @@ public final class ArrayLifecycle {
    *
    * @throws ArrayException if another owner is using the array
    */
-  public void begin(AssembledArrayState assembly) throws IOException {
-    boolean count = assembly.plan().keepsChecksums();
+  public void start(AssembledArrayState assembly) throws IOException {
+    boolean checksumsMaintained = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
-      var _ = checksums.begin(checksums.find(count), count);
+      var _ =
+          checksums.activate(
+              checksums.readLabelAtAssembly(checksumsMaintained), checksumsMaintained);
       loadDamage();
       finishAtomicWrites(assembly);
       return;
@@ -230,18 +230,18 @@ public final class ArrayLifecycle {
     try {
       // Start renewing the ownership records now, because a hung disk can delay the remaining
       // steps.
-      claims.ifPresent(OwnershipClaimManager::begin);
-      Optional<ChecksumCodec.Label> label = checksums.find(count);
+      claims.ifPresent(OwnershipClaimManager::startRenewing);
+      Optional<ChecksumCodec.Label> label = checksums.readLabelAtAssembly(checksumsMaintained);
       recordStart();
-      start.run(assembly);
-      notices = notices.and(checksums.begin(label, count));
+      startupWriter.run(assembly);
+      notices = notices.plus(checksums.activate(label, checksumsMaintained));
       loadDamage();
       finishAtomicWrites(assembly);
-      daemon.start();
+      maintenance.start();
       begun = true;
     } finally {
       if (!begun) {
-        daemon.close();
+        maintenance.close();
         claims.ifPresent(OwnershipClaimManager::release);
       }
     }
@@ -259,7 +259,8 @@ public final class ArrayLifecycle {
         members.current().legs().stream()
             .map(MirrorLeg::member)
             .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
-    boolean membersMissing = !MissingMembers.of(plan.placed(), plan.freshest()).numbers().isEmpty();
+    boolean membersMissing =
+        !MissingMembers.of(plan.placements(), plan.freshest()).numbers().isEmpty();
     cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
   }
 
@@ -277,49 +278,49 @@ public final class ArrayLifecycle {
     cluster.recordStart(started.inSyncMembers());
   }
 
-  private void claim(OwnershipClaimManager own) throws IOException {
+  private void claim(OwnershipClaimManager claimManager) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
       new SharedDiskVerifier(uuid, members, areas, cluster, env).check();
     }
-    List<String> told = own.take(alone, options.force());
-    notices = notices.and(told);
+    List<String> claimNotices = claimManager.acquire(alone, options.force());
+    notices = notices.plus(claimNotices);
   }
 
   private void loadDamage() throws IOException {
-    if (checksums.kept().isPresent()) {
+    if (checksums.subsystem().isPresent()) {
       checksums.damage().refresh();
     }
   }
 
   private void tick() throws IOException {
-    checksums.work().tick(isBusy);
+    checksums.updater().tick(isBusy);
     checksums.damage().tick();
   }
 
   private void finishAtomicWrites(AssembledArrayState assembly) throws IOException {
-    replay.run(assembly.plan().keepsRedo());
-    notices = notices.and(replay.notices());
+    atomicRecovery.run(assembly.plan().keepsRedo());
+    notices = notices.plus(atomicRecovery.notices());
   }
 
   /** Returns the array's startup notices that still apply. */
   public ImmutableList<String> notices() {
-    return notices.at(members.current());
+    return notices.applicableTo(members.current());
   }
 
   /**
    * Records that this node has taken over a dead node's slot and is responsible for the dead node's
    * unfinished work.
    */
-  public void adopted(int slot) {
-    claims.ifPresent(own -> own.adopted(slot));
+  public void onSlotAdopted(int slot) {
+    claims.ifPresent(claimManager -> claimManager.releaseDeadSlot(slot));
   }
 
   /**
    * Notifies the array that another node is joining. The joining node checks whether both nodes use
    * the same disks.
    */
-  public void expecting() {
+  public void onPeerJoining() {
     claims.ifPresent(OwnershipClaimManager::renewFrequently);
   }
 
@@ -327,27 +328,28 @@ public final class ArrayLifecycle {
    * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
    * pending interrupt is deferred until the disks are closed.
    */
-  public void end() throws IOException {
-    ending.lock();
+  public void stop() throws IOException {
+    stopLock.lock();
     try {
-      if (ended) {
+      if (stopped) {
         return;
       }
-      ended = true;
+      stopped = true;
       boolean interrupted = Thread.interrupted();
-      daemon.close();
-      proposed.release(); // No client is left, and the following steps wait for all writes.
+      maintenance.close();
+      pendingChange
+          .unblockWrites(); // No client is left, and the following steps wait for all writes.
       try {
-        boolean isOurs =
-            !isOverruled && claims.filter(OwnershipClaimManager::isOverruled).isEmpty();
-        if (!options.readOnly() && isOurs) {
-          stop.run();
+        boolean stillOwner =
+            !ownershipLost && claims.filter(OwnershipClaimManager::isOwnershipLost).isEmpty();
+        if (!options.readOnly() && stillOwner) {
+          shutdownWriter.run();
           afterCleanStop.run();
-          keptAll = !writes.isDoubtful() && !writes.hasLost();
+          stoppedDurably = !writes.isDurabilityInDoubt() && !writes.hasLostWrites();
         }
       } finally {
         try {
-          leave();
+          releaseResources();
         } finally {
           if (interrupted) {
             Thread.currentThread().interrupt();
@@ -355,14 +357,14 @@ public final class ArrayLifecycle {
         }
       }
     } finally {
-      ending.unlock();
+      stopLock.unlock();
     }
   }
 
-  private void leave() throws IOException {
+  private void releaseResources() throws IOException {
     try {
       gate.close();
-      proposed.close();
+      pendingChange.close();
       claims.ifPresent(OwnershipClaimManager::release);
       events.accept(new ArrayEvent.Stopped());
     } finally {
@@ -383,7 +385,7 @@ public final class ArrayLifecycle {
 
   /** Returns whether the array has stopped with all client writes on stable storage. */
   public boolean stoppedDurably() {
-    return keptAll;
+    return stoppedDurably;
   }
 
   /** The identity that a standalone node records as the owner when it uses a clustered array. */
@@ -392,7 +394,7 @@ public final class ArrayLifecycle {
     private final Consumer<String> overruled;
 
     StandaloneClaimant(String node, Env env, Consumer<String> overruled) {
-      this.owner = ArrayOwnerIdentity.alone(env.randomUuid(), node);
+      this.owner = ArrayOwnerIdentity.exclusive(env.randomUuid(), node);
       this.overruled = overruled;
     }
 

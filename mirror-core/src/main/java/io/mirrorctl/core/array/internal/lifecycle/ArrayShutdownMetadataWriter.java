@@ -39,9 +39,9 @@ public final class ArrayShutdownMetadataWriter {
   private final ArrayChecksumManager checksums;
   private final MemberSetManager members;
   private final ClusterPort cluster;
-  private final ArrayIoPath data;
+  private final ArrayIoPath ioPath;
   private final SuperblockWriter superblocks;
-  private volatile Optional<BitmapReplacement> change = Optional.empty();
+  private volatile Optional<BitmapReplacement> nextBitmap = Optional.empty();
   private volatile Optional<SectorSize> nextSectorSize = Optional.empty();
 
   public ArrayShutdownMetadataWriter(
@@ -53,7 +53,7 @@ public final class ArrayShutdownMetadataWriter {
       WriteIntentBitmap bitmap,
       SuperblockWriter superblocks,
       ClusterPort cluster,
-      ArrayIoPath data,
+      ArrayIoPath ioPath,
       RedoAreaReservation redo,
       ArrayChecksumManager checksums) {
     this.access = access;
@@ -65,7 +65,7 @@ public final class ArrayShutdownMetadataWriter {
     this.checksums = checksums;
     this.members = members;
     this.cluster = cluster;
-    this.data = data;
+    this.ioPath = ioPath;
     this.superblocks = superblocks;
   }
 
@@ -77,7 +77,7 @@ public final class ArrayShutdownMetadataWriter {
     if (kind != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
       throw ArrayException.failed("the existing bitmap must be removed first");
     }
-    change = Optional.of(planBitmap(next));
+    nextBitmap = Optional.of(planBitmap(next));
   }
 
   /** Throws an exception if the array cannot use the given bitmap. */
@@ -158,7 +158,7 @@ public final class ArrayShutdownMetadataWriter {
           "data is being copied between its members; wait until it is done");
     }
     if (next.kind() == BitmapKind.CLUSTERED) {
-      redo.checkNone(); // Each slot needs its own space in the redo area.
+      redo.checkNotReserved(); // Each slot needs its own space in the redo area.
       checkNoSectorEmulation(set);
     }
     return BitmapReplacement.plan(next, set);
@@ -166,25 +166,25 @@ public final class ArrayShutdownMetadataWriter {
 
   /** Performs the last metadata updates. Must be called after all clients have finished. */
   void run() throws IOException {
-    members.vacant().end();
-    data.refuseWrites();
+    members.spareAssigner().stop();
+    ioPath.refuseWrites();
     redo.zeroIfLastUser();
-    checksums.work().stop();
+    checksums.updater().stop();
     checksums.damage().close();
-    writes.flushReceivers();
-    members.awaitSettled();
+    writes.flushWritableMembers();
+    members.awaitFailuresRecorded();
     bitmap.flushClean();
     if (cluster.isShared()) {
-      members.change(this::asLastLeft, () -> !cluster.otherSlots().isEmpty());
+      members.change(this::prepareFinalSharedUpdate, () -> !cluster.otherSlots().isEmpty());
     } else {
-      ArrayStartupMetadataWriter.leaveTraceWithoutBitmap(kind, members);
-      members.change(this::asLast);
+      ArrayStartupMetadataWriter.bumpEventsIfNoBitmap(kind, members);
+      members.change(this::prepareFinalUpdate);
     }
   }
 
-  private MemberSet asLast(MemberSet set) {
-    superblocks.resyncOffset(offsetAtStop());
-    change.ifPresent(superblocks::changeBitmap);
+  private MemberSet prepareFinalUpdate(MemberSet set) {
+    superblocks.resyncOffset(resyncOffsetAtStop());
+    nextBitmap.ifPresent(superblocks::changeBitmap);
     nextSectorSize.ifPresent(superblocks::sectorSize);
     return set;
   }
@@ -194,8 +194,8 @@ public final class ArrayShutdownMetadataWriter {
    * performs the final update. A node that joins after the final update marks the array as dirty
    * again.
    */
-  private MemberSet asLastLeft(MemberSet set) {
-    MemberSet last = asLast(set);
+  private MemberSet prepareFinalSharedUpdate(MemberSet set) {
+    MemberSet last = prepareFinalUpdate(set);
     if (cluster.deaths() < 0) {
       superblocks.resyncOffset(0);
     }
@@ -206,8 +206,8 @@ public final class ArrayShutdownMetadataWriter {
    * Returns the resync offset to record: either the value for a clean array or the sector at which
    * a resync must start.
    */
-  private long offsetAtStop() {
-    if (writes.isDoubtful()) {
+  private long resyncOffsetAtStop() {
+    if (writes.isDurabilityInDoubt()) {
       return 0;
     }
     OptionalLong needed = bitmap.nextNeeded(0);

@@ -60,40 +60,40 @@ public final class ArrayStartupMetadataWriter {
   }
 
   void run(AssembledArrayState assembly) throws IOException {
-    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, env.wallClock().instant());
+    long minTrace = ChronoUnit.MICROS.between(Instant.EPOCH, env.wallClock().instant());
     if (kind != BitmapKind.NONE) {
-      bitmap.follow(assembly.lastTrace(cluster.slot()), leastTrace);
+      bitmap.follow(assembly.lastTrace(cluster.slot()), minTrace);
     }
-    boolean saysWritten = assembly.plan().freshest().resyncOffset() == 0;
+    boolean alreadyDirty = assembly.plan().freshest().resyncOffset() == 0;
     superblocks.resyncOffset(0);
-    if (assembly.isAnyOlder()) {
+    if (assembly.hasOutdatedDisk()) {
       recordRebuildingMembers();
     }
     // Erase foreign metadata only now, because that metadata shows which disks must be rebuilt.
     if (options.force()) {
-      for (AssemblyPlan.Placed place : assembly.plan().placed()) {
-        place.candidate().eraseLaterOwner();
+      for (AssemblyPlan.Placement placement : assembly.plan().placements()) {
+        placement.candidate().eraseForeignSignatures();
       }
     }
-    if (cluster.otherSlots().isEmpty() || !saysWritten) {
+    if (cluster.otherSlots().isEmpty() || !alreadyDirty) {
       members.change(set -> set);
-      leaveTraceWithoutBitmap(kind, members);
+      bumpEventsIfNoBitmap(kind, members);
     }
-    Optional<PostLeaseWriteImpact> late = cluster.late();
-    if (late.filter(PostLeaseWriteImpact::metadata).isPresent()) {
+    Optional<PostLeaseWriteImpact> lateWrites = cluster.late();
+    if (lateWrites.filter(PostLeaseWriteImpact::metadata).isPresent()) {
       // No slot reliably shows which bits were cleared at lower event counts.
       long events = members.current().events();
       bitmap.updateHeader(header ->
           header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
     }
     bitmap.rewriteAll();
-    if (late.isPresent()) {
-      markLate(late.get());
+    if (lateWrites.isPresent()) {
+      markLateWritesForResync(lateWrites.get());
     }
     if (assembly.isBitmapLost()) {
       bitmap.updateHeader(header -> header.toBuilder().state(0).build());
     }
-    assembly.clearAdoptedSlots(writes, cluster.slot(), leastTrace);
+    assembly.clearAdoptedSlots(writes, cluster.slot(), minTrace);
     if (!cluster.isShared()) {
       storage.ownAllSlots();
     }
@@ -109,12 +109,12 @@ public final class ArrayStartupMetadataWriter {
     MemberSet set = members.current();
     // An internal bitmap is valid only if it has the event count of the superblocks. That bitmap is
     // written later, so the count must not increase here.
-    boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
-    MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
-    List<ParallelMemberIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
-    failures.addAll(superblocks.write(set, told, false));
+    boolean bumpEvents = set.isDegraded() && kind == BitmapKind.CLUSTERED;
+    MemberSet recorded = bumpEvents ? set.withEvents(members.committer().reserveEventCount()) : set;
+    List<ParallelMemberIo.Failure> failures = new ArrayList<>(superblocks.catchUpEventCounts(set));
+    failures.addAll(superblocks.write(set, recorded, false));
     for (ParallelMemberIo.Failure failure : failures) {
-      if (!members.condemn(failure)) {
+      if (!members.markFailing(failure)) {
         throw failure.cause();
       }
     }
@@ -125,23 +125,23 @@ public final class ArrayStartupMetadataWriter {
    * completed after this node's lease had expired). The whole array is marked if a late write may
    * have changed a bitmap slot, because that slot may now belong to another node.
    */
-  private void markLate(PostLeaseWriteImpact late) throws IOException {
+  private void markLateWritesForResync(PostLeaseWriteImpact lateWrites) throws IOException {
     List<SectorRange> needed =
-        late.metadata()
+        lateWrites.metadata()
             ? List.of(new SectorRange(0, members.current().sizeSectors()))
-            : late.data().values().asList();
+            : lateWrites.data().values().asList();
     for (SectorRange range : needed) {
       bitmap.markNeeded(range);
     }
   }
 
   /**
-   * Increments the event count a second time if the array has no bitmap. Stale members are normally detected by a counter in the bitmap (the trace). An array without a bitmap instead increments its event count twice at each start and each
-   * stop. A crash can leave a member at most one increment behind, so a member that is two behind
-   * must be stale.
+   * Increments the event count a second time if the array has no bitmap. Stale members are normally
+   * detected by a counter in the bitmap (the trace). An array without a bitmap instead increments
+   * its event count twice at each start and each stop. A crash can leave a member at most one
+   * increment behind, so a member that is two behind must be stale.
    */
-  static void leaveTraceWithoutBitmap(BitmapKind kind, MemberSetManager members)
-      throws IOException {
+  static void bumpEventsIfNoBitmap(BitmapKind kind, MemberSetManager members) throws IOException {
     if (kind == BitmapKind.NONE) {
       members.change(set -> set);
     }

@@ -20,26 +20,27 @@ final class PeriodicArrayMaintenance implements AutoCloseable {
 
   private final Runnable diskCheck;
   private final WriteIntentBitmap bitmap;
-  private final IoTask checksums;
+  private final IoTask checksumTask;
   private final Env env;
-  private final ReentrantLock sweeping = new ReentrantLock();
-  private @Nullable ScheduledFuture<?> ticks;
+  private final ReentrantLock sweepLock = new ReentrantLock();
+  private @Nullable ScheduledFuture<?> timer;
   private boolean closed;
 
-  PeriodicArrayMaintenance(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
-    this.diskCheck = look;
+  PeriodicArrayMaintenance(
+      Runnable diskCheck, WriteIntentBitmap bitmap, IoTask checksumTask, Env env) {
+    this.diskCheck = diskCheck;
     this.bitmap = bitmap;
-    this.checksums = checksums;
+    this.checksumTask = checksumTask;
     this.env = env;
   }
 
   void start() {
-    Duration sleep = Duration.ofSeconds(bitmap.header().daemonSleep());
-    ticks = env.repeat("clear bits", sleep, this::sweep);
+    Duration interval = Duration.ofSeconds(bitmap.header().daemonSleep());
+    timer = env.repeat("clear bits", interval, this::sweep);
   }
 
   private void sweep() {
-    if (!sweeping.tryLock()) {
+    if (!sweepLock.tryLock()) {
       return;
     }
     try {
@@ -54,13 +55,13 @@ final class PeriodicArrayMaintenance implements AutoCloseable {
           "cannot clear bits in the write-intent bitmap, so they remain set: {0}",
           e.getMessage());
     } finally {
-      sweeping.unlock();
+      sweepLock.unlock();
     }
   }
 
   private void storeChecksums() {
     try {
-      checksums.run();
+      checksumTask.run();
     } catch (IOException e) {
       LOG.log(Level.WARNING, "storing checksums failed and will be retried: {0}", e.getMessage());
     }
@@ -69,14 +70,14 @@ final class PeriodicArrayMaintenance implements AutoCloseable {
   /** Stops the periodic task, and waits for a running sweep to finish. */
   @Override
   public void close() {
-    sweeping.lock();
+    sweepLock.lock();
     try {
       closed = true;
-      if (ticks != null) {
-        ticks.cancel(false);
+      if (timer != null) {
+        timer.cancel(false);
       }
     } finally {
-      sweeping.unlock();
+      sweepLock.unlock();
     }
   }
 }

@@ -41,9 +41,9 @@ public final class ArrayResizer {
   private final MemberSetManager members;
   private final ArrayAccessMode access;
   private final BitmapKind kind;
-  private final MaxMemberSectorSize unit;
-  private final RangeLock ranges;
-  private final ResyncThreadCoordinator syncGate;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final RangeLock rangeLock;
+  private final ResyncThreadCoordinator resyncCoordinator;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage storage;
   private final SuperblockWriter superblocks;
@@ -54,10 +54,10 @@ public final class ArrayResizer {
   public ArrayResizer(
       ArrayAccessMode access,
       BitmapKind kind,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      RangeLock ranges,
-      ResyncThreadCoordinator syncGate,
+      RangeLock rangeLock,
+      ResyncThreadCoordinator resyncCoordinator,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       SuperblockWriter superblocks,
@@ -66,9 +66,9 @@ public final class ArrayResizer {
       RedoAreaReservation redo) {
     this.access = access;
     this.kind = kind;
-    this.unit = unit;
-    this.ranges = ranges;
-    this.syncGate = syncGate;
+    this.maxSectorSize = maxSectorSize;
+    this.rangeLock = rangeLock;
+    this.resyncCoordinator = resyncCoordinator;
     this.bitmap = bitmap;
     this.storage = storage;
     this.superblocks = superblocks;
@@ -79,14 +79,14 @@ public final class ArrayResizer {
   }
 
   /** Implements {@link Members#largestSize}. */
-  public long largest() throws IOException {
-    return wholeUnits(checksums.largestArray(smallest().sectors()));
+  public long maxSizeSectors() throws IOException {
+    return alignSizeDown(checksums.largestArray(smallestDisk().sectors()));
   }
 
   /** A disk and the number of array sectors for which it has room. */
   private record DiskCapacity(MirrorLeg leg, long sectors) {}
 
-  private DiskCapacity smallest() throws IOException {
+  private DiskCapacity smallestDisk() throws IOException {
     DiskCapacity smallest = null;
     for (MirrorLeg leg : members.current().notFaulty()) {
       var room = new DiskCapacity(leg, leg.member().measureDataSectors());
@@ -98,28 +98,28 @@ public final class ArrayResizer {
     return smallest;
   }
 
-  private long wholeUnits(long sectors) {
-    long step = Math.max(2, unit.sectors());
+  private long alignSizeDown(long sectors) {
+    long step = Math.max(2, maxSectorSize.sectors());
     return sectors / step * step;
   }
 
   /** Implements {@link Members#growSize}. */
   public void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
     access.checkWritable();
-    if (checksums.kept().isEmpty() || sectors > members.current().sizeSectors()) {
+    if (checksums.subsystem().isEmpty() || sectors > members.current().sizeSectors()) {
       resizeNow(sectors, force, assumeClean);
-    } else if (check(members.current(), sectors, force).syncSizeSectors()
+    } else if (checkSize(members.current(), sectors, force).syncSizeSectors()
         != members.current().sizeSectors()) {
-      checksums.whileShrinking(() -> resizeNow(sectors, force, assumeClean));
+      checksums.shrinkArray(() -> resizeNow(sectors, force, assumeClean));
     }
   }
 
   private void resizeNow(long sectors, boolean force, boolean assumeClean) throws IOException {
-    syncGate.runWhileNotCopying(() -> {
+    resyncCoordinator.runWhileNotCopying(() -> {
       MemberSet set = members.current();
-      BitmapGeometry next = check(set, sectors, force);
+      BitmapGeometry next = checkSize(set, sectors, force);
       if (sectors > set.sizeSectors()) {
-        checksums.whileGrowing(sectors, () -> grow(set, next, assumeClean));
+        checksums.growArray(sectors, () -> grow(set, next, assumeClean));
       } else if (sectors < set.sizeSectors()) {
         shrink(set, next);
       }
@@ -130,10 +130,10 @@ public final class ArrayResizer {
    * Rejects a size that the array cannot have, and otherwise returns the bitmap geometry for that
    * size.
    */
-  public BitmapGeometry check(MemberSet set, long sectors, boolean force) throws IOException {
-    DiskCapacity smallest = smallest();
-    long largest = wholeUnits(checksums.largestArray(smallest.sectors()));
-    redo.checkNone();
+  public BitmapGeometry checkSize(MemberSet set, long sectors, boolean force) throws IOException {
+    DiskCapacity smallest = smallestDisk();
+    long largest = alignSizeDown(checksums.largestArray(smallest.sectors()));
+    redo.checkNotReserved();
     if (sectors > largest) {
       throw ArrayException.failed(
           "%d sectors do not fit: %s".formatted(sectors, capacityAdvice(smallest.leg(), largest)));
@@ -142,10 +142,10 @@ public final class ArrayResizer {
       throw ArrayException.refused(
           "shrinking the array from %s to %s loses all data beyond the new end; shrink the file system or partitions on it first, and only then repeat the command with --force; a GPT must be repaired with sgdisk -e afterwards"
               .formatted(
-                  size(set.sizeSectors() * SectorRange.SECTOR_BYTES),
-                  size(sectors * SectorRange.SECTOR_BYTES)));
+                  formatSize(set.sizeSectors() * SectorRange.SECTOR_BYTES),
+                  formatSize(sectors * SectorRange.SECTOR_BYTES)));
     }
-    if (sectors < (checksums.kept().isEmpty() ? 1 : MIN_SECTORS_WITH_CHECKSUMS)) {
+    if (sectors < (checksums.subsystem().isEmpty() ? 1 : MIN_SECTORS_WITH_CHECKSUMS)) {
       throw ArrayException.failed("a size of %d sectors is too small".formatted(sectors));
     }
     BitmapGeometry next = new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
@@ -167,22 +167,23 @@ public final class ArrayResizer {
     if (!next.isSupported()) {
       throw ArrayException.failed(
           "a bitmap of %d chunks is not supported; %s"
-              .formatted(next.chunks(), largerChunks(next)));
+              .formatted(next.chunks(), chunkSizeAdvice(next)));
     }
     if (kind == BitmapKind.NONE || next.strideBytes() == bitmap.geometry().strideBytes()) {
       return;
     }
     for (MirrorLeg leg : set.legs()) {
-      Superblock own = leg.member().superblock();
-      BitmapArea area = BitmapSlotStorage.area(own, next, 1);
+      Superblock superblock = leg.member().superblock();
+      BitmapArea area = BitmapSlotStorage.area(superblock, next, 1);
       long limit =
-          own.bblogSize() > 0 && own.superOffset() + own.bblogOffset() > area.startSector()
-              ? own.superOffset() + own.bblogOffset()
-              : own.dataOffset();
+          superblock.bblogSize() > 0
+                  && superblock.superOffset() + superblock.bblogOffset() > area.startSector()
+              ? superblock.superOffset() + superblock.bblogOffset()
+              : superblock.dataOffset();
       if (kind == BitmapKind.CLUSTERED || area.range().end() > limit) {
         throw ArrayException.failed(
             "the bitmap of %d chunks does not fit before the data of %s; %s"
-                .formatted(next.chunks(), leg.member().disk(), largerChunks(next)));
+                .formatted(next.chunks(), leg.member().disk(), chunkSizeAdvice(next)));
       }
     }
   }
@@ -191,37 +192,37 @@ public final class ArrayResizer {
    * Returns advice on switching to a larger bitmap chunk size. The advice names the smallest chunk
    * size that lets the resized bitmap fit into the existing bitmap space.
    */
-  private String largerChunks(BitmapGeometry next) {
-    long now = members.current().sizeSectors();
+  private String chunkSizeAdvice(BitmapGeometry next) {
+    long current = members.current().sizeSectors();
     long chunk = next.chunkBytes();
     BitmapGeometry larger;
     do {
       chunk *= 2;
       larger = new BitmapGeometry(next.syncSizeSectors(), chunk);
     } while (!larger.isSupported()
-        || larger.strideBytes() > new BitmapGeometry(now, chunk).strideBytes());
+        || larger.strideBytes() > new BitmapGeometry(current, chunk).strideBytes());
     if (chunk > MemberLayout.MAX_CHUNK_BYTES) {
       return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none removes the bitmap"
           .formatted(access.name());
     }
     return "increase its chunk size first (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
         .formatted(
-            size(next.chunkBytes()),
+            formatSize(next.chunkBytes()),
             access.name(),
             kind == BitmapKind.CLUSTERED ? "clustered" : "internal",
-            size(chunk));
+            formatSize(chunk));
   }
 
-  private static String size(long bytes) {
+  private static String formatSize(long bytes) {
     return bytes % (1 << 20) == 0 ? (bytes >> 20) + "M" : (bytes >> 10) + "K";
   }
 
   private void grow(MemberSet set, BitmapGeometry next, boolean assumeClean) throws IOException {
     boolean grown = false;
     try {
-      storage.geometry(next);
+      storage.setGeometry(next);
       bitmap.resize(next, assumeClean);
-      change(set, next);
+      commitSize(set, next);
       grown = true;
     } finally {
       if (!grown) {
@@ -236,10 +237,11 @@ public final class ArrayResizer {
    * array takes the size from the superblocks anyway.
    */
   private void restoreBitmapSize() {
-    var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
+    var current =
+        new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
     try {
-      bitmap.resize(now, true);
-      storage.geometry(now);
+      bitmap.resize(current, true);
+      storage.setGeometry(current);
     } catch (IOException e) {
       LOG.log(
           Level.WARNING, "cannot restore the bitmap to the size of the array: {0}", e.getMessage());
@@ -251,10 +253,10 @@ public final class ArrayResizer {
    * are still queued cannot reach the removed range after the shrink.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
-    try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
-      change(set, next);
+    try (var _ = rangeLock.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
+      commitSize(set, next);
       bitmap.resize(next, true);
-      storage.geometry(next);
+      storage.setGeometry(next);
     }
   }
 
@@ -263,21 +265,22 @@ public final class ArrayResizer {
    * resized. The array may have changed since the first check, because a surviving node may have
    * completed a dead node's unfinished change.
    */
-  private void change(MemberSet before, BitmapGeometry next) throws IOException {
+  private void commitSize(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
-    members.change(now -> {
+    members.change(current -> {
       boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
-      if (now.sizeSectors() != before.sizeSectors() || !covered) {
+      if (current.sizeSectors() != before.sizeSectors() || !covered) {
         throw ArrayException.failed(
             "another node changed the size of the array during the operation; try again");
       }
       if (checksums.isEnabled()
-          && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
+          && superblocks.resizeListener(current, current.withSize(sectors)).isEmpty()) {
         throw ArrayException.failed(
             "another node changed the checksum settings during the operation; try again");
       }
-      redo.checkNone(); // Check again, because a redo area may have been reserved in the meantime.
-      return now.withSize(sectors);
+      redo.checkNotReserved(); // Check again, because a redo area may have been reserved in the
+      // meantime.
+      return current.withSize(sectors);
     });
   }
 }

@@ -54,7 +54,7 @@ public final class AutomaticReAdd {
   /**
    * The grace period for the other nodes to report that they are ready to re-add a returning disk.
    */
-  private static final Duration PEER_GRACE = Duration.ofSeconds(10);
+  private static final Duration PEER_GRACE_PERIOD = Duration.ofSeconds(10);
 
   private record FailureKey(UUID device, long events) {
     static FailureKey of(DiskFailureHistory history) {
@@ -67,13 +67,13 @@ public final class AutomaticReAdd {
   private final String array;
   private final MemberSetManager members;
   private final ReAddCommands commands;
-  private final DiskFailureRecorder journal;
-  private final DiskFailureRecordUpdater upkeep;
+  private final DiskFailureRecorder recorder;
+  private final DiskFailureRecordUpdater recordUpdater;
   private final ClusterPort cluster;
-  private final DiskReAddConsensus agreement;
+  private final DiskReAddConsensus consensus;
   private final BooleanSupplier isClosing;
   private final Env env;
-  private final Map<FailureKey, FailedDiskMonitor> watches = new HashMap<>();
+  private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
   private volatile ImmutableList<ReAddStatus> status = ImmutableList.of();
   private volatile boolean enabled;
   private long reconciledEvents = -1;
@@ -83,17 +83,17 @@ public final class AutomaticReAdd {
       String array,
       MemberSetManager members,
       ReAddCommands commands,
-      DiskFailureRecordUpdater upkeep,
+      DiskFailureRecordUpdater recordUpdater,
       ClusterPort cluster,
       BooleanSupplier isClosing,
       Env env) {
     this.array = array;
     this.members = members;
     this.commands = commands;
-    this.journal = members.failures();
-    this.upkeep = upkeep;
+    this.recorder = members.failureLog();
+    this.recordUpdater = recordUpdater;
     this.cluster = cluster;
-    this.agreement = members.agreement();
+    this.consensus = members.reAddConsensus();
     this.isClosing = isClosing;
     this.env = env;
   }
@@ -106,7 +106,7 @@ public final class AutomaticReAdd {
    */
   public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
     this.enabled = enabled;
-    journal.open(store);
+    recorder.open(store);
     env.ioWhenPossible(() -> run(locator));
   }
 
@@ -115,7 +115,7 @@ public final class AutomaticReAdd {
    * block.
    */
   public boolean isActive() {
-    return enabled && agreement.allEnabled();
+    return enabled && consensus.allEnabled();
   }
 
   /**
@@ -131,12 +131,12 @@ public final class AutomaticReAdd {
   /** Returns whether a member is in use again after a transient failure. This method may block. */
   public boolean hasReturned(String disk) throws IOException {
     Optional<Member> member =
-        members.current().receiving().stream()
+        members.current().writable().stream()
             .map(MirrorLeg::member)
             .filter(one -> one.disk().equals(disk))
             .findFirst();
     return member.isPresent()
-        && journal
+        && recorder
             .read()
             .find(member.get().uuid())
             .filter(entry -> entry.returned() || entry.cause().isTransient())
@@ -166,15 +166,15 @@ public final class AutomaticReAdd {
 
   private void reconcile(DiskLocator locator) throws IOException {
     if (enabled) {
-      agreement.register();
+      consensus.register();
     }
     MemberSet set = members.current();
-    upkeep.sampleReadErrors(set);
+    recordUpdater.sampleReadErrors(set);
     if (set.isComplete() && set.events() == reconciledEvents) {
       return;
     }
-    DiskFailureRecord record = upkeep.update(set, locator);
-    watches.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
+    DiskFailureRecord record = recordUpdater.update(set, locator);
+    monitors.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
     var next = ImmutableList.<ReAddStatus>builder();
     for (DiskId disk : unusedDisks(set, record)) {
       Optional<DiskFailureHistory> history = record.find(disk.uuid());
@@ -262,38 +262,39 @@ public final class AutomaticReAdd {
   /** Takes the next step towards re-adding a disk whose failure was transient. */
   private Outcome advance(DiskId disk, DiskFailureHistory seen, DiskLocator locator)
       throws IOException {
-    FailedDiskMonitor watch =
-        watches.computeIfAbsent(FailureKey.of(seen), _ -> new FailedDiskMonitor(locator, env));
+    FailedDiskMonitor monitor =
+        monitors.computeIfAbsent(FailureKey.of(seen), _ -> new FailedDiskMonitor(locator, env));
     Optional<MirrorLeg> leg = members.current().find(disk.uuid());
     if (leg.isEmpty()
         || needsReopening(leg.get())
         || isIdleAndConnected(leg.get().member().device())) {
-      watch.poll(disk, seen.stableTime());
+      monitor.poll(disk, seen.requiredStableTime());
     } else {
-      watch.reset();
+      monitor.reset();
     }
-    Optional<DiskId> found = watch.found();
+    Optional<DiskId> found = monitor.found();
     if (found.isPresent() && !disk.isIdentified()) {
-      journal.update(record -> record.identified(found.get()));
+      recorder.update(record -> record.withIdentity(found.get()));
     }
-    boolean ready = watch.isStableFor(seen.stableTime()) && hasSource();
-    DiskFailureHistory history = agreement.setReady(seen, ready);
+    boolean ready = monitor.isStableFor(seen.requiredStableTime()) && hasRebuildSource();
+    DiskFailureHistory history = consensus.setReady(seen, ready);
     if (found.isEmpty()) {
       return waiting("it responds again");
     }
-    if (!hasSource()) {
+    if (!hasRebuildSource()) {
       return waiting("an in-sync disk is available to rebuild it from");
     }
-    if (!agreement.allReady(history) && watch.isStableFor(history.stableTime().plus(PEER_GRACE))) {
+    if (!consensus.allReady(history)
+        && monitor.isStableFor(history.requiredStableTime().plus(PEER_GRACE_PERIOD))) {
       return isActive()
           ? waiting("all nodes reach it")
           : manual(disk, "a node runs an earlier release or has auto-re-add off");
     }
-    if (ready && isAllowed(history) && agreement.isInitiator() && watch.isAttemptDue()) {
+    if (ready && isAllowed(history) && consensus.isInitiator() && monitor.isAttemptDue()) {
       try {
         attempt(found.get(), history, locator);
       } finally {
-        watch.backOff(history.cause());
+        monitor.backOff(history.cause());
       }
     }
     if (history.lastError().isEmpty()) {
@@ -319,7 +320,7 @@ public final class AutomaticReAdd {
     return !cluster.isShared() && leg.member().isUnplugged();
   }
 
-  private boolean hasSource() {
+  private boolean hasRebuildSource() {
     return members.readable().stream()
         .map(leg -> leg.member().device())
         .anyMatch(device -> device.isConnected() && !device.isAbandoned());
@@ -327,8 +328,8 @@ public final class AutomaticReAdd {
 
   private boolean isAllowed(DiskFailureHistory history) {
     return !isClosing.getAsBoolean()
-        && agreement.allReady(history)
-        && !upkeep.hasUncorrectedErrors(members.current());
+        && consensus.allReady(history)
+        && !recordUpdater.hasUncorrectedErrors(members.current());
   }
 
   private void attempt(DiskId disk, DiskFailureHistory history, DiskLocator locator)
@@ -348,7 +349,7 @@ public final class AutomaticReAdd {
     } catch (IOException e) {
       boolean refused =
           e instanceof ArrayException known && known.reason() == ArrayException.Reason.PROTECTED;
-      journal.update(record ->
+      recorder.update(record ->
           record.update(
               history, entry -> entry.withLastError(String.valueOf(e.getMessage()), refused)));
     }
@@ -371,6 +372,10 @@ public final class AutomaticReAdd {
 
   private String command(String name, DiskId disk) {
     return String.join(
-        " ", "mirrorctl", name, array, disk.isIdentified() ? ShellQuoter.of(disk.name()) : "DISK");
+        " ",
+        "mirrorctl",
+        name,
+        array,
+        disk.isIdentified() ? ShellQuoter.quote(disk.name()) : "DISK");
   }
 }

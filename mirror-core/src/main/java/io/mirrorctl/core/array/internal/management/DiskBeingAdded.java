@@ -18,11 +18,11 @@ import java.nio.ByteBuffer;
  */
 public final class DiskBeingAdded {
   private final Member member;
-  private final byte[] before;
+  private final byte[] originalBlock;
 
-  private DiskBeingAdded(Member member, byte[] before) {
+  private DiskBeingAdded(Member member, byte[] originalBlock) {
     this.member = member;
-    this.before = before;
+    this.originalBlock = originalBlock;
   }
 
   /**
@@ -35,14 +35,16 @@ public final class DiskBeingAdded {
   /**
    * Writes the announcement, which is a temporary superblock that lets other nodes find the disk.
    *
-   * @param again whether the disk already carries a dead node's announcement; the old announcement
-   *     must not be restored later
+   * @param alreadyAnnounced whether the disk already carries a dead node's announcement; the old
+   *     announcement must not be restored later
    */
-  static DiskBeingAdded show(Member member, boolean again) throws IOException {
-    byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
-    member.device().read(superblockOffset(member), ByteBuffer.wrap(before));
-    var announced = new DiskBeingAdded(member, again ? new byte[before.length] : before);
-    announced.show();
+  static DiskBeingAdded announce(Member member, boolean alreadyAnnounced) throws IOException {
+    byte[] originalBlock = new byte[SuperblockCodec.BLOCK_BYTES];
+    member.device().read(superblockOffset(member), ByteBuffer.wrap(originalBlock));
+    var announced =
+        new DiskBeingAdded(
+            member, alreadyAnnounced ? new byte[originalBlock.length] : originalBlock);
+    announced.announce();
     return announced;
   }
 
@@ -51,15 +53,15 @@ public final class DiskBeingAdded {
   }
 
   /** Changes the device number, and updates the temporary superblock if the disk has one. */
-  void number(int next) throws IOException {
+  void setDeviceNumber(int next) throws IOException {
     member.superblock(member.superblock().toBuilder().devNumber(next).build());
     if (isAnnounced()) {
-      show();
+      announce();
     }
   }
 
   /** Rejects the disk if another program has overwritten the temporary superblock. */
-  void check() throws IOException {
+  void checkAnnouncementIntact() throws IOException {
     if (isAnnounced() && !isAnnouncementIntact()) {
       throw ArrayException.failed(
           member + " was modified by another process while it was being announced");
@@ -74,27 +76,28 @@ public final class DiskBeingAdded {
     if (isAnnounced() && isAnnouncementIntact()) {
       member
           .device()
-          .write(superblockOffset(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);
+          .write(
+              superblockOffset(member), ByteBuffer.wrap(originalBlock), WriteOption.ONLY_DURABLE);
     }
   }
 
   private boolean isAnnounced() {
-    return before.length > 0;
+    return originalBlock.length > 0;
   }
 
   private boolean isAnnouncementIntact() throws IOException {
-    Superblock own;
+    Superblock onDisk;
     try {
-      own = CandidateDisk.read(member.device()).superblock();
-    } catch (ArrayException another) {
+      onDisk = CandidateDisk.read(member.device()).superblock();
+    } catch (ArrayException notAMember) {
       return false;
     }
-    return SuperblockWriter.isAnnouncement(own)
-        && own.setUuid().equals(member.superblock().setUuid())
-        && own.deviceUuid().equals(member.uuid());
+    return SuperblockWriter.isAnnouncement(onDisk)
+        && onDisk.setUuid().equals(member.superblock().setUuid())
+        && onDisk.deviceUuid().equals(member.uuid());
   }
 
-  private void show() throws IOException {
+  private void announce() throws IOException {
     SuperblockWriter.store(member.device(), member.superblock());
   }
 

@@ -29,7 +29,7 @@ import java.util.UUID;
  */
 public final class DiskFailureRecordUpdater {
   private final MemberSetManager members;
-  private final DiskFailureRecorder journal;
+  private final DiskFailureRecorder recorder;
   private final Set<Integer> missingAtStart;
   private final long eventsAtStart;
   private final boolean firstNode;
@@ -54,7 +54,7 @@ public final class DiskFailureRecordUpdater {
   public DiskFailureRecordUpdater(
       MemberSetManager members, Set<Integer> missingAtStart, boolean firstNode, boolean forced) {
     this.members = members;
-    this.journal = members.failures();
+    this.recorder = members.failureLog();
     this.missingAtStart = missingAtStart;
     this.eventsAtStart = members.current().events();
     this.firstNode = firstNode;
@@ -67,13 +67,13 @@ public final class DiskFailureRecordUpdater {
       recordStart(locator);
       startRecorded = true;
     }
-    return journal.update(record -> reconciled(record, set));
+    return recorder.update(record -> reconciled(record, set));
   }
 
   private void recordStart(DiskLocator locator) throws IOException {
     // The event count decreases when an array is forced to start or is restored from a backup.
     DiskFailureRecord record =
-        journal.update(stored ->
+        recorder.update(stored ->
             stored.without(entry ->
                 (forced && entry.cause().isTransient())
                     || entry.failure().before() > members.current().events()));
@@ -82,7 +82,7 @@ public final class DiskFailureRecordUpdater {
       Optional<DiskId> excluded = locator.findExcluded(disk);
       DiskFailureCause cause =
           forced || excluded.isPresent() ? DiskFailureCause.EXCLUDED : DiskFailureCause.UNREACHABLE;
-      journal.report(
+      recorder.report(
           excluded.orElse(disk), new DiskFailure(cause, eventsAtStart - 1, eventsAtStart + 1));
     }
   }
@@ -90,15 +90,15 @@ public final class DiskFailureRecordUpdater {
   private DiskFailureRecord reconciled(DiskFailureRecord stored, MemberSet set) {
     DiskFailureRecord record = stored;
     for (MirrorLeg leg : set.legs()) {
-      record = record.identified(leg.member().id());
+      record = record.withIdentity(leg.member().id());
       if (!leg.isFaulty()) {
-        record = record.inUse(leg.member().id(), set.events());
+        record = record.withDiskInUse(leg.member().id(), set.events());
       }
     }
     for (DiskFailureHistory entry : record.disks()) {
-      boolean isOut =
+      boolean hasLeftArray =
           entry.cause() != DiskFailureCause.NONE && entry.failure().after() <= set.events();
-      if (isOut && set.isComplete()) {
+      if (hasLeftArray && set.isComplete()) {
         record =
             set.has(entry.disk().uuid())
                 ? record.update(entry, old -> old.withCause(DiskFailureCause.REPLACED))

@@ -48,22 +48,23 @@ import java.util.UUID;
 /**
  * An initializer that prepares a new disk to join a running array. This class writes the bitmap
  * slots and the bad-block log. The superblock is written later, by the membership change that adds
- * the disk. In a shared array, the other nodes must find the disk before it joins. This node therefore writes an <em>announcement</em> to it: a superblock that
- * lists no members. The announcement is removed if the disk does not become a member.
+ * the disk. In a shared array, the other nodes must find the disk before it joins. This node
+ * therefore writes an <em>announcement</em> to it: a superblock that lists no members. The
+ * announcement is removed if the disk does not become a member.
  */
 public final class NewMemberDiskInitializer {
   private final String name;
   private final UUID uuid;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
-  private final MaxMemberSectorSize unit;
+  private final MaxMemberSectorSize maxSectorSize;
   private final MemberSetManager members;
-  private final ResyncThreadCoordinator syncGate;
+  private final ResyncThreadCoordinator resyncCoordinator;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage storage;
   private final MetadataAreaLocator areas;
-  private final DiskWatchdog watch;
-  private final DiskIdentityMonitor expected;
+  private final DiskWatchdog watchdog;
+  private final DiskIdentityMonitor identityMonitor;
   private final ClusterPort cluster;
   private final Env env;
   private final ArrayChecksumManager checksums;
@@ -73,14 +74,14 @@ public final class NewMemberDiskInitializer {
       UUID uuid,
       BitmapKind kind,
       SectorSize sectorSize,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      ResyncThreadCoordinator syncGate,
+      ResyncThreadCoordinator resyncCoordinator,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       MetadataAreaLocator areas,
-      DiskWatchdog watch,
-      DiskIdentityMonitor expected,
+      DiskWatchdog watchdog,
+      DiskIdentityMonitor identityMonitor,
       ClusterPort cluster,
       Env env,
       ArrayChecksumManager checksums) {
@@ -88,14 +89,14 @@ public final class NewMemberDiskInitializer {
     this.uuid = uuid;
     this.kind = kind;
     this.sectorSize = sectorSize;
-    this.unit = unit;
+    this.maxSectorSize = maxSectorSize;
     this.members = members;
-    this.syncGate = syncGate;
+    this.resyncCoordinator = resyncCoordinator;
     this.bitmap = bitmap;
     this.storage = storage;
     this.areas = areas;
-    this.watch = watch;
-    this.expected = expected;
+    this.watchdog = watchdog;
+    this.identityMonitor = identityMonitor;
     this.cluster = cluster;
     this.env = env;
     this.checksums = checksums;
@@ -106,14 +107,14 @@ public final class NewMemberDiskInitializer {
    *
    * @param force whether to accept a disk that contains data
    */
-  public void check(BlockDevice device, boolean force) throws IOException {
-    checkFree(device, force);
+  public void checkOverwritable(BlockDevice device, boolean force) throws IOException {
+    checkNoExistingData(device, force);
     InUseDiskGuard.check(device, env);
   }
 
-  private void checkFree(BlockDevice device, boolean force) throws IOException {
+  private void checkNoExistingData(BlockDevice device, boolean force) throws IOException {
     Optional<String> foreign = ExistingDataDetector.find(device);
-    if (foreign.isPresent() && !force && !isAnnouncement(device)) {
+    if (foreign.isPresent() && !force && !hasAnnouncement(device)) {
       throw ArrayException.refused(
           device.name()
               + " holds "
@@ -128,7 +129,7 @@ public final class NewMemberDiskInitializer {
    * array. The temporary superblock lists no members. A node leaves the temporary superblock behind
    * if it dies while adding the disk.
    */
-  private boolean isAnnouncement(BlockDevice device) throws IOException {
+  private boolean hasAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock()
             instanceof SuperblockReadResult.Valid(Superblock s)
         && SuperblockWriter.isAnnouncement(s)
@@ -143,43 +144,43 @@ public final class NewMemberDiskInitializer {
    */
   public DiskBeingAdded prepare(BlockDevice device, boolean force) throws IOException {
     MemberSet set = members.current();
-    checkFree(device, force);
-    Superblock like = set.superblock();
-    long room = checkRoom(device, like.dataOffset());
+    checkNoExistingData(device, force);
+    Superblock template = set.superblock();
+    long room = checkCapacity(device, template.dataOffset());
     // Erase any older superblock at the end of the disk. Linux would use that superblock, and the
     // array's data might never overwrite it.
     if (force) {
-      DiskReuseDetector.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
+      DiskReuseDetector.eraseForNewMember(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
-    boolean logged =
+    boolean hasBadBlockLog =
         kind != BitmapKind.CLUSTERED
-            || (BadBlockLogLayout.hasClusteredLog(like)
-                && !BadBlockLogLayout.isTemporary(like, bitmap.header().slots()));
-    Superblock own =
-        like.toBuilder()
+            || (BadBlockLogLayout.hasClusteredLog(template)
+                && !BadBlockLogLayout.isTemporary(template, bitmap.header().slots()));
+    Superblock superblock =
+        template.toBuilder()
             .without(SuperblockFeature.BAD_BLOCKS)
             .dataSize(room)
-            .devNumber(freeNumber(set))
+            .devNumber(freeDeviceNumber(set))
             .deviceUuid(env.randomUuid())
             .devflags(0)
             .cntCorrectedRead(0)
             .recoveryOffset(0)
             .events(0)
             .devRoles(ImmutableIntArray.of())
-            .bblogSize(logged ? like.bblogSize() : 0)
-            .bblogOffset(logged ? like.bblogOffset() : 0)
+            .bblogSize(hasBadBlockLog ? template.bblogSize() : 0)
+            .bblogOffset(hasBadBlockLog ? template.bblogOffset() : 0)
             .build();
-    Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
-    expected.add(device, member.uuid());
+    Member member = new Member(watchdog.wrap(device), superblock, BadBlockLog.EMPTY);
+    identityMonitor.add(device, member.uuid());
     // Each node writes its own slot when the disk starts to receive writes.
     if (cluster.isShared()) {
-      return DiskBeingAdded.show(member, isAnnouncement(device));
+      return DiskBeingAdded.announce(member, hasAnnouncement(device));
     }
     writeSlots(member);
-    if (own.bblogSize() > 0) {
+    if (superblock.bblogSize() > 0) {
       device.write(
-          (own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES,
-          BadBlockLog.EMPTY.encode(own.bblogShift(), own.bblogSize()),
+          (superblock.superOffset() + superblock.bblogOffset()) * SectorRange.SECTOR_BYTES,
+          BadBlockLog.EMPTY.encode(superblock.bblogShift(), superblock.bblogSize()),
           WriteOption.NONE);
     }
     device.flush();
@@ -187,16 +188,16 @@ public final class NewMemberDiskInitializer {
   }
 
   /** Rejects a disk that is too small or whose sectors are too large. */
-  public void checkRoom(BlockDevice device) throws ArrayException {
-    long _ = checkRoom(device, members.current().superblock().dataOffset());
+  public void checkCapacity(BlockDevice device) throws ArrayException {
+    long _ = checkCapacity(device, members.current().superblock().dataOffset());
   }
 
-  private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
+  private long checkCapacity(BlockDevice device, long dataOffset) throws ArrayException {
     int sector = device.blockSizes().minimum();
     boolean alone = kind != BitmapKind.CLUSTERED;
     if (!alone) {
-      checkClientsWriteWhole(device, sector);
-    } else if (sector > unit.bytes()) {
+      checkNoPartialSectorWrites(device, sector);
+    } else if (sector > maxSectorSize.bytes()) {
       checkSectorsFit(device, sector);
     }
     long size = checksums.neededSectors();
@@ -207,11 +208,11 @@ public final class NewMemberDiskInitializer {
                   + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
                   + " --force")
               .formatted(
-                  DiskSizeCompatibilityChecker.tooSmall(device, size, dataOffset, room),
+                  DiskSizeCompatibilityChecker.tooSmallMessage(device, size, dataOffset, room),
                   name,
                   (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
     }
-    int unitBytes = unit.bytes();
+    int unitBytes = maxSectorSize.bytes();
     return DiskSizeCompatibilityChecker.checkCapacity(
         device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
   }
@@ -220,9 +221,9 @@ public final class NewMemberDiskInitializer {
    * Rejects a disk whose sectors are larger than a client's smallest write. Writing part of a
    * sector requires read-modify-write, which could undo another node's write to the same sector.
    */
-  private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
+  private void checkNoPartialSectorWrites(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
-    if (sector > unit.bytes() && block >= sector) {
+    if (sector > maxSectorSize.bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
           ("%s has sectors of %d bytes, and the size of the array is not a multiple of"
@@ -268,7 +269,7 @@ public final class NewMemberDiskInitializer {
                     device.name(),
                     sector,
                     leg.member(),
-                    unit.bytes(),
+                    maxSectorSize.bytes(),
                     name,
                     size / step * step / 2));
       }
@@ -282,16 +283,17 @@ public final class NewMemberDiskInitializer {
    *     array
    * @param byBitmap whether the bitmap covers the writes that the disk has missed
    */
-  Member returning(CandidateDisk candidate, Member attached, boolean byBitmap) throws IOException {
-    checkRoom(candidate.device(), candidate.superblock().dataOffset());
-    Member found = Member.of(candidate, watch);
-    expected.add(found);
+  Member prepareReturningDisk(CandidateDisk candidate, Member attached, boolean byBitmap)
+      throws IOException {
+    checkCapacity(candidate.device(), candidate.superblock().dataOffset());
+    Member member = Member.of(candidate, watchdog);
+    identityMonitor.add(member);
     MemberSet set = members.current();
-    placeBitmap(found, set);
-    if (set.minus(attached).withNumber(found.devNumber()).isPresent()) {
-      found.superblock(
-          found.superblock().toBuilder()
-              .devNumber(freeNumber(set))
+    placeBitmap(member, set);
+    if (set.minus(attached).findByNumber(member.devNumber()).isPresent()) {
+      member.superblock(
+          member.superblock().toBuilder()
+              .devNumber(freeDeviceNumber(set))
               .devRoles(ImmutableIntArray.of())
               .build());
     }
@@ -303,34 +305,37 @@ public final class NewMemberDiskInitializer {
       if (!byBitmap) {
         markForFullRebuild(candidate);
       }
-      writeSlots(found);
-      found.device().flush();
+      writeSlots(member);
+      member.device().flush();
     }
-    return found;
+    return member;
   }
 
   /**
    * Places the disk's bitmap at the same offset as on the other members, even if the disk was
    * offline when the bitmap was created.
    */
-  private void placeBitmap(Member found, MemberSet set) throws ArrayException {
+  private void placeBitmap(Member member, MemberSet set) throws ArrayException {
     if (kind == BitmapKind.NONE) {
       return;
     }
-    Superblock like = set.superblock();
-    Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
-    SectorRange area = areas.slotArea(own).range();
-    long log = own.superOffset() + own.bblogOffset();
-    boolean overLog =
-        own.bblogSize() > 0 && area.overlaps(SectorRange.ofLength(log, own.bblogSize()));
-    if (area.end() > own.dataOffset() || (overLog && !found.badBlocks().isEmpty())) {
+    Superblock template = set.superblock();
+    Superblock superblock =
+        member.superblock().toBuilder().bitmapOffset(template.bitmapOffset()).build();
+    SectorRange area = areas.slotArea(superblock).range();
+    long log = superblock.superOffset() + superblock.bblogOffset();
+    boolean overlapsLog =
+        superblock.bblogSize() > 0
+            && area.overlaps(SectorRange.ofLength(log, superblock.bblogSize()));
+    if (area.end() > superblock.dataOffset() || (overlapsLog && !member.badBlocks().isEmpty())) {
       throw ArrayException.failed(
-          found.disk()
+          member.disk()
               + " has no room for the array's write-intent bitmap; add an empty disk instead,"
               + " or run zero-superblock on this disk and add it, in which case its old contents"
               + " are lost");
     }
-    found.superblock(overLog ? own.toBuilder().bblogSize(0).bblogOffset(0).build() : own);
+    member.superblock(
+        overlapsLog ? superblock.toBuilder().bblogSize(0).bblogOffset(0).build() : superblock);
   }
 
   /**
@@ -339,22 +344,22 @@ public final class NewMemberDiskInitializer {
    *
    * @param traces the traces (rollback detection counters) that the disk had when it returned
    */
-  public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
+  public boolean canRebuildFromBitmap(CandidateDisk candidate, RollbackDetection traces)
       throws IOException {
-    Superblock left = candidate.superblock();
+    Superblock superblock = candidate.superblock();
     boolean wasInSync =
-        left.isActive()
-            && left.events() > 0
-            && !left.has(SuperblockFeature.REPLACEMENT)
-            && (!left.has(SuperblockFeature.RECOVERY_OFFSET)
-                || left.has(SuperblockFeature.RECOVERY_BITMAP)
-                || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
+        superblock.isActive()
+            && superblock.events() > 0
+            && !superblock.has(SuperblockFeature.REPLACEMENT)
+            && (!superblock.has(SuperblockFeature.RECOVERY_OFFSET)
+                || superblock.has(SuperblockFeature.RECOVERY_BITMAP)
+                || Long.compareUnsigned(superblock.recoveryOffset(), superblock.size()) >= 0);
     return wasInSync && areMissedWritesKnown(candidate, traces);
   }
 
   /** Returns the sector at which a returning disk can resume its interrupted full rebuild. */
   long resumeOffset(CandidateDisk candidate, RollbackDetection traces) throws IOException {
-    long checkpoint = checkpoint(candidate.superblock());
+    long checkpoint = rebuildCheckpoint(candidate.superblock());
     return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
   }
 
@@ -362,9 +367,9 @@ public final class NewMemberDiskInitializer {
    * Returns the progress of a full rebuild as recorded in the superblock, or 0 if the superblock
    * records none.
    */
-  public static long checkpoint(Superblock own) {
-    return own.isActive()
-            && AssemblyPlan.activeState(own) instanceof MemberState.Recovering state
+  public static long rebuildCheckpoint(Superblock superblock) {
+    return superblock.isActive()
+            && AssemblyPlan.activeState(superblock) instanceof MemberState.Recovering state
             && !state.replacement()
         ? state.recoveryOffset()
         : 0;
@@ -373,23 +378,23 @@ public final class NewMemberDiskInitializer {
   private boolean areMissedWritesKnown(CandidateDisk candidate, RollbackDetection traces)
       throws IOException {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
-    boolean own =
+    boolean sameGeometry =
         !headers.isEmpty()
             && headers.getFirst() instanceof BitmapHeaderReadResult.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
     // The returning disk may be an older snapshot of the disk that dropped out.
     return kind != BitmapKind.NONE
-        && own
+        && sameGeometry
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
-        && traces.isCoveredNow(
+        && traces.isCoveredByLiveBitmap(
             candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
   /** Returns the highest event count at which any node has cleared a bit. */
   private long eventsCleared() throws IOException {
     long own = bitmap.header().eventsCleared();
-    return cluster.isShared() ? Math.max(own, storage.eventsClearedByOthers()) : own;
+    return cluster.isShared() ? Math.max(own, storage.maxEventsCleared()) : own;
   }
 
   /**
@@ -419,7 +424,7 @@ public final class NewMemberDiskInitializer {
       }
       bitmap.rewriteAll();
     } finally {
-      syncGate.wake(); // The chunks need a resync even if the re-add does not complete.
+      resyncCoordinator.wake(); // The chunks need a resync even if the re-add does not complete.
     }
   }
 
@@ -444,15 +449,15 @@ public final class NewMemberDiskInitializer {
    *
    * @param set the current set of members, which no other node may change during the call
    */
-  public Member fit(DiskBeingAdded announced, MemberSet set) throws IOException {
+  public Member revalidate(DiskBeingAdded announced, MemberSet set) throws IOException {
     Member member = announced.member();
-    long _ = checkRoom(member.device(), member.superblock().dataOffset());
+    long _ = checkCapacity(member.device(), member.superblock().dataOffset());
     if (set.sizeSectors() != member.superblock().size()) {
       throw ArrayException.failed("the size of the array changed during the operation; try again");
     }
-    announced.check();
-    if (set.withNumber(member.devNumber()).isPresent()) {
-      announced.number(freeNumber(set));
+    announced.checkAnnouncementIntact();
+    if (set.findByNumber(member.devNumber()).isPresent()) {
+      announced.setDeviceNumber(freeDeviceNumber(set));
     }
     return member;
   }
@@ -461,11 +466,11 @@ public final class NewMemberDiskInitializer {
    * Returns a device number that no member uses. An absent member may still return, so its number
    * is reused only as a last resort.
    */
-  private static int freeNumber(MemberSet set) {
+  private static int freeDeviceNumber(MemberSet set) {
     Superblock any = set.superblock();
     int lowest = -1;
     for (int number = 0; number < Superblock.MAX_DEV; number++) {
-      if (set.withNumber(number).isEmpty()) {
+      if (set.findByNumber(number).isEmpty()) {
         if (any.roleOf(number) == Superblock.ROLE_SPARE) {
           return number;
         }

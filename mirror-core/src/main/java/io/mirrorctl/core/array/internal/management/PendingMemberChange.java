@@ -38,18 +38,18 @@ public final class PendingMemberChange {
    */
   private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
-  private final DiskWatchdog watch;
+  private final DiskWatchdog watchdog;
   private final Env env;
   private final List<Member> incoming = new ArrayList<>();
   private final Set<Integer> leaving = new HashSet<>();
 
   /** The range lock that blocks writes beyond the array's new end. */
-  private Optional<RangeLock.Hold> cut = Optional.empty();
+  private Optional<RangeLock.Hold> shrinkHold = Optional.empty();
 
   private boolean closed;
 
-  public PendingMemberChange(DiskWatchdog watch, Env env) {
-    this.watch = watch;
+  public PendingMemberChange(DiskWatchdog watchdog, Env env) {
+    this.watchdog = watchdog;
     this.env = env;
   }
 
@@ -63,22 +63,24 @@ public final class PendingMemberChange {
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
     CandidateDisk candidate = CandidateDisk.read(disk);
-    Superblock own = candidate.superblock();
+    Superblock superblock = candidate.superblock();
     Superblock any = set.legs().getFirst().member().superblock();
-    if (!own.setUuid().equals(any.setUuid()) || !own.deviceUuid().equals(device)) {
+    if (!superblock.setUuid().equals(any.setUuid()) || !superblock.deviceUuid().equals(device)) {
       throw ArrayException.failed(disk.name() + " is not the disk that was announced");
     }
-    DiskSizeCompatibilityChecker.checkBlocks(disk, any.logicalBlockSize());
-    DiskSizeCompatibilityChecker.checkCapacity(disk, own.dataOffset(), set.sizeSectors(), unit);
+    DiskSizeCompatibilityChecker.checkSectorSize(disk, any.logicalBlockSize());
+    DiskSizeCompatibilityChecker.checkCapacity(
+        disk, superblock.dataOffset(), set.sizeSectors(), unit);
     boolean taken =
-        set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
+        set.legs().stream()
+            .anyMatch(leg -> leg.member().devNumber() == number && leg.receivesWrites());
     if (taken) {
       throw ArrayException.failed(
           "device number %d belongs to another member on this node".formatted(number));
     }
-    Member member = Member.of(candidate, watch);
-    member.superblock(own.toBuilder().devNumber(number).build());
-    List<Member> left = new ArrayList<>();
+    Member member = Member.of(candidate, watchdog);
+    member.superblock(superblock.toBuilder().devNumber(number).build());
+    List<Member> dropped = new ArrayList<>();
     synchronized (this) {
       if (closed) {
         throw ArrayException.failed("the array is closed");
@@ -87,19 +89,19 @@ public final class PendingMemberChange {
       for (Member other : List.copyOf(incoming)) {
         if (other.devNumber() == number || other.uuid().equals(device)) {
           incoming.remove(other);
-          left.add(other);
+          dropped.add(other);
         }
       }
       incoming.add(member);
     }
-    close(left);
+    close(dropped);
   }
 
   /**
    * Returns whether the disk has been attached with the given number and is not yet in the set of
    * members.
    */
-  public synchronized boolean has(int number, UUID device) {
+  public synchronized boolean hasIncoming(int number, UUID device) {
     return incoming.stream()
         .anyMatch(member -> member.devNumber() == number && member.uuid().equals(device));
   }
@@ -108,7 +110,7 @@ public final class PendingMemberChange {
     return ImmutableList.copyOf(incoming);
   }
 
-  public synchronized void leave(int number) {
+  public synchronized void markLeaving(int number) {
     leaving.add(number);
   }
 
@@ -121,17 +123,19 @@ public final class PendingMemberChange {
    *
    * @throws IOException if the writes in flight in that range do not complete in time
    */
-  public void cut(RangeLock ranges, SectorRange behind) throws IOException {
-    release();
+  public void blockWritesBeyondEnd(RangeLock rangeLock, SectorRange removedRange)
+      throws IOException {
+    unblockWrites();
     RangeLock.Hold hold =
-        ranges
-            .acquire(behind, WRITE_DRAIN_TIMEOUT_NANOS, env)
+        rangeLock
+            .acquire(removedRange, WRITE_DRAIN_TIMEOUT_NANOS, env)
             .orElseThrow(() ->
                 ArrayException.failed(
-                    "writes beyond sector %d did not complete in time".formatted(behind.start())));
+                    "writes beyond sector %d did not complete in time"
+                        .formatted(removedRange.start())));
     synchronized (this) {
       if (!closed) {
-        cut = Optional.of(hold);
+        shrinkHold = Optional.of(hold);
         return;
       }
     }
@@ -141,11 +145,11 @@ public final class PendingMemberChange {
   /**
    * Resumes the writes that were blocked because they lie beyond the end of the shrinking array.
    */
-  public void release() {
+  public void unblockWrites() {
     Optional<RangeLock.Hold> held;
     synchronized (this) {
-      held = cut;
-      cut = Optional.empty();
+      held = shrinkHold;
+      shrinkHold = Optional.empty();
     }
     held.ifPresent(RangeLock.Hold::close);
   }
@@ -154,24 +158,24 @@ public final class PendingMemberChange {
    * Clears the prepared state after the membership change has been applied, and closes the incoming
    * disks that did not become members.
    */
-  public void applied(MemberSet set) {
-    List<Member> left;
+  public void onApplied(MemberSet set) {
+    List<Member> dropped;
     synchronized (this) {
       incoming.removeIf(member -> set.find(member).isPresent());
-      left = drop();
+      dropped = clearPending();
     }
-    close(left);
-    release();
+    close(dropped);
+    unblockWrites();
   }
 
   /** Discards the prepared state, because the proposed change will not be applied. */
-  public void withdrawn() {
-    List<Member> left;
+  public void discard() {
+    List<Member> dropped;
     synchronized (this) {
-      left = drop();
+      dropped = clearPending();
     }
-    close(left);
-    release();
+    close(dropped);
+    unblockWrites();
   }
 
   /** Discards the prepared state and rejects further disks. Called when the array is closed. */
@@ -179,18 +183,18 @@ public final class PendingMemberChange {
     synchronized (this) {
       closed = true;
     }
-    withdrawn();
+    discard();
   }
 
   /**
    * Clears the pending state and returns the incoming disks. The caller must hold this object's
    * lock.
    */
-  private List<Member> drop() {
-    List<Member> left = List.copyOf(incoming);
+  private List<Member> clearPending() {
+    List<Member> dropped = List.copyOf(incoming);
     incoming.clear();
     leaving.clear();
-    return left;
+    return dropped;
   }
 
   private static void close(List<Member> members) {

@@ -44,7 +44,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
   public void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {
     Superblock own = disk.superblock();
     if (!own.deviceUuid().equals(history.disk().uuid())
-        || !history.failure().explains(own.events())) {
+        || !history.failure().matchesEventCount(own.events())) {
       throw ArrayException.refused(
           "the disk has been used or restored since its failure was recorded");
     }
@@ -77,7 +77,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
     }
     DiskFailureRecord record =
         members
-            .failures()
+            .failureLog()
             .update(stored -> stored.update(history, entry -> entry.extendedTo(set.events() + 1)));
     if (record.current(history).filter(isAllowed).isEmpty()) {
       throw ArrayException.failed("the conditions for an automatic re-add are no longer met");

@@ -8,10 +8,10 @@ import java.io.IOException;
 /** The disk management commands that {@link AutomaticReAdd} issues. */
 public interface ReAddCommands {
   /** Re-adds a faulty member that is still attached. */
-  void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException;
+  void reAdd(String disk, ReAddPreconditionCheck precondition) throws IOException;
 
   /** Re-adds a former member that has been opened again. */
-  void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard)
+  void reAdd(BlockDevice device, SearchTime retryPolicy, ReAddPreconditionCheck precondition)
       throws IOException;
 
   /** Removes an unused member from the set and closes it. */

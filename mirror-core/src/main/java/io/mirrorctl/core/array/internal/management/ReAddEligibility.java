@@ -27,17 +27,17 @@ public final class ReAddEligibility {
   private final MemberSetManager members;
   private final UUID uuid;
   private final ClusterPort cluster;
-  private final NewMemberDiskInitializer preparation;
+  private final NewMemberDiskInitializer diskInitializer;
 
   public ReAddEligibility(
       UUID uuid,
       MemberSetManager members,
       ClusterPort cluster,
-      NewMemberDiskInitializer preparation) {
+      NewMemberDiskInitializer diskInitializer) {
     this.members = members;
     this.uuid = uuid;
     this.cluster = cluster;
-    this.preparation = preparation;
+    this.diskInitializer = diskInitializer;
   }
 
   /**
@@ -49,16 +49,17 @@ public final class ReAddEligibility {
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array
    */
-  public MemberSetManager.Step step(
-      CandidateDisk candidate, Member attached, ReAddPreconditionCheck guard) throws IOException {
-    int role = checkReturn(candidate, attached);
+  public MemberSetManager.Step prepareReAdd(
+      CandidateDisk candidate, Member attached, ReAddPreconditionCheck precondition)
+      throws IOException {
+    int role = checkReAdd(candidate, attached);
     // Read the disk's write counters (traces) first, because they are overwritten below.
     RollbackDetection traces = RollbackDetection.read(List.of(candidate));
-    boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
-    guard.inspect(candidate, byBitmap);
-    boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
-    Member member = preparation.returning(candidate, attached, byBitmap || resumes);
-    var known = new AtomicReference<Boolean>();
+    boolean byBitmap = diskInitializer.canRebuildFromBitmap(candidate, traces);
+    precondition.inspect(candidate, byBitmap);
+    boolean resumes = diskInitializer.resumeOffset(candidate, traces) > 0;
+    Member member = diskInitializer.prepareReturningDisk(candidate, attached, byBitmap || resumes);
+    var bitmapCovers = new AtomicReference<Boolean>();
     return now -> {
       boolean vacant =
           vacantRole(now, role) == role
@@ -67,27 +68,27 @@ public final class ReAddEligibility {
         throw ArrayException.failed("role " + role + " was taken meanwhile");
       }
       MemberSet without = now.minus(attached);
-      if (without.withNumber(member.devNumber()).isPresent()) {
+      if (without.findByNumber(member.devNumber()).isPresent()) {
         throw ArrayException.failed(
             "device number %d was assigned to another disk during the operation; try again"
                 .formatted(member.devNumber()));
       }
-      if (cluster.isShared() && !isAsBefore(candidate)) {
+      if (cluster.isShared() && !isSuperblockUnchanged(candidate)) {
         throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
       }
-      if (known.get() == null) {
-        guard.confirm();
-        known.set(preparation.isKnownToBitmap(candidate, traces));
-        member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
+      if (bitmapCovers.get() == null) {
+        precondition.confirm();
+        bitmapCovers.set(diskInitializer.canRebuildFromBitmap(candidate, traces));
+        member.resumeOffset(resumes ? diskInitializer.resumeOffset(candidate, traces) : 0);
         // The disk is marked only now, because another node may have been using it until this
         // point.
-        if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
+        if (cluster.isShared() && !bitmapCovers.get() && member.resumeOffset() == 0) {
           NewMemberDiskInitializer.markForFullRebuild(candidate);
         }
       }
 
       return without.plus(
-          new MirrorLeg(member, role, new MemberState.Recovering(0, known.get(), false)));
+          new MirrorLeg(member, role, new MemberState.Recovering(0, bitmapCovers.get(), false)));
     };
   }
 
@@ -95,32 +96,35 @@ public final class ReAddEligibility {
    * Returns the role that the disk would have after a re-add. Rejects the disk if it cannot be
    * re-added.
    */
-  public int checkReturn(CandidateDisk candidate, Member attached) throws IOException {
-    Optional<String> owner =
-        candidate.laterOwner(
+  public int checkReAdd(CandidateDisk candidate, Member attached) throws IOException {
+    Optional<String> foreignData =
+        candidate.findForeignData(
             attached != null // A disk that is still attached has never left the array's control.
                 ? List.of()
                 : members.current().inSync().stream().map(MirrorLeg::member).toList());
-    if (owner.isPresent()) {
+    if (foreignData.isPresent()) {
       throw ArrayException.refused(
           ("%s has %s, which may be newer than its md superblock; use another disk to keep"
                   + " that data. Otherwise, %sadd --force overwrites it, and that data is lost")
               .formatted(
-                  candidate.disk(), owner.get(), attached == null ? "" : "remove the disk, then "));
+                  candidate.disk(),
+                  foreignData.get(),
+                  attached == null ? "" : "remove the disk, then "));
     }
-    Superblock own = candidate.superblock();
+    Superblock superblock = candidate.superblock();
     MemberSet set = members.current();
     Set<Integer> roles = set.inSync().stream().map(MirrorLeg::role).collect(toSet());
-    boolean leftByThisArray = attached != null && attached.isOwn(own);
+    boolean leftByThisArray = attached != null && attached.isOwnSuperblock(superblock);
     if (!leftByThisArray
-        && (own.events() > set.events() || SplitBrainDetection.mayHaveDiverged(own, roles))) {
+        && (superblock.events() > set.events()
+            || SplitBrainDetection.mayHaveDiverged(superblock, roles))) {
       throw ArrayException.refused(
           candidate.disk()
               + " was used without this array's members and may hold newer data; to save that"
               + " data, stop the array, assemble the disk alone with --readonly --run, and copy"
               + " the data. If you run zero-superblock on the disk and add it, that data is lost");
     }
-    int role = vacantRole(set, own.role());
+    int role = vacantRole(set, superblock.role());
     if (role < 0) {
       throw ArrayException.failed(
           candidate.disk()
@@ -131,7 +135,7 @@ public final class ReAddEligibility {
     return role;
   }
 
-  private static boolean isAsBefore(CandidateDisk candidate) throws IOException {
+  private static boolean isSuperblockUnchanged(CandidateDisk candidate) throws IOException {
     Superblock before = candidate.superblock();
     Superblock now = CandidateDisk.read(candidate.device()).superblock();
     return now.events() == before.events()
@@ -143,11 +147,11 @@ public final class ReAddEligibility {
    * Returns the preferred role if it is vacant, otherwise the first vacant role, or -1 if no role
    * is vacant.
    */
-  private static int vacantRole(MemberSet set, int wanted) {
+  private static int vacantRole(MemberSet set, int preferred) {
     boolean[] taken = new boolean[set.raidDisks()];
-    set.receiving().forEach(leg -> taken[leg.role()] = true);
-    if (wanted >= 0 && wanted < taken.length && !taken[wanted]) {
-      return wanted;
+    set.writable().forEach(leg -> taken[leg.role()] = true);
+    if (preferred >= 0 && preferred < taken.length && !taken[preferred]) {
+      return preferred;
     }
     for (int role = 0; role < taken.length; role++) {
       if (!taken[role]) {

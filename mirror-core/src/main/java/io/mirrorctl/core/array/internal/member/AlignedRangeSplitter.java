@@ -8,7 +8,7 @@ public final class AlignedRangeSplitter {
 
   /** An operation on one piece. */
   public interface Operation {
-    void on(long offset, long length) throws IOException;
+    void apply(long offset, long length) throws IOException;
   }
 
   /**
@@ -19,7 +19,7 @@ public final class AlignedRangeSplitter {
       throws IOException {
     for (long at = start; at < end; ) {
       long pieceEnd = Math.min(end, (at / size + 1) * size);
-      operation.on(at, pieceEnd - at);
+      operation.apply(at, pieceEnd - at);
       at = pieceEnd;
     }
   }

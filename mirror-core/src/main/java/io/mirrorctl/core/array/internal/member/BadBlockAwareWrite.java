@@ -11,8 +11,9 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A write to a member that has a bad-block log. The write first covers the sectors that are not
- * known to be bad, and locates any new bad blocks among them. It then tries to overwrite the known bad blocks as well, unless the member has had a write error
- * before. Sector numbers are relative to the array.
+ * known to be bad, and locates any new bad blocks among them. It then tries to overwrite the known
+ * bad blocks as well, unless the member has had a write error before. Sector numbers are relative
+ * to the array.
  */
 public final class BadBlockAwareWrite {
   /** The approximate number of parts into which a failed range is split for retrying. */
@@ -26,24 +27,24 @@ public final class BadBlockAwareWrite {
 
   /** Writes one range. */
   @FunctionalInterface
-  interface Change {
-    void on(SectorRange range) throws IOException;
+  interface RangeWriter {
+    void write(SectorRange range) throws IOException;
   }
 
-  private final Change change;
+  private final RangeWriter writer;
   private final Ticker ticker;
 
   /** The size of the smallest part, in sectors. */
-  private final long piece;
+  private final long minPartSectors;
 
   private long failedAt;
-  private BadBlockLog refused = BadBlockLog.EMPTY;
+  private BadBlockLog badSectors = BadBlockLog.EMPTY;
   private IOException cause;
 
-  private BadBlockAwareWrite(Member member, Change change, Ticker ticker) {
-    this.change = change;
+  private BadBlockAwareWrite(Member member, RangeWriter writer, Ticker ticker) {
+    this.writer = writer;
     this.ticker = ticker;
-    this.piece =
+    this.minPartSectors =
         Math.max(
             BadBlocks.PIECE_SECTORS,
             member.device().blockSizes().minimum() / SectorRange.SECTOR_BYTES);
@@ -52,25 +53,25 @@ public final class BadBlockAwareWrite {
   /**
    * Writes as much of the range as the member accepts.
    *
-   * @throws BadSectors if the write finds new bad sectors
+   * @throws BadSectorsException if the write finds new bad sectors
    */
-  static void run(Member member, SectorRange range, Change change, Ticker ticker)
+  static void run(Member member, SectorRange range, RangeWriter writer, Ticker ticker)
       throws IOException {
-    var write = new BadBlockAwareWrite(member, change, ticker);
+    var write = new BadBlockAwareWrite(member, writer, ticker);
     BadBlockLog all = BadBlockLog.of(range);
-    for (SectorRange good : all.without(member.badAmong(all)).ranges()) {
+    for (SectorRange good : all.without(member.badSectorsIn(all)).ranges()) {
       if (!write.attempt(good)) {
         write.retryInParts(good);
       }
     }
-    if (!write.refused.isEmpty()) {
-      member.sawWriteError();
-      throw new BadSectors(member, write.refused, write.cause);
+    if (!write.badSectors.isEmpty()) {
+      member.recordWriteError();
+      throw new BadSectorsException(member, write.badSectors, write.cause);
     }
-    List<SectorRange> logged = member.overwrittenAmong(all).ranges();
+    List<SectorRange> logged = member.rewritableBadSectorsIn(all).ranges();
     for (SectorRange bad : logged) {
       if (!write.attempt(bad)) {
-        member.sawWriteError();
+        member.recordWriteError();
         return;
       }
     }
@@ -84,7 +85,7 @@ public final class BadBlockAwareWrite {
   /** Writes a range, and returns false on a medium error. Any other error is thrown. */
   private boolean attempt(SectorRange range) throws IOException {
     try {
-      change.on(range);
+      writer.write(range);
       return true;
     } catch (DeviceException e) {
       if (e.failure() != IoFailure.MEDIUM) {
@@ -97,33 +98,34 @@ public final class BadBlockAwareWrite {
   }
 
   private void retryInParts(SectorRange range) throws IOException {
-    long length = Math.ceilDiv(Math.ceilDiv(range.length(), PARTS), piece) * piece;
+    long length =
+        Math.ceilDiv(Math.ceilDiv(range.length(), PARTS), minPartSectors) * minPartSectors;
     for (long at = range.start(); at < range.end(); ) {
       if (ticker.read() - failedAt > RETRY_LIMIT_NANOS) {
-        refuse(new SectorRange(at, range.end()));
+        markBad(new SectorRange(at, range.end()));
         return;
       }
       var part = new SectorRange(at, Math.min(range.end(), (at / length + 1) * length));
       if (!attempt(part)) {
-        if (part.length() > piece) {
+        if (part.length() > minPartSectors) {
           retryInParts(part);
         } else {
-          refuse(part);
+          markBad(part);
         }
       }
       at = part.end();
     }
   }
 
-  private void refuse(SectorRange part) {
-    refused = refused.with(BadBlockLog.of(part));
+  private void markBad(SectorRange part) {
+    badSectors = badSectors.union(BadBlockLog.of(part));
   }
 
   /**
    * An exception that lists the bad sectors of a write; the rest of the write reached the member.
    * Only members that have a bad-block log throw this exception.
    */
-  public static final class BadSectors extends DeviceException {
+  public static final class BadSectorsException extends DeviceException {
     private static final long serialVersionUID = 1L;
 
     private final transient BadBlockLog sectors;
@@ -134,22 +136,22 @@ public final class BadBlockAwareWrite {
      * @param sectors the bad array sectors. The ranges are rounded outward to multiples of {@code
      *     BadBlocks.PIECE_BYTES}, so that every request reads a given sector from the same member.
      */
-    BadSectors(Member member, BadBlockLog sectors, IOException cause) {
+    BadSectorsException(Member member, BadBlockLog sectors, IOException cause) {
       super(
           IoFailure.MEDIUM,
           "%s could not store sectors %s: %s"
               .formatted(member, sectors.ranges(), cause.getMessage()),
           cause);
       var array = new SectorRange(0, member.superblock().size());
-      this.sectors = sectors.inUnitsOf(BadBlocks.PIECE_SECTORS).and(BadBlockLog.of(array));
+      this.sectors = sectors.alignedTo(BadBlocks.PIECE_SECTORS).intersection(BadBlockLog.of(array));
     }
 
     /**
      * Returns the bad sectors that a failed operation reports, or an empty log if the whole
      * operation failed.
      */
-    public static BadBlockLog of(ParallelMemberIo.Failure failure) {
-      return failure.cause() instanceof BadSectors bad ? bad.sectors : BadBlockLog.EMPTY;
+    public static BadBlockLog sectorsOf(ParallelMemberIo.Failure failure) {
+      return failure.cause() instanceof BadSectorsException bad ? bad.sectors : BadBlockLog.EMPTY;
     }
   }
 }

@@ -41,7 +41,7 @@ public final class BadBlocks {
    * The newest version of the bad-block log that was small enough to store on disk. Every sector
    * that {@link #log} lists as bad is also listed here.
    */
-  private volatile BadBlockLog fitting;
+  private volatile BadBlockLog lastStorable;
 
   /** The bad-block log that all nodes agreed on when the array's members last changed. */
   private volatile BadBlockLog agreed;
@@ -54,7 +54,7 @@ public final class BadBlocks {
 
   public BadBlocks(BadBlockLog onDisk) {
     this.onDisk = onDisk;
-    this.fitting = onDisk;
+    this.lastStorable = onDisk;
     this.agreed = onDisk;
     this.log = new AtomicReference<>(onDisk);
   }
@@ -63,7 +63,7 @@ public final class BadBlocks {
     return log.get().isEmpty();
   }
 
-  public boolean overlap(SectorRange range) {
+  public boolean overlaps(SectorRange range) {
     return log.get().overlaps(range);
   }
 
@@ -71,13 +71,13 @@ public final class BadBlocks {
    * Returns whether the range overlaps an entry in the on-disk bad-block log. The on-disk log is
    * the one that applies after a restart.
    */
-  boolean overlapStored(SectorRange range) {
+  boolean overlapsStored(SectorRange range) {
     return onDisk.overlaps(range);
   }
 
   /** Removes a range from the log because it has been written successfully. */
-  public void written(SectorRange range) {
-    if (overlap(range)) {
+  public void recordWrite(SectorRange range) {
+    if (overlaps(range)) {
       log.updateAndGet(current -> current.without(range));
     }
   }
@@ -93,14 +93,14 @@ public final class BadBlocks {
     return onDisk;
   }
 
-  public void stored(BadBlockLog written) {
+  public void recordStored(BadBlockLog written) {
     onDisk = written;
   }
 
   /** Adopts the log that another node wrote during a membership change. */
-  public void follow(BadBlockLog read) {
+  public void adoptPeerLog(BadBlockLog read) {
     onDisk = read;
-    fitting = read;
+    lastStorable = read;
     log.set(read);
   }
 
@@ -110,32 +110,32 @@ public final class BadBlocks {
    * repaired. Removing repaired sectors can split ranges; if the result would not fit in the log,
    * those sectors stay listed.
    *
-   * @param own the member's superblock, which gives the log's capacity
+   * @param superblock the member's superblock, which gives the log's capacity
    */
-  public void begin(Superblock own) {
+  public void beginChange(Superblock superblock) {
     BadBlockLog rest = agreed.without(repaired.get());
-    BadBlockLog next = rest.fits(own.bblogShift(), own.bblogSize()) ? rest : agreed;
+    BadBlockLog next = rest.fits(superblock.bblogShift(), superblock.bblogSize()) ? rest : agreed;
     log.set(next);
-    fitting = next;
+    lastStorable = next;
   }
 
   /** Adds sectors to the log as part of the membership change in progress. */
   void add(BadBlockLog bad) {
-    fitting = log.updateAndGet(current -> current.with(bad));
+    lastStorable = log.updateAndGet(current -> current.union(bad));
   }
 
   /**
    * Adds sectors to the bad-block log, without requiring a change of the array's members to be in
    * progress. If the log has no space for the sectors, this method adds nothing and returns false.
    */
-  public synchronized boolean addIfFits(BadBlockLog bad, Superblock own) {
+  public synchronized boolean addIfFits(BadBlockLog bad, Superblock superblock) {
     BadBlockLog after =
         log.updateAndGet(current -> {
-          BadBlockLog more = current.with(bad);
-          return more.fits(own.bblogShift(), own.bblogSize()) ? more : current;
+          BadBlockLog more = current.union(bad);
+          return more.fits(superblock.bblogShift(), superblock.bblogSize()) ? more : current;
         });
-    if (after.fits(own.bblogShift(), own.bblogSize())) {
-      fitting = after;
+    if (after.fits(superblock.bblogShift(), superblock.bblogSize())) {
+      lastStorable = after;
     }
     return bad.without(after).isEmpty();
   }
@@ -150,12 +150,12 @@ public final class BadBlocks {
    * range in two. If the log has no room for the extra entry, the result still lists the whole
    * range as bad.
    */
-  public synchronized BadBlockLog toStore(Superblock own) {
+  public synchronized BadBlockLog storableLog(Superblock superblock) {
     BadBlockLog now = log.get();
-    if (now.fits(own.bblogShift(), own.bblogSize())) {
-      fitting = now;
+    if (now.fits(superblock.bblogShift(), superblock.bblogSize())) {
+      lastStorable = now;
     }
-    return fitting;
+    return lastStorable;
   }
 
   /**
@@ -174,8 +174,8 @@ public final class BadBlocks {
    * bad-block log. The caller must keep writes away from these sectors until they have been
    * removed.
    */
-  public void repaired(BadBlockLog good) {
-    repaired.updateAndGet(current -> current.with(good));
+  public void markRepaired(BadBlockLog good) {
+    repaired.updateAndGet(current -> current.union(good));
   }
 
   /**

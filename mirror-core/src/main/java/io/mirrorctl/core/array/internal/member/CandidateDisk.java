@@ -25,7 +25,8 @@ import java.util.Optional;
  * @param superblock the valid superblock in that metadata
  */
 public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
-  private static final String UNNAMED = "an MBR partition table with data that no other member has";
+  private static final String FOREIGN_MBR_DESCRIPTION =
+      "an MBR partition table with data that no other member has";
 
   /** Reads the metadata of a disk, and rejects a disk that cannot be a member. */
   public static CandidateDisk read(BlockDevice device) throws IOException {
@@ -64,12 +65,13 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    *
    * @param force whether to accept a possibly reused disk anyway
    */
-  public static CandidateDisk admit(BlockDevice device, boolean force) throws IOException {
+  public static CandidateDisk readForAssembly(BlockDevice device, boolean force)
+      throws IOException {
     CandidateDisk candidate = read(device);
-    Optional<String> owner =
+    Optional<String> foreignData =
         force ? Optional.empty() : DiskReuseDetector.find(device, candidate.metadata());
-    if (owner.isPresent()) {
-      throw candidate.foreignDataError(owner.get());
+    if (foreignData.isPresent()) {
+      throw candidate.foreignDataError(foreignData.get());
     }
     return candidate;
   }
@@ -94,9 +96,9 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * Rejects the disk if one of its partitions holds data that no other current member of the array
    * has.
    */
-  public void compareWith(List<CandidateDisk> all) throws IOException {
-    if (ForeignPartitionDataDetector.isForeign(copy(), peerCopies(all))) {
-      throw foreignDataError(UNNAMED);
+  public void checkNoForeignData(List<CandidateDisk> all) throws IOException {
+    if (ForeignPartitionDataDetector.hasForeignData(copy(), peerCopies(all))) {
+      throw foreignDataError(FOREIGN_MBR_DESCRIPTION);
     }
   }
 
@@ -105,16 +107,16 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    *
    * @param inSync the array's current in-sync members
    */
-  public Optional<String> laterOwner(List<Member> inSync) throws IOException {
-    Optional<String> owner = DiskReuseDetector.find(device, metadata);
-    List<ForeignPartitionDataDetector.Copy> others =
+  public Optional<String> findForeignData(List<Member> inSync) throws IOException {
+    Optional<String> foreignData = DiskReuseDetector.find(device, metadata);
+    List<ForeignPartitionDataDetector.MemberDisk> others =
         inSync.stream()
             .map(member ->
-                new ForeignPartitionDataDetector.Copy(member.device(), member.superblock()))
+                new ForeignPartitionDataDetector.MemberDisk(member.device(), member.superblock()))
             .toList();
-    return owner.isEmpty() && ForeignPartitionDataDetector.isForeign(copy(), others)
-        ? Optional.of(UNNAMED)
-        : owner;
+    return foreignData.isEmpty() && ForeignPartitionDataDetector.hasForeignData(copy(), others)
+        ? Optional.of(FOREIGN_MBR_DESCRIPTION)
+        : foreignData;
   }
 
   /**
@@ -122,15 +124,15 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * All partitions are compared, including those whose contents have a known signature.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
-    return ForeignPartitionDataDetector.isAnyForeign(copy(), peerCopies(all));
+    return ForeignPartitionDataDetector.hasAnyForeignData(copy(), peerCopies(all));
   }
 
-  private List<ForeignPartitionDataDetector.Copy> peerCopies(List<CandidateDisk> all) {
+  private List<ForeignPartitionDataDetector.MemberDisk> peerCopies(List<CandidateDisk> all) {
     return all.stream().filter(this::isPeer).map(CandidateDisk::copy).toList();
   }
 
-  private ForeignPartitionDataDetector.Copy copy() {
-    return new ForeignPartitionDataDetector.Copy(device, superblock);
+  private ForeignPartitionDataDetector.MemberDisk copy() {
+    return new ForeignPartitionDataDetector.MemberDisk(device, superblock);
   }
 
   private boolean isPeer(CandidateDisk other) {
@@ -145,9 +147,9 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * Erases the signatures of foreign data. Another program may have written that data after the
    * disk left the array.
    */
-  public void eraseLaterOwner() throws IOException {
+  public void eraseForeignSignatures() throws IOException {
     if (DiskReuseDetector.find(device, metadata).isPresent()
-        || ForeignPartitionDataDetector.isOn(copy())) {
+        || ForeignPartitionDataDetector.hasUnrecognizedData(copy())) {
       DiskReuseDetector.erase(device, metadata);
     }
   }

@@ -54,17 +54,18 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   final MemberDevice disk;
-  private final boolean isBound;
-  private Runnable onEnd = () -> {};
+  private final boolean usesCallerBuffer;
+  private Runnable onCompletion = () -> {};
   private @Nullable Throwable failure;
 
   /** Whether the request was abandoned before it completed. */
-  private volatile boolean left;
+  private volatile boolean abandoned;
 
-  private DiskRequest(MemberDevice disk, boolean change, long late, boolean isBound) {
-    super(change, isBound ? NEVER_LATE : late);
+  private DiskRequest(
+      MemberDevice disk, boolean isMutation, long lateThresholdNanos, boolean usesCallerBuffer) {
+    super(isMutation, usesCallerBuffer ? NEVER_LATE : lateThresholdNanos);
     this.disk = disk;
-    this.isBound = isBound;
+    this.usesCallerBuffer = usesCallerBuffer;
   }
 
   /** Executes the request on the calling thread. */
@@ -91,12 +92,13 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
    * rejects a request. If the array has abandoned the disk, the request ends with a failure.
    *
    * @param batch the caller's batch, or null if the caller has no batch and waits for the request
-   * @param waits whether the caller will wait for completion; a waiting caller executes the request
-   *     itself if no thread is available
+   * @param callerWaits whether the caller will wait for completion; a waiting caller executes the
+   *     request itself if no thread is available
    */
-  public final void submit(@Nullable Batch batch, boolean waits, CompletionListener end) {
-    onEnd = () -> end.ended(finish());
-    disk.submit(this, batch, waits);
+  public final void submit(
+      @Nullable Batch batch, boolean callerWaits, CompletionListener listener) {
+    onCompletion = () -> listener.ended(finish());
+    disk.submit(this, batch, callerWaits);
   }
 
   /**
@@ -110,7 +112,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
       throw new InterruptedIOException("interrupted before sending a request to " + disk);
     }
     var ended = new CountDownLatch(1);
-    onEnd = ended::countDown;
+    onCompletion = ended::countDown;
     disk.submit(this, batch, true);
     if (batch != null) {
       batch.submitAndDeliver();
@@ -125,7 +127,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     if (failure == null) {
       deliver();
     }
-    if (!left) {
+    if (!abandoned) {
       release();
     }
     return failure;
@@ -133,15 +135,15 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
 
   @Override
   public final void run() {
-    run(this::callIfAwaited);
+    run(this::callUnlessAbandoned);
   }
 
   /**
    * Executes the request unless it has been abandoned. An abandoned request is not sent, because it
    * would reach the disk too late.
    */
-  private void callIfAwaited() throws IOException {
-    if (!left) {
+  private void callUnlessAbandoned() throws IOException {
+    if (!abandoned) {
       call();
     }
   }
@@ -153,17 +155,17 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     } catch (IOException | RuntimeException | Error e) {
       thrown = e;
     }
-    ended(disk.answered(this), thrown);
+    ended(disk.recordCompletion(this), thrown);
   }
 
   /** Executes the request on an I/O thread as soon as one is available. */
-  final void toThread() {
-    onThread(this::callIfAwaited);
+  final void dispatchToThread() {
+    runOnIoThread(this::callUnlessAbandoned);
   }
 
-  private void onThread(IoTask task) {
+  private void runOnIoThread(IoTask task) {
     Env env = disk.env();
-    AtomicInteger threads = disk.threads();
+    AtomicInteger threads = disk.busyThreads();
     threads.incrementAndGet();
     try {
       env.io()
@@ -180,11 +182,11 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
             noThread) {
       threads.decrementAndGet();
       Future<?> _ =
-          env.timer().schedule(() -> onThread(task), THREAD_RETRY_NANOS, TimeUnit.NANOSECONDS);
+          env.timer().schedule(() -> runOnIoThread(task), THREAD_RETRY_NANOS, TimeUnit.NANOSECONDS);
     } catch (RejectedExecutionException e) {
       threads.decrementAndGet();
       var stopping = new DeviceException(IoFailure.OTHER, disk + ": the node is stopping", e);
-      ended(disk.answered(this), stopping);
+      ended(disk.recordCompletion(this), stopping);
     }
   }
 
@@ -196,7 +198,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   final void ended(boolean awaited, @Nullable Throwable thrown) {
     if (awaited) {
       failure = thrown;
-      onEnd.run();
+      onCompletion.run();
     } else {
       release();
       LOG.log(Level.DEBUG, "{0}: an abandoned request has completed", disk);
@@ -207,11 +209,11 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
    * Abandons the request. If the caller is still waiting, it receives the given failure and
    * continues.
    */
-  final void abandon(IOException why) {
-    if (!isBound && disk.left(this)) {
-      left = true;
-      failure = why;
-      onEnd.run();
+  final void abandon(IOException cause) {
+    if (!usesCallerBuffer && disk.markAbandoned(this)) {
+      abandoned = true;
+      failure = cause;
+      onCompletion.run();
     }
   }
 
@@ -219,29 +221,29 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
    * The transfer that represents this request in a batch. The transfer is not started if the
    * request has been abandoned.
    */
-  private final class Started extends Transfer.Forwarded {
+  private final class BatchedTransfer extends Transfer.Forwarded {
     private static final Transfer READ = Transfer.read(_ -> {});
     private static final Transfer WRITE = Transfer.write(false, _ -> {});
     private static final Transfer DURABLE_WRITE = Transfer.write(true, _ -> {});
     private static final Transfer FLUSH = Transfer.flush(_ -> {});
 
-    private Started(Transfer kind) {
+    private BatchedTransfer(Transfer kind) {
       super(kind);
     }
 
     @Override
     public boolean mayBegin() {
-      return !left;
+      return !abandoned;
     }
 
     @Override
     public void ended(Outcome outcome) {
       if (outcome.equals(Outcome.DONE)) {
-        DiskRequest.this.ended(disk.answered(DiskRequest.this), null);
+        DiskRequest.this.ended(disk.recordCompletion(DiskRequest.this), null);
       } else if (outcome instanceof Failed(DeviceException cause)) {
-        DiskRequest.this.ended(disk.answered(DiskRequest.this), cause);
+        DiskRequest.this.ended(disk.recordCompletion(DiskRequest.this), cause);
       } else {
-        onThread(
+        runOnIoThread(
             () -> resume(outcome instanceof Deferred(Result result) ? result.await() : outcome));
       }
     }
@@ -251,7 +253,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
         throw cause;
       }
       if (!outcome.equals(Outcome.DONE)) {
-        callIfAwaited();
+        callUnlessAbandoned();
       }
     }
   }
@@ -261,36 +263,44 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     private final long offset;
     private final ByteBuffer into;
     private final @Nullable ByteBuffer copy;
-    private final long begun;
+    private final long startNanos;
 
     /**
      * Creates a read request.
      *
      * @param copy a buffer from the shared pool, or null if there is no memory for one
-     * @param late the time in nanoseconds after which the read ends with a {@link LateException}
+     * @param lateThresholdNanos the time in nanoseconds after which the read ends with a {@link
+     *     SlowReadException}
      */
-    Read(MemberDevice disk, long offset, ByteBuffer into, @Nullable ByteBuffer copy, long late) {
-      super(disk, false, late, copy == null);
+    Read(
+        MemberDevice disk,
+        long offset,
+        ByteBuffer into,
+        @Nullable ByteBuffer copy,
+        long lateThresholdNanos) {
+      super(disk, false, lateThresholdNanos, copy == null);
       this.offset = offset;
       this.into = into;
       this.copy = copy;
-      this.begun = disk.env().ticker().read();
+      this.startNanos = disk.env().ticker().read();
     }
 
     @Override
     void call() throws IOException {
-      disk.unguarded().read(offset, (copy == null ? into : copy).duplicate());
+      disk.underlying().read(offset, (copy == null ? into : copy).duplicate());
     }
 
     @Override
     boolean start(Batch batch) {
-      return copy != null && disk.unguarded().start(batch, offset, copy, new Started(Started.READ));
+      return copy != null
+          && disk.underlying()
+              .start(batch, offset, copy, new BatchedTransfer(BatchedTransfer.READ));
     }
 
     @Override
     void deliver() {
       if (copy != null) {
-        disk.readTook(disk.env().ticker().read() - begun);
+        disk.recordReadLatency(disk.env().ticker().read() - startNanos);
         into.put(into.position(), copy, 0, into.remaining());
       }
     }
@@ -309,14 +319,14 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     private final SharedWriteBuffer bytes;
     private final @Nullable ByteBuffer copy;
     private final Set<WriteOption> options;
-    private final Runnable done;
+    private final Runnable onSuccess;
 
     /**
      * Creates a write request.
      *
      * @param copy the buffer {@linkplain SharedWriteBuffer#acquire acquired} for this request, or
      *     null if there is no memory for one
-     * @param done called before the caller is notified, if the write succeeded and was not
+     * @param onSuccess called before the caller is notified, if the write succeeded and was not
      *     abandoned
      */
     Write(
@@ -325,29 +335,33 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
         SharedWriteBuffer bytes,
         @Nullable ByteBuffer copy,
         Set<WriteOption> options,
-        Runnable done) {
+        Runnable onSuccess) {
       super(disk, true, NEVER_LATE, copy == null);
       this.offset = offset;
       this.bytes = bytes;
       this.copy = copy;
       this.options = options;
-      this.done = done;
+      this.onSuccess = onSuccess;
     }
 
     @Override
     void call() throws IOException {
-      disk.unguarded().write(offset, copy == null ? bytes.source() : copy.duplicate(), options);
+      disk.underlying().write(offset, copy == null ? bytes.source() : copy.duplicate(), options);
     }
 
     @Override
     boolean start(Batch batch) {
-      Transfer kind = options.contains(WriteOption.DURABLE) ? Started.DURABLE_WRITE : Started.WRITE;
-      return copy != null && disk.unguarded().start(batch, offset, copy, new Started(kind));
+      Transfer kind =
+          options.contains(WriteOption.DURABLE)
+              ? BatchedTransfer.DURABLE_WRITE
+              : BatchedTransfer.WRITE;
+      return copy != null
+          && disk.underlying().start(batch, offset, copy, new BatchedTransfer(kind));
     }
 
     @Override
     void deliver() {
-      done.run();
+      onSuccess.run();
     }
 
     @Override
@@ -366,12 +380,12 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
 
     @Override
     void call() throws IOException {
-      disk.unguarded().flush();
+      disk.underlying().flush();
     }
 
     @Override
     boolean start(Batch batch) {
-      return disk.unguarded().startFlush(batch, new Started(Started.FLUSH));
+      return disk.underlying().startFlush(batch, new BatchedTransfer(BatchedTransfer.FLUSH));
     }
   }
 
@@ -382,8 +396,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   static final class Other extends DiskRequest {
     private final IoTask task;
 
-    Other(MemberDevice disk, boolean change, IoTask task) {
-      super(disk, change, NEVER_LATE, false);
+    Other(MemberDevice disk, boolean isMutation, IoTask task) {
+      super(disk, isMutation, NEVER_LATE, false);
       this.task = task;
     }
 
@@ -397,10 +411,10 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
    * Signals that a read is taking longer than usual, so that the caller can read from another
    * member.
    */
-  public static final class LateException extends IOException {
+  public static final class SlowReadException extends IOException {
     private static final long serialVersionUID = 1L;
 
-    LateException(String disk) {
+    SlowReadException(String disk) {
       super(disk + ": a read takes longer than usual");
     }
   }

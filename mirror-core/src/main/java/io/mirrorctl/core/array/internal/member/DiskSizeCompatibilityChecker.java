@@ -38,7 +38,8 @@ public final class DiskSizeCompatibilityChecker {
    *
    * @param logicalBlockSize the size that the superblocks record, or 0 if they record none
    */
-  public static void checkBlocks(BlockDevice device, int logicalBlockSize) throws ArrayException {
+  public static void checkSectorSize(BlockDevice device, int logicalBlockSize)
+      throws ArrayException {
     int sector = device.blockSizes().minimum();
     if (logicalBlockSize != 0 && sector > logicalBlockSize) {
       throw ArrayException.failed(
@@ -60,7 +61,8 @@ public final class DiskSizeCompatibilityChecker {
     long size = Math.ceilDiv(sizeSectors, step) * step;
     long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
     if (room < size) {
-      throw ArrayException.failed(tooSmall(device, size, dataOffset, room) + "; use a larger disk");
+      throw ArrayException.failed(
+          tooSmallMessage(device, size, dataOffset, room) + "; use a larger disk");
     }
     int sector = device.blockSizes().minimum();
     if (dataOffset * SectorRange.SECTOR_BYTES % sector != 0) {
@@ -78,7 +80,7 @@ public final class DiskSizeCompatibilityChecker {
     return room;
   }
 
-  public static String tooSmall(BlockDevice device, long size, long dataOffset, long room) {
+  public static String tooSmallMessage(BlockDevice device, long size, long dataOffset, long room) {
     return "%s is too small: the array needs %d sectors after sector %d, but the disk has %d"
         .formatted(device.name(), size, dataOffset, Math.max(0, room));
   }

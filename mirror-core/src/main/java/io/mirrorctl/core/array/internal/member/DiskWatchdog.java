@@ -16,7 +16,8 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors an array's disks whenever they have requests in flight. It reports each disk that does not respond in time, so that the array can fail it.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. It reports each
+ * disk that does not respond in time, so that the array can fail it.
  *
  * <p>The watchdog measures time by counting timer ticks. However late a tick arrives, it adds at
  * most two tick intervals to the measured time. A disk therefore does not time out merely because
@@ -25,7 +26,7 @@ import java.util.function.Function;
  * <p>Threading: any thread.
  */
 public final class DiskWatchdog {
-  private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long TICK_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
    * The disk timeout that applies between a call to {@code shortenTimeout} and the matching call to
@@ -40,19 +41,19 @@ public final class DiskWatchdog {
      * Handles an unresponsive disk. The handler decides whether and when to {@linkplain
      * MemberDevice#abandon abandon} the disk.
      */
-    void silent(MemberDevice device, String cause);
+    void onTimeout(MemberDevice device, String cause);
   }
 
   private final Env env;
-  private final ReadTimes reads = new ReadTimes();
-  private final AtomicInteger threads = new AtomicInteger();
-  private final long limitNanos;
-  private final CopyOnWriteArrayList<MemberDevice> busy = new CopyOnWriteArrayList<>();
-  private final AtomicBoolean stepping = new AtomicBoolean();
+  private final ReadLatencyEstimator readLatency = new ReadLatencyEstimator();
+  private final AtomicInteger busyThreads = new AtomicInteger();
+  private final long timeoutNanos;
+  private final CopyOnWriteArrayList<MemberDevice> busyDevices = new CopyOnWriteArrayList<>();
+  private final AtomicBoolean timerRunning = new AtomicBoolean();
   // This default applies until an array that depends on the disk sets a handler.
-  private volatile TimeoutHandler judge = MemberDevice::abandon;
-  private volatile Consumer<MemberDevice> whenUnreachable = _ -> {};
-  private volatile Function<MemberDevice, Vote> whenStopping = _ -> Vote.IN_USE;
+  private volatile TimeoutHandler timeoutHandler = MemberDevice::abandon;
+  private volatile Consumer<MemberDevice> unreachableListener = _ -> {};
+  private volatile Function<MemberDevice, Vote> shutdownVoter = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
   /**
@@ -62,27 +63,27 @@ public final class DiskWatchdog {
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
   /** The ticker time of the previous timer tick. Ticks never run concurrently. */
-  private volatile long lastStep;
+  private volatile long lastTickNanos;
 
   /**
    * Creates a watchdog.
    *
-   * @param limit how long a disk may remain unresponsive, or zero for no limit
+   * @param timeout how long a disk may remain unresponsive, or zero for no limit
    * @param shared whether other nodes may be blocked while this node waits for a disk
    */
-  public DiskWatchdog(Duration limit, boolean shared, Env env) {
-    long wanted = limit.isZero() ? Long.MAX_VALUE : limit.toNanos();
-    this.limitNanos = shared ? Math.min(wanted, Timeouts.SLOW_DISK.toNanos()) : wanted;
+  public DiskWatchdog(Duration timeout, boolean shared, Env env) {
+    long wanted = timeout.isZero() ? Long.MAX_VALUE : timeout.toNanos();
+    this.timeoutNanos = shared ? Math.min(wanted, Timeouts.SLOW_DISK.toNanos()) : wanted;
     this.env = env;
   }
 
   /** Returns a watchdog without a timeout, for disks that are only inspected. */
-  public static DiskWatchdog withoutLimit() {
+  public static DiskWatchdog withoutTimeout() {
     return new DiskWatchdog(Duration.ZERO, false, Env.system());
   }
 
   /** Wraps a disk for use by an array, so that this watchdog monitors it. */
-  public MemberDevice guard(BlockDevice disk) {
+  public MemberDevice wrap(BlockDevice disk) {
     return disk instanceof MemberDevice guarded ? guarded : new MemberDevice(disk, this, env);
   }
 
@@ -90,22 +91,22 @@ public final class DiskWatchdog {
    * Returns a counter of the asynchronous requests that occupy a thread. A request needs a thread
    * if its disk cannot start the request without blocking.
    */
-  public AtomicInteger threads() {
-    return threads;
+  public AtomicInteger busyThreads() {
+    return busyThreads;
   }
 
   /** Returns the read latency statistics of the array's members. */
-  ReadTimes reads() {
-    return reads;
+  ReadLatencyEstimator readLatency() {
+    return readLatency;
   }
 
   /** Returns the normal disk timeout, which applies unless a caller has shortened it. */
-  public long limitNanos() {
-    return limitNanos;
+  public long timeoutNanos() {
+    return timeoutNanos;
   }
 
   public void setTimeoutHandler(TimeoutHandler next) {
-    judge = next;
+    timeoutHandler = next;
   }
 
   /**
@@ -113,30 +114,30 @@ public final class DiskWatchdog {
    * disconnected server, the watchdog calls the listener on every timer tick. The listener must not
    * block.
    */
-  public void whenUnreachable(Consumer<MemberDevice> listener) {
-    whenUnreachable = listener;
+  public void setUnreachableListener(Consumer<MemberDevice> listener) {
+    unreachableListener = listener;
   }
 
   /**
    * Sets the function that responds to a disk server's shutdown announcement. The function must not
    * block.
    */
-  public void whenStopping(Function<MemberDevice, Vote> voter) {
-    whenStopping = voter;
+  public void setShutdownVoter(Function<MemberDevice, Vote> voter) {
+    shutdownVoter = voter;
   }
 
   /**
    * Returns whether the array still needs a disk whose server has announced a shutdown. While the
    * array is closing, the answer is "in use", because its final writes must still reach the disk.
    */
-  Vote shutdownAnnounced(MemberDevice device) {
-    return closing ? Vote.IN_USE : whenStopping.apply(device);
+  Vote onShutdownAnnounced(MemberDevice device) {
+    return closing ? Vote.IN_USE : shutdownVoter.apply(device);
   }
 
   /**
    * Records that the array is being closed, and that the closing thread is waiting for the disks.
    */
-  public void closing() {
+  public void markClosing() {
     closing = true;
   }
 
@@ -156,42 +157,42 @@ public final class DiskWatchdog {
     urgentWaiters.decrementAndGet();
   }
 
-  private long limit() {
+  private long effectiveTimeoutNanos() {
     return closing || urgentWaiters.get() > 0
-        ? Math.min(limitNanos, SHORT_TIMEOUT_NANOS)
-        : limitNanos;
+        ? Math.min(timeoutNanos, SHORT_TIMEOUT_NANOS)
+        : timeoutNanos;
   }
 
   /** Starts to monitor a device that has a request in flight. */
   void monitor(MemberDevice device) {
-    if (!busy.contains(device)) {
-      boolean _ = busy.addIfAbsent(device);
+    if (!busyDevices.contains(device)) {
+      boolean _ = busyDevices.addIfAbsent(device);
     }
-    begin();
+    startTimer();
   }
 
-  private void begin() {
-    if (!stepping.get() && stepping.compareAndSet(false, true)) {
-      lastStep = env.ticker().read();
-      scheduleStep();
+  private void startTimer() {
+    if (!timerRunning.get() && timerRunning.compareAndSet(false, true)) {
+      lastTickNanos = env.ticker().read();
+      scheduleTick();
     }
   }
 
-  private void scheduleStep() {
-    Future<?> _ = env.timer().schedule(this::step, STEP_NANOS, TimeUnit.NANOSECONDS);
+  private void scheduleTick() {
+    Future<?> _ = env.timer().schedule(this::tick, TICK_NANOS, TimeUnit.NANOSECONDS);
   }
 
-  private void step() {
+  private void tick() {
     long now = env.ticker().read();
-    long passed = Math.min(now - lastStep, 2 * STEP_NANOS);
-    lastStep = now;
+    long elapsed = Math.min(now - lastTickNanos, 2 * TICK_NANOS);
+    lastTickNanos = now;
     AioEngine.assistBlockedThreadsOfProcess();
-    for (MemberDevice device : busy) {
-      device.advanceTime(passed);
+    for (MemberDevice device : busyDevices) {
+      device.advanceTime(elapsed);
       if (!closing && device.isUnreachableFor(Timeouts.RECONNECT.toNanos())) {
-        whenUnreachable.accept(device);
+        unreachableListener.accept(device);
       }
-      Optional<String> cause = device.overdue(limit());
+      Optional<String> cause = device.timeoutReason(effectiveTimeoutNanos());
       if (cause.isPresent()) {
         // Restart the timeout, so that the handler is not called again immediately.
         device.restartTimeout();
@@ -199,23 +200,23 @@ public final class DiskWatchdog {
             .execute(() -> {
               // Stop waiting for this disk's requests to drain, even if the disk has to stay in
               // use.
-              device.leaveBehind();
-              judge.silent(device, cause.get());
+              device.excludeFromDrain();
+              timeoutHandler.onTimeout(device, cause.get());
             });
       } else if (!device.isBusy()) {
-        busy.remove(device);
+        busyDevices.remove(device);
         if (device.isBusy()) {
-          boolean _ = busy.addIfAbsent(device);
+          boolean _ = busyDevices.addIfAbsent(device);
         }
       }
     }
-    if (busy.isEmpty()) {
-      stepping.set(false);
-      if (!busy.isEmpty()) {
-        begin();
+    if (busyDevices.isEmpty()) {
+      timerRunning.set(false);
+      if (!busyDevices.isEmpty()) {
+        startTimer();
       }
     } else {
-      scheduleStep();
+      scheduleTick();
     }
   }
 
@@ -225,7 +226,7 @@ public final class DiskWatchdog {
    *
    * <p>Threading: any thread. Concurrent updates may overwrite each other, which is harmless.
    */
-  static final class ReadTimes {
+  static final class ReadLatencyEstimator {
     private static final int LATENCY_FACTOR = 8;
 
     /**
@@ -247,17 +248,17 @@ public final class DiskWatchdog {
      * raises it, and a faster read lowers it. One slow read raises the estimate as much as 99 fast
      * reads lower it.
      */
-    private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
+    private volatile long p99Nanos = FLOOR_NANOS / LATENCY_FACTOR;
 
-    void took(long nanos) {
-      long before = high;
+    void addSample(long nanos) {
+      long before = p99Nanos;
       long next = nanos > before ? before + before * 99 / 1000 : before - before / 1000;
-      high = Math.clamp(next, FLOOR_NANOS / LATENCY_FACTOR, CEILING_NANOS / LATENCY_FACTOR);
+      p99Nanos = Math.clamp(next, FLOOR_NANOS / LATENCY_FACTOR, CEILING_NANOS / LATENCY_FACTOR);
     }
 
     /** Returns the time in nanoseconds after which a read of the given size is late. */
     long lateThresholdNanos(int bytes) {
-      return LATENCY_FACTOR * high + bytes * NANOS_PER_BYTE;
+      return LATENCY_FACTOR * p99Nanos + bytes * NANOS_PER_BYTE;
     }
   }
 }

@@ -17,9 +17,10 @@ import java.util.function.Predicate;
  * not depend on how requests are executed.
  *
  * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
- * detector therefore measures the time since the disk last completed a request, counting only while a caller is waiting. Reads and writes are tracked separately, because
- * a disk may serve reads but not writes. If the disk keeps completing other requests, a single
- * request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * detector therefore measures the time since the disk last completed a request, counting only while
+ * a caller is waiting. Reads and writes are tracked separately, because a disk may serve reads but
+ * not writes. If the disk keeps completing other requests, a single request may take up to {@link
+ * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
  * process therefore does not count towards a timeout. After an event such as a completion, the
@@ -35,27 +36,27 @@ final class HangDetector {
    * The value of a timer that has not started yet. The timer starts at the next call to {@link
    * #advanceTime}.
    */
-  private static final long NOT_YET = -1;
+  private static final long NOT_STARTED = -1;
 
-  private static final AtomicLong NUMBERS = new AtomicLong();
+  private static final AtomicLong SEQUENCE = new AtomicLong();
 
   /** A request in flight. */
   static class TrackedRequest {
-    private final long number = NUMBERS.incrementAndGet();
-    private final boolean change;
-    private final long late;
+    private final long number = SEQUENCE.incrementAndGet();
+    private final boolean isMutation;
+    private final long lateThresholdNanos;
     private final AtomicBoolean awaited = new AtomicBoolean(true);
-    private volatile long nanos = NOT_YET;
+    private volatile long ageNanos = NOT_STARTED;
 
     /**
      * Creates a tracked request.
      *
-     * @param change true for any kind of write or a flush, false for a read
-     * @param late how long the caller wants to wait before it tries an alternative
+     * @param isMutation true for any kind of write or a flush, false for a read
+     * @param lateThresholdNanos how long the caller wants to wait before it tries an alternative
      */
-    TrackedRequest(boolean change, long late) {
-      this.change = change;
-      this.late = late;
+    TrackedRequest(boolean isMutation, long lateThresholdNanos) {
+      this.isMutation = isMutation;
+      this.lateThresholdNanos = lateThresholdNanos;
     }
   }
 
@@ -65,19 +66,19 @@ final class HangDetector {
    * The time since the disk last completed a request. Index 0 covers reads, and index 1 covers
    * writes and flushes.
    */
-  private final AtomicLongArray silent = new AtomicLongArray(2);
+  private final AtomicLongArray nanosSinceCompletion = new AtomicLongArray(2);
 
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};
 
   private static int kind(TrackedRequest request) {
-    return request.change ? 1 : 0;
+    return request.isMutation ? 1 : 0;
   }
 
   /** Records that a request has been sent and that a caller is waiting for it. */
-  void sent(TrackedRequest request) {
+  void recordSent(TrackedRequest request) {
     inFlight.add(request);
     if (awaited[kind(request)].getAndIncrement() == 0) {
-      silent.set(kind(request), NOT_YET);
+      nanosSinceCompletion.set(kind(request), NOT_STARTED);
     }
   }
 
@@ -86,74 +87,75 @@ final class HangDetector {
    *
    * @return whether a caller was waiting for it
    */
-  boolean abandoned(TrackedRequest request) {
-    boolean first = request.awaited.compareAndSet(true, false);
-    if (first) {
+  boolean markAbandoned(TrackedRequest request) {
+    boolean wasAwaited = request.awaited.compareAndSet(true, false);
+    if (wasAwaited) {
       awaited[kind(request)].decrementAndGet();
     }
-    return first;
+    return wasAwaited;
   }
 
   /**
    * Removes a request that was not sent after all, and returns whether a caller is waiting for it.
    */
-  boolean withdrawn(TrackedRequest request) {
-    boolean first = abandoned(request);
+  boolean withdraw(TrackedRequest request) {
+    boolean wasAwaited = markAbandoned(request);
     inFlight.remove(request);
-    return first;
+    return wasAwaited;
   }
 
   /** Records the completion of a request, and returns whether a caller is waiting for it. */
-  boolean answered(TrackedRequest request) {
-    boolean first = abandoned(request);
+  boolean recordCompletion(TrackedRequest request) {
+    boolean wasAwaited = markAbandoned(request);
     inFlight.remove(request);
-    silent.set(kind(request), NOT_YET);
-    return first;
+    nanosSinceCompletion.set(kind(request), NOT_STARTED);
+    return wasAwaited;
   }
 
   /** Advances the elapsed time of all requests in flight. */
   void advanceTime(long nanos) {
-    for (int kind = 0; kind < silent.length(); kind++) {
-      long before = silent.get(kind);
+    for (int kind = 0; kind < nanosSinceCompletion.length(); kind++) {
+      long before = nanosSinceCompletion.get(kind);
       // Time does not advance without waiters, so that a new waiter never finds the timeout
       // expired.
-      long next = awaited[kind].get() == 0 ? NOT_YET : later(before, nanos);
+      long next = awaited[kind].get() == 0 ? NOT_STARTED : advanceTimer(before, nanos);
       // If the compare-and-set fails, the disk has just responded.
-      boolean _ = silent.compareAndSet(kind, before, next);
+      boolean _ = nanosSinceCompletion.compareAndSet(kind, before, next);
     }
-    inFlight.forEach(request -> request.nanos = later(request.nanos, nanos));
+    inFlight.forEach(request -> request.ageNanos = advanceTimer(request.ageNanos, nanos));
   }
 
-  private static long later(long time, long nanos) {
-    return time == NOT_YET ? 0 : time + nanos;
+  private static long advanceTimer(long time, long nanos) {
+    return time == NOT_STARTED ? 0 : time + nanos;
   }
 
   /** Restarts all timers, as if all requests had just been sent. */
   void restart() {
-    silent.set(0, NOT_YET);
-    silent.set(1, NOT_YET);
-    inFlight.forEach(request -> request.nanos = NOT_YET);
+    nanosSinceCompletion.set(0, NOT_STARTED);
+    nanosSinceCompletion.set(1, NOT_STARTED);
+    inFlight.forEach(request -> request.ageNanos = NOT_STARTED);
   }
 
   /** Returns whether a caller is waiting and the disk has been unresponsive for the given time. */
-  boolean isSilentFor(long nanos) {
-    return (awaited[0].get() > 0 && silent.get(0) >= nanos)
-        || (awaited[1].get() > 0 && silent.get(1) >= nanos)
+  boolean isUnresponsiveFor(long nanos) {
+    return (awaited[0].get() > 0 && nanosSinceCompletion.get(0) >= nanos)
+        || (awaited[1].get() > 0 && nanosSinceCompletion.get(1) >= nanos)
         || inFlight.stream()
             .anyMatch(request ->
-                request.awaited.get() && request.nanos / OVERTAKEN_TIMEOUT_FACTOR >= nanos);
+                request.awaited.get() && request.ageNanos / OVERTAKEN_TIMEOUT_FACTOR >= nanos);
   }
 
   /**
    * Returns the requests that have exceeded their lateness threshold and whose callers are still
    * waiting.
    */
-  ImmutableList<TrackedRequest> late() {
-    return matching(request -> request.awaited.get() && request.nanos >= request.late);
+  ImmutableList<TrackedRequest> lateRequests() {
+    return matching(
+        request -> request.awaited.get() && request.ageNanos >= request.lateThresholdNanos);
   }
 
   /** Returns the requests for which a caller is waiting. */
-  ImmutableList<TrackedRequest> awaited() {
+  ImmutableList<TrackedRequest> awaitedRequests() {
     return matching(request -> request.awaited.get());
   }
 
@@ -166,13 +168,13 @@ final class HangDetector {
   }
 
   /** Returns whether a caller is waiting for any request. */
-  boolean isAwaited() {
+  boolean hasWaiters() {
     return awaited[0].get() > 0 || awaited[1].get() > 0;
   }
 
   /** Returns whether an abandoned read is still in flight. */
   boolean isLagging() {
-    return inFlight.stream().anyMatch(request -> !request.awaited.get() && !request.change);
+    return inFlight.stream().anyMatch(request -> !request.awaited.get() && !request.isMutation);
   }
 
   /** Returns the number of requests in flight. */
@@ -181,7 +183,7 @@ final class HangDetector {
   }
 
   /** Returns the number of writes and flushes in flight. */
-  int changes() {
-    return (int) inFlight.stream().filter(request -> request.change).count();
+  int mutationsInFlight() {
+    return (int) inFlight.stream().filter(request -> request.isMutation).count();
   }
 }

@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
-import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectorsException;
+import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
@@ -53,7 +53,7 @@ public final class Member {
    * The lock that serializes this node's writes of bitmap pages, so that an older page never
    * overwrites a newer one.
    */
-  private final ReentrantLock pages = new ReentrantLock();
+  private final ReentrantLock bitmapWriteLock = new ReentrantLock();
 
   private boolean closed;
 
@@ -67,7 +67,7 @@ public final class Member {
    * The location of the bitmap slots, which is needed to place a temporary bad-block log. This
    * field is null until the member is allowed to create such a log.
    */
-  private volatile @Nullable BitmapArea logBeside;
+  private volatile @Nullable BitmapArea bitmapArea;
 
   private volatile Superblock superblock;
 
@@ -80,22 +80,22 @@ public final class Member {
    * The superblock that was most recently sent to the disk. The disk may contain this superblock
    * even if the write failed.
    */
-  private volatile Superblock sent;
+  private volatile Superblock lastSentSuperblock;
 
   public Member(MemberDevice device, Superblock superblock, BadBlockLog bad) {
     this.device = device;
     this.superblock = superblock;
-    this.sent = superblock;
+    this.lastSentSuperblock = superblock;
     this.badBlocks = new BadBlocks(bad);
   }
 
   /** Creates the member that a disk's superblock describes. */
-  public static Member of(CandidateDisk candidate, DiskWatchdog watch) throws ArrayException {
+  public static Member of(CandidateDisk candidate, DiskWatchdog watchdog) throws ArrayException {
     Superblock own = candidate.superblock();
     // Ignore the record of an incomplete change of members, because no node has acted on that
     // change.
-    Superblock stayed = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
-    return new Member(watch.guard(candidate.device()), stayed, candidate.badBlocks());
+    Superblock effective = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
+    return new Member(watchdog.wrap(candidate.device()), effective, candidate.badBlocks());
   }
 
   /** Returns the path or URL under which this node knows the disk. */
@@ -116,7 +116,7 @@ public final class Member {
   }
 
   /** Records why this node is about to fail the member. */
-  public void failed(DiskFailureCause cause) {
+  public void recordFailureCause(DiskFailureCause cause) {
     failureCause.accumulateAndGet(cause, DiskFailureCause::combinedWith);
   }
 
@@ -156,15 +156,15 @@ public final class Member {
    * Runs the given bitmap page writes, and excludes all other bitmap writes to this member until
    * they have finished.
    */
-  public void exclusively(IoTask writes) throws IOException {
-    pages.lock();
+  public void withBitmapWriteLock(IoTask writes) throws IOException {
+    bitmapWriteLock.lock();
     try {
       if (closed) {
         throw new DeviceException(IoFailure.CLOSED, this + " is closed");
       }
       writes.run();
     } finally {
-      pages.unlock();
+      bitmapWriteLock.unlock();
     }
   }
 
@@ -172,9 +172,11 @@ public final class Member {
    * Returns the faulty state for this member after another node has marked it as failed. The state
    * includes the cause of the failure if this node knows it.
    */
-  public MemberState failedElsewhere() {
+  public MemberState peerFailureState() {
     return new MemberState.Faulty(
-        device.trouble().orElse("failed on another node; run mirrorctl detail on that node to see why"));
+        device
+            .trouble()
+            .orElse("failed on another node; run mirrorctl detail on that node to see why"));
   }
 
   /**
@@ -182,12 +184,12 @@ public final class Member {
    * been abandoned.
    */
   public void close() throws IOException {
-    pages.lock();
+    bitmapWriteLock.lock();
     try {
       closed = true;
       device.close();
     } finally {
-      pages.unlock();
+      bitmapWriteLock.unlock();
     }
   }
 
@@ -202,20 +204,20 @@ public final class Member {
 
   /** Records the superblock that is about to be written to the disk. */
   public void recordSent(Superblock next) {
-    sent = next;
+    lastSentSuperblock = next;
   }
 
   /** Returns whether a superblock found on the disk was written by this array. */
-  public boolean isOwn(Superblock found) {
-    return found.events() == superblock.events() || found.equals(sent);
+  public boolean isOwnSuperblock(Superblock found) {
+    return found.events() == superblock.events() || found.equals(lastSentSuperblock);
   }
 
   /**
    * Returns whether the superblock found on the disk is newer than every superblock that this array
    * has read or tried to write.
    */
-  public boolean isBehind(Superblock found) {
-    return found.events() > Math.max(superblock.events(), sent.events());
+  public boolean isOlderThan(Superblock found) {
+    return found.events() > Math.max(superblock.events(), lastSentSuperblock.events());
   }
 
   /** Returns the number of sectors available for data, based on the current size of the device. */
@@ -244,7 +246,7 @@ public final class Member {
   }
 
   /** Counts a repaired read error. The count is stored with the next superblock write. */
-  public void readCorrected() {
+  public void countCorrectedRead() {
     correctedReads.incrementAndGet();
   }
 
@@ -253,12 +255,12 @@ public final class Member {
   }
 
   /** Returns whether the range was free of bad blocks when the superblock was last written. */
-  public boolean isGood(long offset, long length) {
-    return !badBlocks.overlapStored(onDevice(offset, length));
+  public boolean hasNoStoredBadBlocks(long offset, long length) {
+    return !badBlocks.overlapsStored(toDeviceSectors(offset, length));
   }
 
   public boolean canRead(long offset, long length) {
-    return badBlocks.isEmpty() || !badBlocks.overlap(onDevice(offset, length));
+    return badBlocks.isEmpty() || !badBlocks.overlaps(toDeviceSectors(offset, length));
   }
 
   /** Reads data, split into as many requests as the device's maximum request size requires. */
@@ -269,19 +271,19 @@ public final class Member {
   /**
    * Reads data, like {@link #read(long, ByteBuffer)}.
    *
-   * @param inTime whether the caller can read from another member instead
-   * @throws LateException if {@code inTime} is set and the read takes longer than usual
+   * @param failIfSlow whether the caller can read from another member instead
+   * @throws SlowReadException if {@code failIfSlow} is set and the read takes longer than usual
    */
-  public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
+  public void read(long offset, ByteBuffer into, boolean failIfSlow) throws IOException {
     int sector = device.blockSizes().minimum();
     if (((deviceOffset(offset) | into.remaining()) & (sector - 1)) != 0) {
-      readUnaligned(deviceOffset(offset), into, sector, inTime);
+      readUnaligned(deviceOffset(offset), into, sector, failIfSlow);
       return;
     }
     int end = into.limit();
-    int longest = device.blockSizes().maximum();
-    for (long at = deviceOffset(offset); into.position() < end; at += longest) {
-      device.read(at, into.limit(Math.min(end, into.position() + longest)), inTime);
+    int maxRequestBytes = device.blockSizes().maximum();
+    for (long at = deviceOffset(offset); into.position() < end; at += maxRequestBytes) {
+      device.read(at, into.limit(Math.min(end, into.position() + maxRequestBytes)), failIfSlow);
     }
     into.limit(end);
   }
@@ -290,7 +292,7 @@ public final class Member {
    * Reads a range that is not aligned to sectors. A request can become unaligned if a member with
    * larger sectors is added after the caller has aligned the request.
    */
-  private void readUnaligned(long start, ByteBuffer into, int sector, boolean inTime)
+  private void readUnaligned(long start, ByteBuffer into, int sector, boolean failIfSlow)
       throws IOException {
     AlignedRangeSplitter.forEach(
         start,
@@ -299,23 +301,23 @@ public final class Member {
         (at, length) -> {
           int skip = (int) (at & (sector - 1));
           int whole = (int) (skip + length + sector - 1) & -sector;
-          ByteBuffer around = AlignedBuffers.shared().acquire(whole);
+          ByteBuffer alignedBuffer = AlignedBuffers.shared().acquire(whole);
           try {
-            device.read(at - skip, around, inTime);
-            into.put(around.flip().position(skip).limit(skip + (int) length));
+            device.read(at - skip, alignedBuffer, failIfSlow);
+            into.put(alignedBuffer.flip().position(skip).limit(skip + (int) length));
           } finally {
-            AlignedBuffers.shared().release(around);
+            AlignedBuffers.shared().release(alignedBuffer);
           }
         });
   }
 
   /**
-   * Writes data. Throws {@link BadSectors} if only the sectors listed in the exception could not be
-   * written.
+   * Writes data. Throws {@link BadSectorsException} if only the sectors listed in the exception
+   * could not be written.
    */
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int start = from.position();
-    change(
+    applyWrite(
         offset,
         from.remaining(),
         part -> {
@@ -337,30 +339,31 @@ public final class Member {
    * Returns a request that is equivalent to {@link #write}. The range must satisfy {@link
    * #fitsOneRequest}, and the member must not log bad blocks.
    */
-  DiskRequest writing(long offset, SharedWriteBuffer bytes, Set<WriteOption> options) {
-    SectorRange range = onDevice(offset, bytes.length());
-    return device.writing(deviceOffset(offset), bytes, options, () -> badBlocks.written(range));
+  DiskRequest newWriteRequest(long offset, SharedWriteBuffer bytes, Set<WriteOption> options) {
+    SectorRange range = toDeviceSectors(offset, bytes.length());
+    return device.newWriteRequest(
+        deviceOffset(offset), bytes, options, () -> badBlocks.recordWrite(range));
   }
 
   /**
    * Returns a request that is equivalent to {@link #read(long, ByteBuffer, boolean)}. The range
    * must satisfy {@link #fitsOneRequest}.
    */
-  public DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
-    return device.reading(deviceOffset(offset), into, inTime);
+  public DiskRequest newReadRequest(long offset, ByteBuffer into, boolean failIfSlow) {
+    return device.newReadRequest(deviceOffset(offset), into, failIfSlow);
   }
 
   /** Writes data without skipping known bad blocks. */
   public void overwrite(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int end = from.limit();
-    int longest = device.blockSizes().maximum();
-    for (long at = deviceOffset(offset); from.position() < end; at += longest) {
-      device.write(at, from.limit(Math.min(end, from.position() + longest)), options);
+    int maxRequestBytes = device.blockSizes().maximum();
+    for (long at = deviceOffset(offset); from.position() < end; at += maxRequestBytes) {
+      device.write(at, from.limit(Math.min(end, from.position() + maxRequestBytes)), options);
     }
   }
 
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    change(
+    applyWrite(
         offset,
         length,
         part -> device.writeZeroes(deviceOffset(part.startBytes()), part.lengthBytes(), options));
@@ -372,34 +375,34 @@ public final class Member {
       writeZeroes(offset, length, options);
       return;
     }
-    change(
+    applyWrite(
         offset,
         length,
         part -> device.discard(deviceOffset(part.startBytes()), part.lengthBytes(), options));
   }
 
   /** Applies a modification to a range. Bad blocks are skipped only if the member logs them. */
-  private void change(long offset, long length, BadBlockAwareWrite.Change change)
+  private void applyWrite(long offset, long length, BadBlockAwareWrite.RangeWriter writer)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     if (logsBadBlocks()) {
-      BadBlockAwareWrite.run(this, range, change, device.env().ticker());
+      BadBlockAwareWrite.run(this, range, writer, device.env().ticker());
     } else {
-      change.on(range);
-      badBlocks.written(onDevice(offset, length));
+      writer.write(range);
+      badBlocks.recordWrite(toDeviceSectors(offset, length));
     }
   }
 
-  void sawWriteError() {
+  void recordWriteError() {
     writeErrorSeen = true;
   }
 
   /**
-   * Returns the bad sectors in the given set that a write will try to overwrite. After a
-   * successful write, these sectors hold valid data again.
+   * Returns the bad sectors in the given set that a write will try to overwrite. After a successful
+   * write, these sectors hold valid data again.
    */
-  public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
-    return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
+  public BadBlockLog rewritableBadSectorsIn(BadBlockLog sectors) {
+    return writeErrorSeen ? BadBlockLog.EMPTY : badSectorsIn(sectors);
   }
 
   /**
@@ -407,8 +410,8 @@ public final class Member {
    * list at least one of the given sectors, and must have space for the ranges that remain after
    * the removal.
    */
-  public boolean canUnlog(BadBlockLog good) {
-    BadBlockLog rest = badBlocks.log().without(onDevice(good));
+  public boolean canClearBadBlocks(BadBlockLog good) {
+    BadBlockLog rest = badBlocks.log().without(toDeviceSectors(good));
     return !rest.equals(badBlocks.log())
         && rest.fits(superblock.bblogShift(), superblock.bblogSize());
   }
@@ -417,8 +420,8 @@ public final class Member {
    * Returns the subset of the given sectors for which this member has no valid data. This method is
    * for members of a clustered array.
    */
-  public BadBlockLog badAmong(BadBlockLog sectors) {
-    return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
+  public BadBlockLog badSectorsIn(BadBlockLog sectors) {
+    return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedSectorsIn(sectors);
   }
 
   /**
@@ -428,15 +431,17 @@ public final class Member {
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
         .onDisk()
-        .and(onDevice(sectors))
-        .moved(-superblock.dataOffset())
-        .inUnitsOf(BadBlocks.PIECE_SECTORS);
+        .intersection(toDeviceSectors(sectors))
+        .shifted(-superblock.dataOffset())
+        .alignedTo(BadBlocks.PIECE_SECTORS);
   }
 
   /** Returns whether the bad-block log has space for the given array sectors. */
-  public boolean canLog(BadBlockLog bad) {
-    BadBlockLog all = badBlocks.log().with(onDevice(bad));
-    return withLog().filter(own -> all.fits(own.bblogShift(), own.bblogSize())).isPresent();
+  public boolean canLogBadBlocks(BadBlockLog bad) {
+    BadBlockLog all = badBlocks.log().union(toDeviceSectors(bad));
+    return superblockWithLog()
+        .filter(own -> all.fits(own.bblogShift(), own.bblogSize()))
+        .isPresent();
   }
 
   /**
@@ -445,26 +450,26 @@ public final class Member {
    * @param bitmap the location of the member's bitmap slots
    * @return whether the member has a log or space for one
    */
-  public boolean allowLog(BitmapArea bitmap) {
-    logBeside = bitmap;
-    return withLog().isPresent();
+  public boolean allowTemporaryLog(BitmapArea bitmap) {
+    bitmapArea = bitmap;
+    return superblockWithLog().isPresent();
   }
 
-  private Optional<Superblock> withLog() {
+  private Optional<Superblock> superblockWithLog() {
     Superblock own = superblock;
     return BadBlockLogLayout.hasClusteredLog(own)
         ? Optional.of(own)
-        : Optional.ofNullable(logBeside)
+        : Optional.ofNullable(bitmapArea)
             .flatMap(bitmap -> BadBlockLogLayout.withTemporaryLog(own, bitmap));
   }
 
   /**
    * Adds array sectors to this member's bad-block log, as part of the membership change in
-   * progress. The caller must have checked the sectors with {@link #canLog}.
+   * progress. The caller must have checked the sectors with {@link #canLogBadBlocks}.
    */
-  public void log(BadBlockLog bad) {
-    superblock = withLog().orElseThrow();
-    badBlocks.add(onDevice(bad));
+  public void logBadBlocks(BadBlockLog bad) {
+    superblock = superblockWithLog().orElseThrow();
+    badBlocks.add(toDeviceSectors(bad));
   }
 
   /**
@@ -498,17 +503,17 @@ public final class Member {
   public boolean hasRepairedBadBlocks() {
     return badBlocks.isOutdated()
         && logsMissingData()
-        && !badBlocks.toStore(superblock).equals(badBlocks.onDisk());
+        && !badBlocks.storableLog(superblock).equals(badBlocks.onDisk());
   }
 
   /** Returns the subset of the given array sectors that is in the bad-block log. */
-  public BadBlockLog loggedAmong(BadBlockLog sectors) {
-    return badBlocks.log().and(onDevice(sectors)).moved(-superblock.dataOffset());
+  public BadBlockLog loggedSectorsIn(BadBlockLog sectors) {
+    return badBlocks.log().intersection(toDeviceSectors(sectors)).shifted(-superblock.dataOffset());
   }
 
   /** Returns whether all of the given array sectors are in the bad-block log. */
   public boolean isFullyLogged(BadBlockLog sectors) {
-    return sectors.without(loggedAmong(sectors)).isEmpty();
+    return sectors.without(loggedSectorsIn(sectors)).isEmpty();
   }
 
   /**
@@ -519,25 +524,25 @@ public final class Member {
    * @return false if the log has no space for the sectors
    */
   public boolean logMissing(BadBlockLog lost) {
-    return badBlocks.addIfFits(onDevice(lost), superblock);
+    return badBlocks.addIfFits(toDeviceSectors(lost), superblock);
   }
 
   /** Converts array sectors to device sectors. */
-  public BadBlockLog onDevice(BadBlockLog ofArray) {
-    return ofArray.moved(superblock.dataOffset());
+  public BadBlockLog toDeviceSectors(BadBlockLog ofArray) {
+    return ofArray.shifted(superblock.dataOffset());
   }
 
   /** Records a failure to read back newly written data, and returns the exception to report. */
-  public IOException unreadable(SectorRange range, IOException cause) {
-    sawWriteError();
-    return logsBadBlocks() ? new BadSectors(this, BadBlockLog.of(range), cause) : cause;
+  public IOException recordReadBackFailure(SectorRange range, IOException cause) {
+    recordWriteError();
+    return logsBadBlocks() ? new BadSectorsException(this, BadBlockLog.of(range), cause) : cause;
   }
 
   public void flush() throws IOException {
     try {
       device.flush();
     } catch (DeviceException e) {
-      throw new FailedFlush(e);
+      throw new FlushFailedException(e);
     }
   }
 
@@ -553,7 +558,7 @@ public final class Member {
     return superblock.dataOffset() * SectorRange.SECTOR_BYTES + offset;
   }
 
-  private SectorRange onDevice(long offset, long length) {
+  private SectorRange toDeviceSectors(long offset, long length) {
     return SectorRange.coveringBytes(deviceOffset(offset), length);
   }
 
@@ -566,10 +571,10 @@ public final class Member {
    * Signals that a member could not be flushed. After a failed flush, the member's earlier writes
    * may never become durable. A later flush can succeed even though those writes were lost.
    */
-  public static final class FailedFlush extends DeviceException {
+  public static final class FlushFailedException extends DeviceException {
     private static final long serialVersionUID = 1L;
 
-    FailedFlush(DeviceException cause) {
+    FlushFailedException(DeviceException cause) {
       super(cause.failure(), cause.getMessage(), cause);
     }
   }

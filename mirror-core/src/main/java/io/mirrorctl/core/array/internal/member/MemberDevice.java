@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.WritesInFlightException;
-import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -56,32 +56,32 @@ public final class MemberDevice extends DelegatingBlockDevice {
   /**
    * The time allowed for a disk to complete its queued requests after it becomes available again.
    */
-  private static final long BACKLOG_NANOS = TimeUnit.SECONDS.toNanos(5);
+  private static final long BACKLOG_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /** The timeout for requests to a disk that is about to be removed. */
-  private static final long DISMISSED_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
+  private static final long REMOVAL_TIMEOUT_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-  private final DiskWatchdog watch;
+  private final DiskWatchdog watchdog;
   private final Env env;
   private final HangDetector detector = new HangDetector();
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition returned = lock.newCondition();
+  private final Condition requestCompleted = lock.newCondition();
 
   /** The number of threads that are waiting for requests to complete. */
-  private final AtomicInteger waiting = new AtomicInteger();
+  private final AtomicInteger drainWaiters = new AtomicInteger();
 
   /** The reason why the disk was abandoned, or null while it is in use. Changed under the lock. */
   private volatile String abandonReason;
 
-  private volatile String dismissal;
+  private volatile String removalReason;
   private volatile boolean lagging;
 
   /** Whether the disk's server has announced its shutdown but still accepts requests. */
   private volatile boolean stopping;
 
-  public MemberDevice(BlockDevice device, DiskWatchdog watch, Env env) {
+  public MemberDevice(BlockDevice device, DiskWatchdog watchdog, Env env) {
     super(device);
-    this.watch = watch;
+    this.watchdog = watchdog;
     this.env = env;
   }
 
@@ -90,39 +90,40 @@ public final class MemberDevice extends DelegatingBlockDevice {
   /**
    * Creates a read request without submitting it.
    *
-   * @param inTime whether the caller can read from another member; if so, the read ends with a
-   *     {@link LateException} if it takes longer than usual
+   * @param failIfSlow whether the caller can read from another member; if so, the read ends with a
+   *     {@link SlowReadException} if it takes longer than usual
    */
-  DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
+  DiskRequest newReadRequest(long offset, ByteBuffer into, boolean failIfSlow) {
     int length = into.remaining();
-    long late = inTime ? watch.reads().lateThresholdNanos(length) : DiskRequest.NEVER_LATE;
+    long lateThresholdNanos =
+        failIfSlow ? watchdog.readLatency().lateThresholdNanos(length) : DiskRequest.NEVER_LATE;
     ByteBuffer copy = null;
     try {
       copy = AlignedBuffers.shared().acquire(length);
     } catch (OutOfMemoryError e) {
-      noMemory(length, e);
+      logAllocationFailure(length, e);
     }
-    return new DiskRequest.Read(this, offset, into, copy, late);
+    return new DiskRequest.Read(this, offset, into, copy, lateThresholdNanos);
   }
 
   /**
    * Creates a write request without submitting it.
    *
-   * @param done called if the write succeeds, before the caller is notified
+   * @param onSuccess called if the write succeeds, before the caller is notified
    */
-  DiskRequest writing(
-      long offset, SharedWriteBuffer bytes, Set<WriteOption> options, Runnable done) {
+  DiskRequest newWriteRequest(
+      long offset, SharedWriteBuffer bytes, Set<WriteOption> options, Runnable onSuccess) {
     ByteBuffer copy = null;
     try {
       copy = bytes.acquire();
     } catch (OutOfMemoryError e) {
-      noMemory(bytes.length(), e);
+      logAllocationFailure(bytes.length(), e);
     }
-    return new DiskRequest.Write(this, offset, bytes, copy, options, done);
+    return new DiskRequest.Write(this, offset, bytes, copy, options, onSuccess);
   }
 
   /** Logs a failed buffer allocation, which does not count as a disk error. */
-  private void noMemory(int bytes, OutOfMemoryError e) {
+  private void logAllocationFailure(int bytes, OutOfMemoryError e) {
     LOG.log(
         Level.WARNING,
         "{0}: not enough memory to copy a request of {1} bytes: {2}",
@@ -132,7 +133,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /** Creates a flush request without submitting it. */
-  DiskRequest flushing() {
+  DiskRequest newFlushRequest() {
     return new DiskRequest.Flush(this);
   }
 
@@ -142,12 +143,12 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Performs a {@linkplain #reading read request} and waits for it. If the read is abandoned
+   * Performs a {@linkplain #newReadRequest read request} and waits for it. If the read is abandoned
    * because it is too slow, the buffer is left unchanged.
    */
-  public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
+  public void read(long offset, ByteBuffer into, boolean failIfSlow) throws IOException {
     if (into.hasRemaining()) {
-      reading(offset, into, inTime).execute(AioEngine.ofThread().orElse(null));
+      newReadRequest(offset, into, failIfSlow).execute(AioEngine.threadBatch().orElse(null));
       into.position(into.limit());
     }
   }
@@ -156,14 +157,14 @@ public final class MemberDevice extends DelegatingBlockDevice {
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     if (from.hasRemaining()) {
       var bytes = new SharedWriteBuffer(from, AlignedBuffers.shared());
-      writing(offset, bytes, options, () -> {}).execute(null);
+      newWriteRequest(offset, bytes, options, () -> {}).execute(null);
       from.position(from.limit());
     }
   }
 
   @Override
   public void flush() throws IOException {
-    flushing().execute(null);
+    newFlushRequest().execute(null);
   }
 
   @Override
@@ -190,8 +191,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
     return size[0];
   }
 
-  private void call(boolean change, IoTask task) throws IOException {
-    new DiskRequest.Other(this, change, task).execute(null);
+  private void call(boolean isMutation, IoTask task) throws IOException {
+    new DiskRequest.Other(this, isMutation, task).execute(null);
   }
 
   /**
@@ -201,9 +202,9 @@ public final class MemberDevice extends DelegatingBlockDevice {
   @Override
   public BlockSizes blockSizes() {
     BlockSizes sizes = device.blockSizes();
-    return sizes.maximum() <= AlignedBuffers.LARGEST
+    return sizes.maximum() <= AlignedBuffers.MAX_BUFFER_BYTES
         ? sizes
-        : new BlockSizes(sizes.minimum(), sizes.preferred(), AlignedBuffers.LARGEST);
+        : new BlockSizes(sizes.minimum(), sizes.preferred(), AlignedBuffers.MAX_BUFFER_BYTES);
   }
 
   // ---- Methods used by DiskRequest
@@ -212,20 +213,20 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * Sends a request to the disk. All requests pass through this method; see {@link
    * DiskRequest#submit}.
    */
-  void submit(DiskRequest request, @Nullable Batch batch, boolean waits) {
+  void submit(DiskRequest request, @Nullable Batch batch, boolean callerWaits) {
     // Register the request first. A concurrent abandonment of the disk then either includes this
     // request or is seen by the check below.
-    detector.sent(request);
+    detector.recordSent(request);
     String reason = abandonReason;
     if (reason != null) {
-      boolean awaited = detector.withdrawn(request);
-      signalReturned();
+      boolean awaited = detector.withdraw(request);
+      signalCompletion();
       request.ended(awaited, abandonedError(reason));
-    } else if (!joins(request, batch, waits)) {
-      if (waits) {
-        runSoon(request, batch);
+    } else if (!tryAddToBatch(request, batch, callerWaits)) {
+      if (callerWaits) {
+        runOnThreadOrInline(request, batch);
       } else {
-        request.toThread();
+        request.dispatchToThread();
       }
     }
   }
@@ -234,16 +235,16 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * Tries to add the request to the batch, and returns whether it will start when the batch is
    * submitted.
    */
-  private boolean joins(DiskRequest request, @Nullable Batch batch, boolean waits) {
+  private boolean tryAddToBatch(DiskRequest request, @Nullable Batch batch, boolean callerWaits) {
     try {
       // Start monitoring first, because the request stays in the batch if an exception is thrown
       // later.
-      watch.monitor(this);
+      watchdog.monitor(this);
       if (batch != null && request.start(batch)) {
         return true;
       }
-      if (batch != null && !waits) {
-        batch.onSubmit(request::toThread);
+      if (batch != null && !callerWaits) {
+        batch.onSubmit(request::dispatchToThread);
         return true;
       }
     } catch (RuntimeException | Error e) {
@@ -261,7 +262,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * Runs the request on an I/O thread, or on the waiting caller's thread if no I/O thread is
    * available. The fallback is needed because all I/O threads may be blocked on other requests.
    */
-  private void runSoon(DiskRequest request, @Nullable Batch batch) {
+  private void runOnThreadOrInline(DiskRequest request, @Nullable Batch batch) {
     try {
       env.io().execute(request);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
@@ -273,7 +274,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /** Returns the underlying disk, whose methods may block indefinitely. */
-  BlockDevice unguarded() {
+  BlockDevice underlying() {
     return device;
   }
 
@@ -281,35 +282,35 @@ public final class MemberDevice extends DelegatingBlockDevice {
     return env;
   }
 
-  /** Returns the counter from {@link DiskWatchdog#threads}. */
-  AtomicInteger threads() {
-    return watch.threads();
+  /** Returns the counter from {@link DiskWatchdog#busyThreads}. */
+  AtomicInteger busyThreads() {
+    return watchdog.busyThreads();
   }
 
-  void readTook(long nanos) {
-    watch.reads().took(nanos);
+  void recordReadLatency(long nanos) {
+    watchdog.readLatency().addSample(nanos);
   }
 
   /** Records the completion of a request, and returns whether a caller was still waiting for it. */
-  boolean answered(DiskRequest request) {
-    boolean awaited = detector.answered(request);
+  boolean recordCompletion(DiskRequest request) {
+    boolean awaited = detector.recordCompletion(request);
     if (lagging) {
       lagging = detector.isLagging();
     }
-    signalReturned();
+    signalCompletion();
     return awaited;
   }
 
   /** Marks a request as abandoned, and returns whether a caller was waiting for it. */
-  boolean left(DiskRequest request) {
-    return detector.abandoned(request);
+  boolean markAbandoned(DiskRequest request) {
+    return detector.markAbandoned(request);
   }
 
-  private void signalReturned() {
-    if (waiting.get() > 0) {
+  private void signalCompletion() {
+    if (drainWaiters.get() > 0) {
       lock.lock();
       try {
-        returned.signalAll();
+        requestCompleted.signalAll();
       } finally {
         lock.unlock();
       }
@@ -323,17 +324,17 @@ public final class MemberDevice extends DelegatingBlockDevice {
   // ---- Methods used by the array
 
   /** Starts forwarding the shutdown announcements of the disk's server to the array. */
-  public void followShutdowns() {
-    onShutdown(
+  public void listenForShutdown() {
+    setShutdownListener(
         new DiskServerShutdownListener() {
           @Override
-          public Vote announced() {
+          public Vote onShutdownAnnounced() {
             stopping = true;
-            return watch.shutdownAnnounced(MemberDevice.this);
+            return watchdog.onShutdownAnnounced(MemberDevice.this);
           }
 
           @Override
-          public void ended() {
+          public void onServerExited() {
             stopping = false;
           }
         });
@@ -363,12 +364,12 @@ public final class MemberDevice extends DelegatingBlockDevice {
    *
    * @param cause the human-readable reason, or null if the disk stays in use after all
    */
-  public void dismiss(@Nullable String cause) {
-    dismissal = cause;
+  public void setPendingRemoval(@Nullable String cause) {
+    removalReason = cause;
   }
 
-  public boolean isDismissed() {
-    return dismissal != null;
+  public boolean isRemovalPending() {
+    return removalReason != null;
   }
 
   /** Abandons the disk. Pending requests and all later requests fail immediately. */
@@ -378,20 +379,20 @@ public final class MemberDevice extends DelegatingBlockDevice {
       if (abandonReason == null) {
         abandonReason = reason;
       }
-      for (HangDetector.TrackedRequest request : detector.awaited()) {
+      for (HangDetector.TrackedRequest request : detector.awaitedRequests()) {
         ((DiskRequest) request).abandon(abandonedError(reason));
       }
-      returned.signalAll();
+      requestCompleted.signalAll();
     } finally {
       lock.unlock();
     }
-    leaveBehind();
+    excludeFromDrain();
   }
 
   /** Stops the node from waiting for this disk's in-flight requests when it drains its I/O. */
-  public void leaveBehind() {
+  public void excludeFromDrain() {
     if (device instanceof LeasedDevice leased) {
-      leased.leaveBehind();
+      leased.abandonRequests();
     }
   }
 
@@ -407,11 +408,11 @@ public final class MemberDevice extends DelegatingBlockDevice {
   public void reinstate() throws IOException {
     lock.lock();
     try {
-      if (!awaitDrained(detector::changes, DRAIN_TIMEOUT_NANOS) || isInDoubt()) {
+      if (!awaitDrained(detector::mutationsInFlight, DRAIN_TIMEOUT_NANOS) || hasWritesInDoubt()) {
         throw writesInFlightError();
       }
       abandonReason = null;
-      dismissal = null;
+      removalReason = null;
     } finally {
       lock.unlock();
     }
@@ -421,16 +422,17 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * Waits up to {@code nanos} for a count of requests in flight to reach zero, and returns whether
    * it did. The caller holds the lock.
    */
-  private boolean awaitDrained(IntSupplier out, long nanos) throws InterruptedIOException {
+  private boolean awaitDrained(IntSupplier inFlightCount, long nanos)
+      throws InterruptedIOException {
     long end = env.ticker().read() + nanos;
-    waiting.incrementAndGet();
+    drainWaiters.incrementAndGet();
     try {
-      while (out.getAsInt() > 0) {
+      while (inFlightCount.getAsInt() > 0) {
         long left = end - env.ticker().read();
         if (left <= 0) {
           return false;
         }
-        env.await(lock, returned, left);
+        env.await(lock, requestCompleted, left);
       }
       return true;
     } catch (InterruptedException e) {
@@ -438,7 +440,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
       throw new InterruptedIOException(
           "interrupted while waiting for earlier requests to " + name() + " to complete");
     } finally {
-      waiting.decrementAndGet();
+      drainWaiters.decrementAndGet();
     }
   }
 
@@ -447,13 +449,13 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * modify it.
    */
   public Optional<ArrayException> pendingWritesError() {
-    return detector.changes() > 0 || isInDoubt()
+    return detector.mutationsInFlight() > 0 || hasWritesInDoubt()
         ? Optional.of(writesInFlightError())
         : Optional.empty();
   }
 
   private ArrayException writesInFlightError() {
-    int changes = detector.changes();
+    int changes = detector.mutationsInFlight();
     String what =
         changes == 0
             ? ("%s: the connection was lost with writes in flight, which its server"
@@ -468,24 +470,24 @@ public final class MemberDevice extends DelegatingBlockDevice {
 
   /** Returns whether any request is still in flight or may still modify the disk. */
   public boolean hasUnfinishedRequests() {
-    return detector.inFlight() > 0 || isInDoubt();
+    return detector.inFlight() > 0 || hasWritesInDoubt();
   }
 
   /**
    * Returns whether the disk is connected, is not about to be removed, and completes all its
    * requests within a few seconds.
    */
-  public boolean hasAnswered() {
-    return isConnected() && haveReturned() && !isDismissed();
+  public boolean awaitResponsive() {
+    return isConnected() && awaitBacklog() && !isRemovalPending();
   }
 
   /** Returns whether the disk is in use and completes all its requests within a few seconds. */
-  private boolean haveReturned() {
+  private boolean awaitBacklog() {
     lock.lock();
     try {
       return abandonReason == null
-          && awaitDrained(detector::inFlight, BACKLOG_NANOS)
-          && !isInDoubt();
+          && awaitDrained(detector::inFlight, BACKLOG_TIMEOUT_NANOS)
+          && !hasWritesInDoubt();
     } catch (InterruptedIOException e) {
       return false;
     } finally {
@@ -495,12 +497,12 @@ public final class MemberDevice extends DelegatingBlockDevice {
 
   /** Returns whether the disk is in use, connected and responsive. */
   public boolean isResponsive() {
-    return !isAbandoned() && !isSilent() && isConnected();
+    return !isAbandoned() && !isStalled() && isConnected();
   }
 
   /** Returns whether a caller is waiting for the disk and the disk is not responding. */
-  public boolean isSilent() {
-    return detector.isSilentFor(DISMISSED_NANOS);
+  public boolean isStalled() {
+    return detector.isUnresponsiveFor(REMOVAL_TIMEOUT_NANOS);
   }
 
   /**
@@ -517,7 +519,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
    */
   @Override
   public void close() throws IOException {
-    if (awaitChanges()) {
+    if (drainBeforeClose()) {
       device.close();
       return;
     }
@@ -530,14 +532,14 @@ public final class MemberDevice extends DelegatingBlockDevice {
    *
    * @return whether all requests have completed
    */
-  private boolean awaitChanges() throws InterruptedIOException {
+  private boolean drainBeforeClose() throws InterruptedIOException {
     lock.lock();
     try {
-      waiting.incrementAndGet();
-      while (abandonReason == null && detector.changes() > 0) {
-        returned.awaitUninterruptibly();
+      drainWaiters.incrementAndGet();
+      while (abandonReason == null && detector.mutationsInFlight() > 0) {
+        requestCompleted.awaitUninterruptibly();
       }
-      waiting.decrementAndGet();
+      drainWaiters.decrementAndGet();
       return awaitDrained(detector::inFlight, DRAIN_TIMEOUT_NANOS);
     } finally {
       lock.unlock();
@@ -547,7 +549,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   // ---- Methods used by the watchdog
 
   boolean isBusy() {
-    return detector.isAwaited();
+    return detector.hasWaiters();
   }
 
   /**
@@ -559,26 +561,27 @@ public final class MemberDevice extends DelegatingBlockDevice {
       return;
     }
     detector.advanceTime(nanos);
-    for (HangDetector.TrackedRequest request : detector.late()) {
+    for (HangDetector.TrackedRequest request : detector.lateRequests()) {
       lagging = true;
-      ((DiskRequest) request).abandon(new LateException(name()));
+      ((DiskRequest) request).abandon(new SlowReadException(name()));
     }
   }
 
   /**
    * Returns the reason to stop waiting for the disk, if it has been unresponsive for too long.
    *
-   * @param limit the timeout in nanoseconds
+   * @param timeoutNanos the timeout in nanoseconds
    */
-  Optional<String> overdue(long limit) {
-    String dismissed = dismissal;
-    if (!detector.isSilentFor(dismissed == null ? limit : DISMISSED_NANOS) || isAbandoned()) {
+  Optional<String> timeoutReason(long timeoutNanos) {
+    String dismissed = removalReason;
+    if (!detector.isUnresponsiveFor(dismissed == null ? timeoutNanos : REMOVAL_TIMEOUT_NANOS)
+        || isAbandoned()) {
       return Optional.empty();
     }
     String cause =
         dismissed != null
             ? dismissed
-            : "no answer for %d s".formatted(TimeUnit.NANOSECONDS.toSeconds(limit));
+            : "no answer for %d s".formatted(TimeUnit.NANOSECONDS.toSeconds(timeoutNanos));
     return Optional.of(trouble().map(trouble -> cause + "; " + trouble).orElse(cause));
   }
 
@@ -587,8 +590,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
    * given time.
    */
   public boolean isUnreachableFor(long nanos) {
-    return detector.isSilentFor(nanos)
-        && sessions().flatMap(DiskServerSessionRecovery::lost).isPresent();
+    return detector.isUnresponsiveFor(nanos)
+        && sessionRecovery().flatMap(DiskServerSessionRecovery::lostSession).isPresent();
   }
 
   /**

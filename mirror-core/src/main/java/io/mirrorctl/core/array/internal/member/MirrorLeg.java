@@ -23,7 +23,7 @@ public record MirrorLeg(Member member, int role, MemberState state) {
     return state instanceof MemberState.Faulty;
   }
 
-  public boolean receives() {
+  public boolean receivesWrites() {
     return state.receives();
   }
 

@@ -39,12 +39,12 @@ public final class ParallelMemberIo {
   @FunctionalInterface
   public interface LegOperation {
     /** Performs the operation on the calling thread, using as many disk requests as it needs. */
-    void on(MirrorLeg leg) throws IOException;
+    void apply(MirrorLeg leg) throws IOException;
 
     /**
      * Returns the operation as a single asynchronous request, or null if it needs several steps.
      */
-    default @Nullable DiskRequest request(Member member) {
+    default @Nullable DiskRequest asSingleRequest(Member member) {
       return null;
     }
   }
@@ -66,28 +66,28 @@ public final class ParallelMemberIo {
     }
 
     @Override
-    public void on(MirrorLeg leg) throws IOException {
+    public void apply(MirrorLeg leg) throws IOException {
       leg.member().write(offset, bytes.source(), options);
     }
 
     @Override
-    public @Nullable DiskRequest request(Member member) {
+    public @Nullable DiskRequest asSingleRequest(Member member) {
       return member.logsBadBlocks() || !member.fitsOneRequest(offset, bytes.length())
           ? null
-          : member.writing(offset, bytes, options);
+          : member.newWriteRequest(offset, bytes, options);
     }
   }
 
   /** An operation that makes the completed writes of each member durable. */
   public record Flush() implements LegOperation {
     @Override
-    public void on(MirrorLeg leg) throws IOException {
+    public void apply(MirrorLeg leg) throws IOException {
       leg.member().flush();
     }
 
     @Override
-    public DiskRequest request(Member member) {
-      return member.device().flushing();
+    public DiskRequest asSingleRequest(Member member) {
+      return member.device().newFlushRequest();
     }
   }
 
@@ -130,23 +130,23 @@ public final class ParallelMemberIo {
     if (legs.isEmpty()) {
       return List.of();
     }
-    var over = new CountDownLatch(1);
-    var ends = new ResultCollector(legs.size(), _ -> over.countDown());
-    Batch batch = AioEngine.ofThread().orElse(null);
-    List<MirrorLeg> bySteps = submit(legs, operation, batch, true, ends);
-    if (!bySteps.isEmpty()) {
+    var done = new CountDownLatch(1);
+    var results = new ResultCollector(legs.size(), _ -> done.countDown());
+    Batch batch = AioEngine.threadBatch().orElse(null);
+    List<MirrorLeg> multiStepLegs = submit(legs, operation, batch, true, results);
+    if (!multiStepLegs.isEmpty()) {
       if (batch != null) {
         batch.submit();
       }
-      for (MirrorLeg leg : bySteps.subList(1, bySteps.size())) {
-        Env.runOrHere(io, () -> ends.ended(attempt(leg, operation)));
+      for (MirrorLeg leg : multiStepLegs.subList(1, multiStepLegs.size())) {
+        Env.runOrHere(io, () -> results.addResult(attempt(leg, operation)));
       }
-      ends.ended(attempt(bySteps.getFirst(), operation));
+      results.addResult(attempt(multiStepLegs.getFirst(), operation));
     } else if (batch != null) {
       batch.submitAndDeliver();
     }
-    Uninterruptibles.awaitUninterruptibly(over);
-    return ends.failures;
+    Uninterruptibles.awaitUninterruptibly(done);
+    return results.failures;
   }
 
   /**
@@ -154,17 +154,17 @@ public final class ParallelMemberIo {
    * Batch#submit} starts the operation on all members.
    *
    * @param legs the members; must not be empty
-   * @param ended called with the failures, on a thread that must not block
+   * @param onComplete called with the failures, on a thread that must not block
    */
   public static void start(
       List<MirrorLeg> legs,
       LegOperation operation,
       Batch batch,
       Env env,
-      Consumer<List<Failure>> ended) {
-    var ends = new ResultCollector(legs.size(), ended);
-    for (MirrorLeg leg : submit(legs, operation, batch, false, ends)) {
-      batch.onSubmit(() -> env.ioWhenPossible(() -> ends.ended(attempt(leg, operation))));
+      Consumer<List<Failure>> onComplete) {
+    var results = new ResultCollector(legs.size(), onComplete);
+    for (MirrorLeg leg : submit(legs, operation, batch, false, results)) {
+      batch.onSubmit(() -> env.ioWhenPossible(() -> results.addResult(attempt(leg, operation))));
     }
   }
 
@@ -177,13 +177,13 @@ public final class ParallelMemberIo {
       LegOperation operation,
       @Nullable Batch batch,
       boolean waits,
-      ResultCollector ends) {
-    List<MirrorLeg> bySteps = new ArrayList<>(0);
+      ResultCollector results) {
+    List<MirrorLeg> multiStepLegs = new ArrayList<>(0);
     for (MirrorLeg leg : legs) {
       try {
-        DiskRequest request = operation.request(leg.member());
+        DiskRequest request = operation.asSingleRequest(leg.member());
         if (request != null) {
-          request.submit(batch, waits, thrown -> ends.ended(failure(leg, thrown)));
+          request.submit(batch, waits, thrown -> results.addResult(failure(leg, thrown)));
           continue;
         }
       } catch (RuntimeException | Error e) {
@@ -195,9 +195,9 @@ public final class ParallelMemberIo {
             leg.member(),
             e);
       }
-      bySteps.add(leg);
+      multiStepLegs.add(leg);
     }
-    return bySteps;
+    return multiStepLegs;
   }
 
   private static Optional<Failure> failure(MirrorLeg leg, @Nullable Throwable thrown) {
@@ -206,23 +206,23 @@ public final class ParallelMemberIo {
 
   /** Collects the results of an operation on several members. */
   private static final class ResultCollector {
-    private final Consumer<List<Failure>> over;
+    private final Consumer<List<Failure>> onComplete;
     private final List<Failure> failures = new ArrayList<>(0);
-    private int left;
+    private int remaining;
 
-    private ResultCollector(int legs, Consumer<List<Failure>> over) {
-      this.left = legs;
-      this.over = over;
+    private ResultCollector(int legs, Consumer<List<Failure>> onComplete) {
+      this.remaining = legs;
+      this.onComplete = onComplete;
     }
 
-    void ended(Optional<Failure> failure) {
+    void addResult(Optional<Failure> failure) {
       synchronized (this) {
         failure.ifPresent(failures::add);
-        if (--left > 0) {
+        if (--remaining > 0) {
           return;
         }
       }
-      over.accept(failures);
+      onComplete.accept(failures);
     }
   }
 
@@ -232,7 +232,7 @@ public final class ParallelMemberIo {
    */
   public static Optional<Failure> attempt(MirrorLeg leg, LegOperation operation) {
     try {
-      IoTask.uninterruptibly(() -> operation.on(leg));
+      IoTask.uninterruptibly(() -> operation.apply(leg));
       return Optional.empty();
     } catch (IOException | RuntimeException | Error e) {
       return Optional.of(Failure.of(leg, e));
@@ -245,12 +245,12 @@ public final class ParallelMemberIo {
    */
   public static boolean isHole(MirrorLeg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();
-    boolean told =
+    boolean querySucceeded =
         attempt(
                 leg,
                 l -> extents.addAll(l.member().extents(range.startBytes(), range.lengthBytes())))
             .isEmpty();
-    return told
+    return querySucceeded
         && extents.stream().allMatch(BlockDevice.Extent::zero)
         && extents.stream().mapToLong(BlockDevice.Extent::length).sum() >= range.lengthBytes();
   }

@@ -13,7 +13,7 @@ import java.nio.ByteBuffer;
  * <p>Threading: any thread.
  */
 public final class SharedWriteBuffer {
-  private final ByteBuffer callers;
+  private final ByteBuffer callerBuffer;
   private final AlignedBuffers buffers;
 
   /** The shared copy, or null while no request uses it. */
@@ -21,7 +21,7 @@ public final class SharedWriteBuffer {
   private ByteBuffer copy;
 
   @GuardedBy("this")
-  private int requests;
+  private int refCount;
 
   @GuardedBy("this")
   private boolean pinned;
@@ -29,11 +29,11 @@ public final class SharedWriteBuffer {
   /**
    * Wraps a caller's buffer.
    *
-   * @param callers the data, from its position to its limit; the caller must not modify the data
-   *     until the last request for it has been sent
+   * @param callerBuffer the data, from its position to its limit; the caller must not modify the
+   *     data until the last request for it has been sent
    */
-  SharedWriteBuffer(ByteBuffer callers, AlignedBuffers buffers) {
-    this.callers = callers;
+  SharedWriteBuffer(ByteBuffer callerBuffer, AlignedBuffers buffers) {
+    this.callerBuffer = callerBuffer;
     this.buffers = buffers;
   }
 
@@ -42,7 +42,7 @@ public final class SharedWriteBuffer {
    * data, this method returns the copy; otherwise it returns the caller's buffer.
    */
   public synchronized ByteBuffer source() {
-    return (pinned ? copy : callers).duplicate();
+    return (pinned ? copy : callerBuffer).duplicate();
   }
 
   /**
@@ -63,7 +63,7 @@ public final class SharedWriteBuffer {
   }
 
   public int length() {
-    return callers.remaining();
+    return callerBuffer.remaining();
   }
 
   /**
@@ -74,12 +74,12 @@ public final class SharedWriteBuffer {
    *     release
    */
   synchronized ByteBuffer acquire() {
-    if (requests == 0) {
-      int length = callers.remaining();
+    if (refCount == 0) {
+      int length = callerBuffer.remaining();
       copy = buffers.acquire(length);
-      copy.put(0, callers, callers.position(), length);
+      copy.put(0, callerBuffer, callerBuffer.position(), length);
     }
-    requests++;
+    refCount++;
     return copy.duplicate();
   }
 
@@ -88,9 +88,9 @@ public final class SharedWriteBuffer {
    * request.
    */
   synchronized void release() {
-    checkState(requests > 0, "the write buffer was released more often than it was acquired");
-    requests--;
-    if (requests == 0) {
+    checkState(refCount > 0, "the write buffer was released more often than it was acquired");
+    refCount--;
+    if (refCount == 0) {
       buffers.release(copy);
       copy = null;
     }

@@ -108,7 +108,7 @@ public final class DiskFailureRecorder {
         target.update(stored -> {
           DiskFailureRecord record = stored;
           for (Report report : reports) {
-            record = record.failed(report.disk(), report.failure(), report.time());
+            record = record.withFailure(report.disk(), report.failure(), report.time());
           }
           return change.apply(record);
         });

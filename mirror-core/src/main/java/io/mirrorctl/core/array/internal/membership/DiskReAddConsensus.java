@@ -1,8 +1,8 @@
 package io.mirrorctl.core.array.internal.membership;
 
-import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import java.io.IOException;
 import java.util.List;
 import java.util.Set;
@@ -21,21 +21,21 @@ import java.util.function.UnaryOperator;
  */
 public final class DiskReAddConsensus {
   private final ClusterPort cluster;
-  private final DiskFailureRecorder journal;
+  private final DiskFailureRecorder recorder;
   private volatile Set<Long> enabledNodes = Set.of();
 
-  DiskReAddConsensus(ClusterPort cluster, DiskFailureRecorder journal) {
+  DiskReAddConsensus(ClusterPort cluster, DiskFailureRecorder recorder) {
     this.cluster = cluster;
-    this.journal = journal;
+    this.recorder = recorder;
   }
 
   /** Registers this node if necessary, and learns which other nodes have registered. */
   public void register() throws IOException {
-    if (cluster.isShared() && !(enabledNodes.contains(self()) && allEnabled())) {
+    if (cluster.isShared() && !(enabledNodes.contains(ownIncarnation()) && allEnabled())) {
       enabledNodes =
-          journal
+          recorder
               .update(record ->
-                  record.enabledNodes().contains(self())
+                  record.enabledNodes().contains(ownIncarnation())
                       ? record
                       : record.withEnabledNodes(withSelf(record.enabledNodes(), true)))
               .enabledNodes();
@@ -52,12 +52,12 @@ public final class DiskReAddConsensus {
    * history.
    */
   public DiskFailureHistory setReady(DiskFailureHistory seen, boolean ready) throws IOException {
-    if (!cluster.isShared() || seen.readyNodes().contains(self()) == ready) {
+    if (!cluster.isShared() || seen.readyNodes().contains(ownIncarnation()) == ready) {
       return seen;
     }
     UnaryOperator<DiskFailureHistory> change =
         entry -> entry.withReadyNodes(withSelf(entry.readyNodes(), ready));
-    return journal.update(record -> record.update(seen, change)).current(seen).orElse(seen);
+    return recorder.update(record -> record.update(seen, change)).current(seen).orElse(seen);
   }
 
   /** Returns whether all other nodes are ready to re-add a disk. */
@@ -66,7 +66,8 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns whether this node performs the re-add. That task falls to the node with the lowest slot number.
+   * Returns whether this node performs the re-add. That task falls to the node with the lowest slot
+   * number.
    */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());
@@ -80,12 +81,12 @@ public final class DiskReAddConsensus {
     Set<Long> nodes = new TreeSet<>(stored);
     nodes.retainAll(otherNodes());
     if (included) {
-      nodes.add(self());
+      nodes.add(ownIncarnation());
     }
     return nodes;
   }
 
-  private long self() {
+  private long ownIncarnation() {
     return cluster.incarnation(cluster.slot()).orElse(-1);
   }
 

@@ -34,7 +34,7 @@ public final class DiskServerShutdownHandler {
 
   private static final System.Logger LOG =
       System.getLogger(DiskServerShutdownHandler.class.getName());
-  private static final Duration RETRY = Duration.ofSeconds(1);
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
@@ -71,7 +71,7 @@ public final class DiskServerShutdownHandler {
     // one of the two.
     List<ReAddStatus> failed = failedDisks.get();
     MemberSet set = members.current();
-    MirrorLeg leg = set.first(member -> member.device() == device).orElse(null);
+    MirrorLeg leg = set.findFirst(member -> member.device() == device).orElse(null);
     if (leg == null || gate.isClosed()) {
       return Vote.PROCEED;
     }
@@ -92,7 +92,7 @@ public final class DiskServerShutdownHandler {
       }
     }
     // A member change in progress needs this disk, even if the change releases a different disk.
-    return releasing.get() || gate.isHeld() ? Vote.IN_USE : Vote.PROCEED;
+    return releasing.get() || gate.isPaused() ? Vote.IN_USE : Vote.PROCEED;
   }
 
   /**
@@ -116,8 +116,8 @@ public final class DiskServerShutdownHandler {
   private boolean isReleasable(MemberSet set, Member member) {
     return member.device().isStopping()
         && reAddsByBitmap.getAsBoolean()
-        && set.find(member).filter(leg -> leg.receives() && keepsRole(set, leg)).isPresent()
-        && completeCopy(set, member).isPresent();
+        && set.find(member).filter(leg -> leg.receivesWrites() && keepsRole(set, leg)).isPresent()
+        && findHealthyCopy(set, member).isPresent();
   }
 
   /**
@@ -127,10 +127,10 @@ public final class DiskServerShutdownHandler {
   private static boolean keepsRole(MemberSet set, MirrorLeg leg) {
     return set.notFaulty().stream()
         .filter(other -> other.member() != leg.member())
-        .allMatch(other -> other.receives() && other.role() != leg.role());
+        .allMatch(other -> other.receivesWrites() && other.role() != leg.role());
   }
 
-  private static Optional<Member> completeCopy(MemberSet set, Member except) {
+  private static Optional<Member> findHealthyCopy(MemberSet set, Member except) {
     return set.inSync().stream()
         .map(MirrorLeg::member)
         .filter(other -> other != except && other.device().isAvailable())
@@ -139,16 +139,17 @@ public final class DiskServerShutdownHandler {
   }
 
   private void release(Member member) {
-    Duration pause = RETRY;
+    Duration pause = RETRY_DELAY;
     try {
-      Optional<Member> copy = completeCopy(members.current(), member);
+      Optional<Member> copy = findHealthyCopy(members.current(), member);
       if (copy.isPresent()) {
         // Read from the other copy first, because only a request reveals that its host has just
         // died.
         var _ = CandidateDisk.read(copy.get().device());
         var _ =
             members.change(
-                set -> without(set, member), () -> !isReleasable(members.current(), member));
+                set -> withMemberFailed(set, member),
+                () -> !isReleasable(members.current(), member));
       }
       pause = Duration.ZERO;
     } catch (IOException e) {
@@ -164,11 +165,11 @@ public final class DiskServerShutdownHandler {
    * that member. The need is checked again here, because the remaining copy of the data may have
    * failed since the change began.
    */
-  private MemberSet without(MemberSet set, Member member) {
+  private MemberSet withMemberFailed(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {
       return set;
     }
-    member.failed(DiskFailureCause.SHUTDOWN);
+    member.recordFailureCause(DiskFailureCause.SHUTDOWN);
     return set.with(member, leg -> leg.with(new MemberState.Faulty(MemberDevice.SERVER_STOPPING)));
   }
 }

@@ -17,7 +17,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * (docs/protocols/array.md, A change of members). Each request enters this gate before it accesses
  * the members, and exits afterwards.
  *
- * <p>Between {@link #hold} and {@link #resume}, no request is inside the gate. While a request is
+ * <p>Between {@link #pause} and {@link #resume}, no request is inside the gate. While a request is
  * inside the gate, it may wait only for its own disk I/O. A request must exit the gate before it
  * waits for anything other than its disks.
  *
@@ -29,17 +29,17 @@ public final class MemberIoQuiesceGate {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition open = lock.newCondition();
   private final Condition drained = lock.newCondition();
-  private int passes;
-  private int holds;
+  private int inFlight;
+  private int pauseCount;
 
   /** The time at which the current suspension of I/O began. */
-  private long heldSince;
+  private long pausedSince;
 
   /** The number of threads that are waiting for I/O to resume. */
   private int waiting;
 
   /** The reason why member I/O is permanently refused, or null if it is not. */
-  private volatile String closed;
+  private volatile String closeReason;
 
   public MemberIoQuiesceGate(Ticker ticker) {
     this.ticker = ticker;
@@ -49,11 +49,11 @@ public final class MemberIoQuiesceGate {
   public void enter() throws IOException {
     lock.lock();
     try {
-      if (holds > 0) {
+      if (pauseCount > 0) {
         awaitOpen();
       }
       checkOpen();
-      passes++;
+      inFlight++;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while waiting for paused I/O to resume");
@@ -69,10 +69,10 @@ public final class MemberIoQuiesceGate {
   public boolean tryEnter() {
     lock.lock();
     try {
-      if (holds > 0 || closed != null) {
+      if (pauseCount > 0 || closeReason != null) {
         return false;
       }
-      passes++;
+      inFlight++;
       return true;
     } finally {
       lock.unlock();
@@ -83,7 +83,7 @@ public final class MemberIoQuiesceGate {
   private void awaitOpen() throws InterruptedException {
     waiting++;
     try {
-      while (holds > 0 && closed == null) {
+      while (pauseCount > 0 && closeReason == null) {
         open.await();
       }
     } finally {
@@ -93,12 +93,12 @@ public final class MemberIoQuiesceGate {
 
   /** Returns whether member I/O is permanently refused. */
   public boolean isClosed() {
-    return closed != null;
+    return closeReason != null;
   }
 
   /** Throws if member I/O is permanently refused. */
   public void checkOpen() throws DeviceException {
-    String reason = closed;
+    String reason = closeReason;
     if (reason != null) {
       throw new DeviceException(IoFailure.CLOSED, reason);
     }
@@ -107,8 +107,8 @@ public final class MemberIoQuiesceGate {
   public void exit() {
     lock.lock();
     try {
-      Invariant.check(passes > 0, "a request exited the I/O gate twice");
-      if (--passes == 0) {
+      Invariant.check(inFlight > 0, "a request exited the I/O gate twice");
+      if (--inFlight == 0) {
         drained.signalAll();
       }
     } finally {
@@ -117,11 +117,11 @@ public final class MemberIoQuiesceGate {
   }
 
   /** Suspends member I/O, and returns when all requests in flight have completed. */
-  public void hold() {
+  public void pause() {
     lock.lock();
     try {
-      if (holds++ == 0) {
-        heldSince = ticker.read();
+      if (pauseCount++ == 0) {
+        pausedSince = ticker.read();
       }
       awaitDrained();
     } finally {
@@ -133,10 +133,10 @@ public final class MemberIoQuiesceGate {
    * Returns whether I/O is suspended. The result is true as soon as a suspension is requested, even
    * if requests are still in flight.
    */
-  boolean isHeld() {
+  boolean isPaused() {
     lock.lock();
     try {
-      return holds > 0;
+      return pauseCount > 0;
     } finally {
       lock.unlock();
     }
@@ -149,7 +149,7 @@ public final class MemberIoQuiesceGate {
   public void awaitDrained() {
     lock.lock();
     try {
-      while (passes > 0) {
+      while (inFlight > 0) {
         drained.awaitUninterruptibly();
       }
     } finally {
@@ -160,8 +160,8 @@ public final class MemberIoQuiesceGate {
   public void resume() {
     lock.lock();
     try {
-      Invariant.check(holds > 0, "the gate was released twice");
-      holds--;
+      Invariant.check(pauseCount > 0, "the gate was released twice");
+      pauseCount--;
       open.signalAll();
     } finally {
       lock.unlock();
@@ -172,14 +172,14 @@ public final class MemberIoQuiesceGate {
    * Returns the duration of the current I/O suspension and the number of affected requests, or
    * empty if I/O is not suspended.
    */
-  public Optional<ArrayWait> held() {
+  public Optional<ArrayWait> currentPause() {
     lock.lock();
     try {
-      return holds == 0 || closed != null
+      return pauseCount == 0 || closeReason != null
           ? Optional.empty()
           : Optional.of(
               new ArrayWait.Held(
-                  waiting, passes, TimeUnit.NANOSECONDS.toMillis(ticker.read() - heldSince)));
+                  waiting, inFlight, TimeUnit.NANOSECONDS.toMillis(ticker.read() - pausedSince)));
     } finally {
       lock.unlock();
     }
@@ -192,8 +192,8 @@ public final class MemberIoQuiesceGate {
   public void fail(String reason) {
     lock.lock();
     try {
-      if (closed == null) {
-        closed = reason;
+      if (closeReason == null) {
+        closeReason = reason;
       }
       open.signalAll();
     } finally {

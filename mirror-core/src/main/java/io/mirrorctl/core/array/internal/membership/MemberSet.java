@@ -33,7 +33,7 @@ public final class MemberSet {
   private final int raidDisks;
   private final long sizeSectors;
   private final long events;
-  private final ImmutableList<MirrorLeg> receiving;
+  private final ImmutableList<MirrorLeg> writable;
   private final ImmutableList<MirrorLeg> inSync;
   private final boolean complete;
 
@@ -42,7 +42,7 @@ public final class MemberSet {
     this.raidDisks = raidDisks;
     this.sizeSectors = sizeSectors;
     this.events = events;
-    this.receiving = filter(MirrorLeg::receives);
+    this.writable = filter(MirrorLeg::receivesWrites);
     this.inSync = filter(MirrorLeg::isInSync);
     this.complete =
         legs.stream().noneMatch(MirrorLeg::isRecovering)
@@ -79,16 +79,16 @@ public final class MemberSet {
   }
 
   /** Returns the members that receive every write. */
-  public ImmutableList<MirrorLeg> receiving() {
-    return receiving;
+  public ImmutableList<MirrorLeg> writable() {
+    return writable;
   }
 
   /**
    * Returns whether a write has reached every member that needs it, given the members that have
    * completed it.
    */
-  public boolean isOnAll(Set<Member> done) {
-    for (MirrorLeg leg : receiving) {
+  public boolean reachedAllWritable(Set<Member> done) {
+    for (MirrorLeg leg : writable) {
       if (!done.contains(leg.member())) {
         return false;
       }
@@ -110,9 +110,9 @@ public final class MemberSet {
    * Returns the members that receive writes in this set but did not receive them in the given
    * earlier set.
    */
-  public List<MirrorLeg> newlyReceiving(MemberSet before) {
-    return receiving.stream()
-        .filter(leg -> before.find(leg.member()).filter(MirrorLeg::receives).isEmpty())
+  public List<MirrorLeg> newlyWritable(MemberSet before) {
+    return writable.stream()
+        .filter(leg -> before.find(leg.member()).filter(MirrorLeg::receivesWrites).isEmpty())
         .toList();
   }
 
@@ -121,9 +121,9 @@ public final class MemberSet {
    * receive writes since then.
    */
   List<Member> incoming(MemberSet before) {
-    List<MirrorLeg> first = newlyReceiving(before);
+    List<MirrorLeg> activated = newlyWritable(before);
     return legs.stream()
-        .filter(leg -> !before.has(leg.member().uuid()) || first.contains(leg))
+        .filter(leg -> !before.has(leg.member().uuid()) || activated.contains(leg))
         .map(MirrorLeg::member)
         .toList();
   }
@@ -158,7 +158,7 @@ public final class MemberSet {
 
   /** Returns whether some role has neither an in-sync member nor a member that is being rebuilt. */
   public boolean hasVacantRole() {
-    return receiving.stream().map(MirrorLeg::role).distinct().count() < raidDisks;
+    return writable.stream().map(MirrorLeg::role).distinct().count() < raidDisks;
   }
 
   public boolean isDegraded() {
@@ -172,20 +172,21 @@ public final class MemberSet {
   /**
    * Returns the subset of the given sectors for which no in-sync member has valid data.
    *
-   * @param but a member to ignore, or null
+   * @param ignored a member to ignore, or null
    */
-  public BadBlockLog lost(BadBlockLog sectors, Member but) {
+  public BadBlockLog sectorsWithoutValidCopy(BadBlockLog sectors, Member ignored) {
     BadBlockLog lost = sectors;
     for (MirrorLeg leg : inSync) {
-      lost = leg.member() == but ? lost : leg.member().badAmong(lost);
+      lost = leg.member() == ignored ? lost : leg.member().badSectorsIn(lost);
     }
     return lost;
   }
 
   /** Returns whether the given in-sync member has valid data that no other member has. */
-  public boolean isOnlyHolder(MirrorLeg leg) {
-    BadBlockLog elsewhere = lost(BadBlockLog.of(new SectorRange(0, sizeSectors)), leg.member());
-    return leg.isInSync() && !elsewhere.without(leg.member().badAmong(elsewhere)).isEmpty();
+  public boolean holdsOnlyCopy(MirrorLeg leg) {
+    BadBlockLog elsewhere =
+        sectorsWithoutValidCopy(BadBlockLog.of(new SectorRange(0, sizeSectors)), leg.member());
+    return leg.isInSync() && !elsewhere.without(leg.member().badSectorsIn(elsewhere)).isEmpty();
   }
 
   /**
@@ -193,24 +194,24 @@ public final class MemberSet {
    * sectors on the same member. Each returned range can therefore be read from a single member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
-    return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());
+    return sectors.splitBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());
   }
 
   public Optional<MirrorLeg> find(Member member) {
-    return first(other -> other == member);
+    return findFirst(other -> other == member);
   }
 
   /** Returns the disk with the given UUID, in any state. */
   public Optional<MirrorLeg> find(UUID device) {
-    return first(member -> member.uuid().equals(device));
+    return findFirst(member -> member.uuid().equals(device));
   }
 
   /** Returns the first disk with the given number, in any state. */
-  public Optional<MirrorLeg> withNumber(int number) {
-    return first(member -> member.devNumber() == number);
+  public Optional<MirrorLeg> findByNumber(int number) {
+    return findFirst(member -> member.devNumber() == number);
   }
 
-  public Optional<MirrorLeg> first(Predicate<Member> wanted) {
+  public Optional<MirrorLeg> findFirst(Predicate<Member> wanted) {
     return legs.stream().filter(leg -> wanted.test(leg.member())).findFirst();
   }
 
@@ -235,11 +236,11 @@ public final class MemberSet {
   }
 
   /** Returns this set with a spare assigned to each vacant role. */
-  MemberSet withRolesFilled() {
+  MemberSet withSparesAssigned() {
     MemberSet filled = this;
     for (int role = 0; role < raidDisks; role++) {
       int vacant = role;
-      boolean taken = filled.receiving.stream().anyMatch(leg -> leg.role() == vacant);
+      boolean taken = filled.writable.stream().anyMatch(leg -> leg.role() == vacant);
       Optional<MirrorLeg> spare =
           filled.legs.stream().filter(leg -> leg.state() instanceof MemberState.Spare).findFirst();
       if (!taken && spare.isPresent()) {

@@ -12,7 +12,7 @@ import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.FailureBatch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -34,9 +34,9 @@ import java.util.function.BooleanSupplier;
 public final class MemberSetCommitter {
 
   /** The callbacks that update the rest of the array when the set of members changes. */
-  public interface Durability {
+  public interface ChangeApplier {
     /** Returns the bitmap geometry for an array of the given size. */
-    BitmapGeometry bitmap(long sectors);
+    BitmapGeometry bitmapGeometry(long sectors);
 
     /** Stores the event count in this node's bitmap header. Runs before I/O is suspended. */
     void prepare(long events) throws IOException;
@@ -47,7 +47,7 @@ public final class MemberSetCommitter {
      *
      * @param incomplete the members that remain in use although they have missed a write
      */
-    List<ParallelMemberIo.Failure> introduce(
+    List<ParallelMemberIo.Failure> writeBeforeSuperblocks(
         MemberSet before, MemberSet next, Set<Member> incomplete);
 
     /** Writes the superblocks, and returns the members that could not be written. */
@@ -70,13 +70,13 @@ public final class MemberSetCommitter {
      *
      * @param incomplete the members that have lost acknowledged writes
      */
-    void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
+    void onActivated(MemberSet before, MemberSet after, Set<Member> incomplete);
   }
 
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final ClusterPort cluster;
-  private volatile Durability durability;
+  private volatile ChangeApplier applier;
 
   /**
    * An upper bound on the event counts in the members' superblocks. Only one membership change at a
@@ -85,18 +85,19 @@ public final class MemberSetCommitter {
   private volatile long newestEvents;
 
   /** Whether a failed change of members may have been written to some of the disks. */
-  private volatile boolean halfDone;
+  private volatile boolean partlyWritten;
 
   /**
-   * The number of urgent operations in progress. An operation is urgent if all nodes have suspended their I/O to wait for it.
+   * The number of urgent operations in progress. An operation is urgent if all nodes have suspended
+   * their I/O to wait for it.
    */
-  private final AtomicInteger urgent = new AtomicInteger();
+  private final AtomicInteger urgentOperations = new AtomicInteger();
 
   /**
    * The number of {@code reading} calls in progress. Each call reads from the members what other
    * nodes have written, while I/O is suspended on all nodes.
    */
-  private final AtomicInteger readings = new AtomicInteger();
+  private final AtomicInteger urgentReads = new AtomicInteger();
 
   MemberSetCommitter(MemberSetManager members, MemberIoQuiesceGate gate, ClusterPort cluster) {
     this.members = members;
@@ -108,23 +109,24 @@ public final class MemberSetCommitter {
   /**
    * Sets the component that writes changes to the members. Must be called before the first change.
    */
-  public void writeBy(Durability writer) {
-    durability = writer;
+  public void setApplier(ChangeApplier writer) {
+    applier = writer;
   }
 
   /**
    * Applies a change to the set of members. If the change fails halfway, it is rolled back in all
    * superblocks.
    */
-  MemberSet make(MemberSetManager.Step step, BooleanSupplier isDone) throws IOException {
+  MemberSet commitOrRollBack(MemberSetManager.Step step, BooleanSupplier isDone)
+      throws IOException {
     try {
       return commit(step, isDone);
     } catch (IOException | RuntimeException | Error e) {
-      if (!cluster.isShared() && halfDone) {
+      if (!cluster.isShared() && partlyWritten) {
         try {
           commit(set -> set, () -> false);
-        } catch (IOException notTakenBack) {
-          e.addSuppressed(notTakenBack);
+        } catch (IOException rollbackFailure) {
+          e.addSuppressed(rollbackFailure);
         }
       }
       throw e;
@@ -138,7 +140,7 @@ public final class MemberSetCommitter {
       // A shared array skips this step, because the event counts in its bitmap headers lag by
       // design.
       if (!cluster.isShared()) {
-        durability.prepare(newestEvents + 1);
+        applier.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
       IoTask.rethrow(commit.failure);
@@ -174,7 +176,7 @@ public final class MemberSetCommitter {
 
     @Override
     public Set<Integer> failing() {
-      return Sets.union(members.condemnedNumbers(), step.failing());
+      return Sets.union(members.failingNumbers(), step.failing());
     }
 
     @Override
@@ -209,8 +211,7 @@ public final class MemberSetCommitter {
      * ownership record to protect them, so another array may have claimed the disk in the meantime.
      */
     private void checkSpares(MemberSet before, MemberSet next) throws IOException {
-      for (MirrorLeg leg :
-          cluster.isShared() ? next.newlyReceiving(before) : List.<MirrorLeg>of()) {
+      for (MirrorLeg leg : cluster.isShared() ? next.newlyWritable(before) : List.<MirrorLeg>of()) {
         Member member = leg.member();
         boolean wasSpare =
             before.find(member).filter(one -> one.state() instanceof MemberState.Spare).isPresent();
@@ -229,8 +230,10 @@ public final class MemberSetCommitter {
      * from a disk.
      */
     private MemberSet next() throws IOException {
-      Losses lost = members.unrecordedLosses();
-      return members.vacant().filledIn(step.apply(lost.appliedTo(members.current())));
+      FailureBatch lost = members.pendingFailureBatch();
+      return members
+          .spareAssigner()
+          .withSparesAssigned(step.apply(lost.appliedTo(members.current())));
     }
 
     @Override
@@ -253,7 +256,7 @@ public final class MemberSetCommitter {
         long sectors = next().sizeSectors();
         return sectors == members.current().sizeSectors()
             ? Optional.empty()
-            : Optional.of(durability.bitmap(sectors));
+            : Optional.of(applier.bitmapGeometry(sectors));
       } catch (IOException notPossible) { // incoming() has already reported the failure.
         return Optional.empty();
       }
@@ -267,7 +270,8 @@ public final class MemberSetCommitter {
 
     @Override
     public void tooSmall(int slot, int number) {
-      Optional<String> disk = members.current().withNumber(number).map(leg -> leg.member().disk());
+      Optional<String> disk =
+          members.current().findByNumber(number).map(leg -> leg.member().disk());
       refused(slot, disk.orElse("member " + number) + " is too small on that node");
     }
 
@@ -279,17 +283,17 @@ public final class MemberSetCommitter {
 
     @Override
     public void hold() {
-      gate.hold();
+      gate.pause();
     }
 
     @Override
     public void alsoFailing(Set<Integer> numbers) {
-      members.condemnNumbers(numbers);
+      members.markFailingOnPeer(numbers);
     }
 
     @Override
     public void missed() {
-      members.missed();
+      members.recordMissedWrite();
     }
 
     @Override
@@ -302,7 +306,7 @@ public final class MemberSetCommitter {
         makeDurable(step);
       } catch (IOException | RuntimeException | Error e) {
         failure = e;
-        if (halfDone) {
+        if (partlyWritten) {
           makeDurable(set -> set);
         }
       }
@@ -325,7 +329,7 @@ public final class MemberSetCommitter {
    * Reserves and returns an event count that no superblock has had. Later superblock updates use
    * higher event counts.
    */
-  public long nextEvents() {
+  public long reserveEventCount() {
     long next = newestEvents + 1;
     newestEvents = next;
     return next;
@@ -335,7 +339,7 @@ public final class MemberSetCommitter {
    * An operation that accesses members while I/O is suspended. All nodes wait for the operation to
    * finish.
    */
-  public interface Urgent<T> {
+  public interface UrgentOperation<T> {
     T run() throws IOException;
   }
 
@@ -343,35 +347,35 @@ public final class MemberSetCommitter {
    * Runs an operation on the members while I/O is suspended on all nodes. A member that does not
    * respond in time is abandoned: its pending requests and all later requests fail immediately.
    */
-  <T> T urgently(Urgent<T> work) throws IOException {
-    urgent.incrementAndGet();
+  <T> T runUrgent(UrgentOperation<T> work) throws IOException {
+    urgentOperations.incrementAndGet();
     try {
       return work.run();
     } finally {
-      urgent.decrementAndGet();
+      urgentOperations.decrementAndGet();
     }
   }
 
-  boolean isUrgent() {
-    return urgent.get() > 0;
+  boolean hasUrgentOperation() {
+    return urgentOperations.get() > 0;
   }
 
   /**
-   * Runs an operation while I/O is suspended on all nodes, as {@link #urgently} does. Any member
+   * Runs an operation while I/O is suspended on all nodes, as {@link #runUrgent} does. Any member
    * that does not respond is abandoned, even the last in-sync one. Losing the last member is
    * acceptable here, because the other nodes can keep the array running without this node.
    */
-  public <T> T reading(Urgent<T> work) throws IOException {
-    readings.incrementAndGet();
+  public <T> T runUrgentRead(UrgentOperation<T> work) throws IOException {
+    urgentReads.incrementAndGet();
     try {
-      return urgently(work);
+      return runUrgent(work);
     } finally {
-      readings.decrementAndGet();
+      urgentReads.decrementAndGet();
     }
   }
 
-  boolean isReading() {
-    return readings.get() > 0;
+  boolean hasUrgentRead() {
+    return urgentReads.get() > 0;
   }
 
   /**
@@ -382,12 +386,11 @@ public final class MemberSetCommitter {
    *     all nodes must adopt the returned state before this method is called again
    */
   public Optional<ClusterPort.Committed> conclude() throws IOException {
-    List<ParallelMemberIo.Failure> failures =
-        urgently(() -> durability.conclude(members.current()));
+    List<ParallelMemberIo.Failure> failures = runUrgent(() -> applier.conclude(members.current()));
     if (failures.isEmpty()) {
       return Optional.empty();
     }
-    condemnAll(failures);
+    markAllFailing(failures);
     makeDurable(set -> set);
     return Optional.of(committed());
   }
@@ -396,16 +399,17 @@ public final class MemberSetCommitter {
    * Retries a change until the superblocks agree. I/O remains suspended on all nodes until the
    * retries have succeeded (invariant I5).
    */
-  private void makeDurable(MemberSetManager.Step wanted) throws IOException {
+  private void makeDurable(MemberSetManager.Step step) throws IOException {
     boolean agree = false;
     while (!agree) {
-      agree = attempt(wanted);
+      agree = attempt(step);
     }
   }
 
   /**
    * Makes one attempt to commit the change, and returns whether the change is durable and active. A
-   * result of false means that a member failed during the attempt and is now marked for exclusion from the array.
+   * result of false means that a member failed during the attempt and is now marked for exclusion
+   * from the array.
    */
   private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();
@@ -413,28 +417,29 @@ public final class MemberSetCommitter {
     MemberSet next = proposal.set();
     List<ParallelMemberIo.Failure> failures;
     try {
-      proposal.losses().acknowledge();
-      halfDone = true;
-      failures = durability.introduce(before, next, proposal.losses().incomplete());
+      proposal.failures().acknowledge();
+      partlyWritten = true;
+      failures =
+          applier.writeBeforeSuperblocks(before, next, proposal.failures().membersWithLostWrites());
       // Use the new event count only if the preparation succeeded, so that no member lags by two
       // event counts.
       if (failures.isEmpty()) {
         newestEvents = next.events();
-        failures = durability.writeSuperblocks(before, next);
+        failures = applier.writeSuperblocks(before, next);
       }
       if (failures.isEmpty()) {
-        failures = members.use(next);
+        failures = members.activate(next);
       }
     } finally {
       members.dropProposal();
     }
     if (!failures.isEmpty()) {
-      condemnAll(failures);
+      markAllFailing(failures);
       return false;
     }
-    halfDone = false;
-    durability.switched(before, next, proposal.losses().incomplete());
-    members.recorded(proposal.losses());
+    partlyWritten = false;
+    applier.onActivated(before, next, proposal.failures().membersWithLostWrites());
+    members.clearRecordedFailures(proposal.failures());
     return true;
   }
 
@@ -453,9 +458,9 @@ public final class MemberSetCommitter {
   public List<MirrorLeg> adopt(MemberSet next) {
     MemberSet before = members.current();
     newestEvents = next.events();
-    List<MirrorLeg> spared = members.follow(next);
-    durability.switched(before, next, Set.of());
-    return spared.stream().filter(leg -> !members.isCondemned(leg.member())).toList();
+    List<MirrorLeg> retained = members.adoptPeerSet(next);
+    applier.onActivated(before, next, Set.of());
+    return retained.stream().filter(leg -> !members.isFailing(leg.member())).toList();
   }
 
   /**
@@ -469,10 +474,10 @@ public final class MemberSetCommitter {
     return committed;
   }
 
-  private void condemnAll(List<ParallelMemberIo.Failure> failures) throws IOException {
+  private void markAllFailing(List<ParallelMemberIo.Failure> failures) throws IOException {
     for (ParallelMemberIo.Failure failure : failures) {
       boolean isMember = members.current().find(failure.leg().member()).isPresent();
-      if (!isMember || !(members.condemnAgain(failure) || durability.canRetry(failure))) {
+      if (!isMember || !(members.escalateFailure(failure) || applier.canRetry(failure))) {
         throw new DeviceException(
             DeviceException.kindOf(failure.cause()),
             "superblocks cannot be written: " + failure.cause().getMessage(),

@@ -7,13 +7,13 @@ import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.RefusedByPeerException;
-import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectorsException;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.FailureBatch;
 import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
-import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict.Doubt;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict.PathSuspicion;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -42,11 +42,12 @@ import java.util.function.Supplier;
  * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
  * it.
  *
- * <p>A member that has failed is immediately marked as <em>failing</em>, which means that it receives no
- * more requests. After a member fails, no write is acknowledged until the superblocks record the
- * failure. To get a failure recorded, {@link MemberFailureRecorder} requests a change of the member
- * set. The last in-sync member keeps receiving requests even if it fails. {@link
- * UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not failed.
+ * <p>A member that has failed is immediately marked as <em>failing</em>, which means that it
+ * receives no more requests. After a member fails, no write is acknowledged until the superblocks
+ * record the failure. To get a failure recorded, {@link SuperblockFailureRecorder} requests a
+ * change of the member set. The last in-sync member keeps receiving requests even if it fails.
+ * {@link UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not
+ * failed.
  *
  * <p>Threading: safe to call from any thread. A caller that has entered the {@link
  * MemberIoQuiesceGate} must not call a blocking method until it has left that gate.
@@ -55,7 +56,7 @@ public final class MemberSetManager {
   /**
    * A member set that is being written to the superblocks, and the member failures that it records.
    */
-  record Proposal(MemberSet set, Losses losses) {}
+  record Proposal(MemberSet set, FailureBatch failures) {}
 
   /**
    * A change to the member set. The change receives a set in which the pending member failures have
@@ -76,17 +77,17 @@ public final class MemberSetManager {
 
   private final MemberIoQuiesceGate gate;
   private final ClusterPort cluster;
-  private final MemberSetCommitter commits;
-  private final SpareAssigner vacant;
-  private final MemberFailureRecorder recorder;
-  private final Executor changes;
+  private final MemberSetCommitter committer;
+  private final SpareAssigner spareAssigner;
+  private final SuperblockFailureRecorder recorder;
+  private final Executor changeExecutor;
   private final ReentrantLock lock = new ReentrantLock();
 
   /**
    * The members that have failed, but whose failure the superblocks do not record yet. Guarded by
    * the manager's lock, which also prevents changes to the member set.
    */
-  private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
+  private final UnrecordedMemberFailures pendingFailures = new UnrecordedMemberFailures();
 
   private volatile MemberSet current;
 
@@ -99,37 +100,46 @@ public final class MemberSetManager {
    * Whether any write has failed to reach a member since the set of members last changed. Set only
    * by requests that have entered the {@link MemberIoQuiesceGate}.
    */
-  private volatile boolean missed;
+  private volatile boolean writeMissed;
 
-  private final DiskFailureRecorder failures;
-  private final DiskReAddConsensus agreement;
+  private final DiskFailureRecorder failureLog;
+  private final DiskReAddConsensus reAddConsensus;
 
   /**
    * Creates the manager with its initial member set.
    *
-   * @param fillsRoles whether spares take vacant roles
+   * @param activatesSpares whether spares take vacant roles
    */
   public MemberSetManager(
-      MemberSet first, MemberIoQuiesceGate gate, ClusterPort cluster, boolean fillsRoles, Env env) {
-    this.current = first;
-    this.failures = new DiskFailureRecorder(env.wallClock());
-    this.agreement = new DiskReAddConsensus(cluster, failures);
+      MemberSet initial,
+      MemberIoQuiesceGate gate,
+      ClusterPort cluster,
+      boolean activatesSpares,
+      Env env) {
+    this.current = initial;
+    this.failureLog = new DiskFailureRecorder(env.wallClock());
+    this.reAddConsensus = new DiskReAddConsensus(cluster, failureLog);
     this.gate = gate;
     this.cluster = cluster;
-    this.commits = new MemberSetCommitter(this, gate, cluster);
-    this.changes = MoreExecutors.newSequentialExecutor(env.io());
-    this.vacant = new SpareAssigner(this, changes, fillsRoles, cluster.isShared());
+    this.committer = new MemberSetCommitter(this, gate, cluster);
+    this.changeExecutor = MoreExecutors.newSequentialExecutor(env.io());
+    this.spareAssigner =
+        new SpareAssigner(this, changeExecutor, activatesSpares, cluster.isShared());
     this.recorder =
-        new MemberFailureRecorder(
-            lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
+        new SuperblockFailureRecorder(
+            lock,
+            changeExecutor,
+            this::recordPendingFailures,
+            spareAssigner::requestActivation,
+            env.ticker());
   }
 
-  public DiskReAddConsensus agreement() {
-    return agreement;
+  public DiskReAddConsensus reAddConsensus() {
+    return reAddConsensus;
   }
 
-  public DiskFailureRecorder failures() {
-    return failures;
+  public DiskFailureRecorder failureLog() {
+    return failureLog;
   }
 
   public MemberSet current() {
@@ -137,18 +147,18 @@ public final class MemberSetManager {
   }
 
   /** Returns whether a member has failed and not all nodes have applied that failure yet. */
-  public boolean isUnsettled() {
-    return recorder.isUnsettled();
+  public boolean hasPendingFailures() {
+    return recorder.hasPendingFailures();
   }
 
   /**
    * Evaluates a query under the lock, so that no member can be failed and no member set can be
    * proposed or activated in the meantime.
    */
-  <T> T locked(Supplier<T> question) {
+  <T> T withLock(Supplier<T> query) {
     lock.lock();
     try {
-      return question.get();
+      return query.get();
     } finally {
       lock.unlock();
     }
@@ -167,13 +177,13 @@ public final class MemberSetManager {
    * Returns whether the member has failed and receives no more requests, although its failure is
    * not recorded yet.
    */
-  public boolean isCondemned(Member member) {
-    return isUnsettled() && locked(() -> condemned.isOut(member));
+  public boolean isFailing(Member member) {
+    return hasPendingFailures() && withLock(() -> pendingFailures.isOutOfUse(member));
   }
 
   /** Returns the in-sync members that have no pending failure. */
   public List<MirrorLeg> readable() {
-    return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
+    return current.inSync().stream().filter(leg -> !isFailing(leg.member())).toList();
   }
 
   /**
@@ -181,7 +191,7 @@ public final class MemberSetManager {
    * failure.
    */
   public Optional<MirrorLeg> readable(Member member) {
-    return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
+    return current.find(member).filter(leg -> leg.isInSync() && !isFailing(member));
   }
 
   /**
@@ -191,22 +201,22 @@ public final class MemberSetManager {
    * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
    * @return false if the member is the last in-sync member, which remains in use
    */
-  boolean condemn(Member member, MemberState next) {
-    return condemn(member, next, BadBlockLog.EMPTY, DiskFailureCause.DISK_ERROR);
+  boolean markFailing(Member member, MemberState next) {
+    return markFailing(member, next, BadBlockLog.EMPTY, DiskFailureCause.DISK_ERROR);
   }
 
   /**
    * Stops using the member on which a request failed. A member that logs its bad blocks may instead
    * stay in use, with only the failed blocks marked as bad.
    */
-  public boolean condemn(ParallelMemberIo.Failure failure) {
+  public boolean markFailing(ParallelMemberIo.Failure failure) {
     lock.lock();
     try {
       Member member = failure.leg().member();
       // The member may have started a new rebuild since it failed.
       MirrorLeg now = current.find(member).orElse(failure.leg());
-      BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
-      return condemn(
+      BadBlockLog bad = now.isInSync() ? BadSectorsException.sectorsOf(failure) : BadBlockLog.EMPTY;
+      return markFailing(
           member,
           Verdict.stateAfter(new ParallelMemberIo.Failure(now, failure.cause())),
           bad,
@@ -234,40 +244,41 @@ public final class MemberSetManager {
    * Records that a rebuild cannot copy the given array sectors to a member, because no other member
    * holds valid data for those sectors.
    */
-  public void lacks(Member member, BadBlockLog sectors) {
+  public void recordMissingSectors(Member member, BadBlockLog sectors) {
     var next =
         new MemberState.Faulty(
             "its bad-block log has no room for the sectors that no member holds");
-    boolean _ = condemn(member, next, sectors, DiskFailureCause.SOURCE_ERRORS);
+    boolean _ = markFailing(member, next, sectors, DiskFailureCause.SOURCE_ERRORS);
   }
 
-  private boolean condemn(
+  private boolean markFailing(
       Member member, MemberState next, BadBlockLog bad, DiskFailureCause cause) {
-    Doubt doubt = cluster.checksPaths() ? Doubt.UNKNOWN : Doubt.NONE;
-    return condemn(member, new Verdict(next, bad, false, doubt), cause);
+    PathSuspicion doubt = cluster.checksPaths() ? PathSuspicion.UNCHECKED : PathSuspicion.NONE;
+    return markFailing(member, new Verdict(next, bad, false, doubt), cause);
   }
 
-  /** Stops using a member that does not respond; see {@link #condemn(Member, MemberState)}. */
-  boolean condemn(Member member, Verdict verdict) {
-    return condemn(member, verdict, DiskFailureCause.UNREACHABLE);
+  /** Stops using a member that does not respond; see {@link #markFailing(Member, MemberState)}. */
+  boolean markFailing(Member member, Verdict verdict) {
+    return markFailing(member, verdict, DiskFailureCause.UNREACHABLE);
   }
 
-  private boolean condemn(Member member, Verdict verdict, DiskFailureCause cause) {
+  private boolean markFailing(Member member, Verdict verdict, DiskFailureCause cause) {
     lock.lock();
     try {
       MirrorLeg leg = current.find(member).orElse(null);
-      if (leg == null || leg.isFaulty() || condemned.isOut(member)) {
+      if (leg == null || leg.isFaulty() || pendingFailures.isOutOfUse(member)) {
         return true;
       }
-      if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) {
+      if (leg.isInSync() && (isLastInSync(member) || isLastInProposal(member))) {
         cluster.allFailed();
         return false;
       }
-      member.failed(member.device().isDismissed() ? DiskFailureCause.OPERATOR : cause);
-      condemned.add(member, verdict);
-      condemned.abandonRequests();
-      recorder.unsettle();
-      recorder.request();
+      member.recordFailureCause(
+          member.device().isRemovalPending() ? DiskFailureCause.OPERATOR : cause);
+      pendingFailures.add(member, verdict);
+      pendingFailures.abandonRequests();
+      recorder.markPending();
+      recorder.startRecording();
       return true;
     } finally {
       lock.unlock();
@@ -278,8 +289,8 @@ public final class MemberSetManager {
    * Returns true if the current set has no usable in-sync member apart from the given member. The
    * caller must hold the lock.
    */
-  boolean isLast(Member member) {
-    return !condemned.othersRemain(current, member);
+  boolean isLastInSync(Member member) {
+    return !pendingFailures.hasOtherInSync(current, member);
   }
 
   /**
@@ -287,8 +298,8 @@ public final class MemberSetManager {
    * is being committed. Returns false if no change is being committed. The caller must hold the
    * lock.
    */
-  boolean isProposedAsLast(Member member) {
-    return !condemned.othersRemain(proposed, member);
+  boolean isLastInProposal(Member member) {
+    return !pendingFailures.hasOtherInSync(proposed, member);
   }
 
   /**
@@ -300,11 +311,12 @@ public final class MemberSetManager {
   }
 
   /** Returns the member failures that have not been recorded yet, if there are any. */
-  public Optional<ArrayWait> unrecorded() {
-    return locked(() ->
-        condemned.isEmpty()
+  public Optional<ArrayWait> pendingFailureWait() {
+    return withLock(() ->
+        pendingFailures.isEmpty()
             ? Optional.empty()
-            : Optional.of(new ArrayWait.Unrecorded(condemned.disks(), recorder.unsettledMillis())));
+            : Optional.of(
+                new ArrayWait.Unrecorded(pendingFailures.disks(), recorder.pendingMillis())));
   }
 
   /**
@@ -321,25 +333,25 @@ public final class MemberSetManager {
    * caller must have entered the {@link MemberIoQuiesceGate}, so that no change of members can
    * intervene.
    */
-  public void missed() {
-    missed = true;
+  public void recordMissedWrite() {
+    writeMissed = true;
   }
 
   /**
    * Returns whether any write since the last change of members has missed at least one member. I/O
    * must be suspended.
    */
-  public boolean hasMissed() {
-    return missed;
+  public boolean hasMissedWrite() {
+    return writeMissed;
   }
 
   /** Waits until all member failures are recorded. Throws if the failures cannot be recorded. */
-  public void awaitSettled() throws IOException {
+  public void awaitFailuresRecorded() throws IOException {
     recorder.await();
   }
 
-  private void recordLosses() throws IOException {
-    transact(set -> set, () -> locked(condemned::isEmpty));
+  private void recordPendingFailures() throws IOException {
+    transact(set -> set, () -> withLock(pendingFailures::isEmpty));
   }
 
   /**
@@ -357,21 +369,22 @@ public final class MemberSetManager {
    * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log is left
    * unchanged if the removal would split a range and the log has no room for the extra entry.
    *
-   * @param held the array sectors that each member stores durably; the caller must hold the range
-   *     lock for these sectors
+   * @param repaired the array sectors that each member stores durably; the caller must hold the
+   *     range lock for these sectors
    */
-  public void unlog(Map<Member, BadBlockLog> held) throws IOException {
-    Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
-    good.entrySet().removeIf(entry -> !entry.getKey().canUnlog(entry.getValue()));
+  public void clearBadBlocks(Map<Member, BadBlockLog> repaired) throws IOException {
+    Map<Member, BadBlockLog> good = new LinkedHashMap<>(repaired);
+    good.entrySet().removeIf(entry -> !entry.getKey().canClearBadBlocks(entry.getValue()));
     if (good.isEmpty()) {
       return;
     }
-    good.forEach((member, sectors) -> member.badBlocks().repaired(member.onDevice(sectors)));
+    good.forEach(
+        (member, sectors) -> member.badBlocks().markRepaired(member.toDeviceSectors(sectors)));
     try {
       var _ = change(set -> set);
     } finally {
       good.forEach(
-          (member, sectors) -> member.badBlocks().forgetRepaired(member.onDevice(sectors)));
+          (member, sectors) -> member.badBlocks().forgetRepaired(member.toDeviceSectors(sectors)));
     }
   }
 
@@ -390,7 +403,7 @@ public final class MemberSetManager {
    *     change the member set
    */
   public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
-    return inSequence(() -> transact(step, isDone));
+    return runSerialized(() -> transact(step, isDone));
   }
 
   /**
@@ -398,15 +411,15 @@ public final class MemberSetManager {
    * member set.
    */
   public MemberSet awaitChanges() throws IOException {
-    return inSequence(() -> {
+    return runSerialized(() -> {
       cluster.exclusively(() -> {});
       return current;
     });
   }
 
-  private MemberSet inSequence(Callable<MemberSet> work) throws IOException {
+  private MemberSet runSerialized(Callable<MemberSet> work) throws IOException {
     FutureTask<MemberSet> task = new FutureTask<>(work);
-    changes.execute(task);
+    changeExecutor.execute(task);
     try {
       return Uninterruptibles.getUninterruptibly(task);
     } catch (ExecutionException e) {
@@ -424,24 +437,25 @@ public final class MemberSetManager {
 
   /** Makes one change of members. Must be called on the thread that runs the changes. */
   MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
-    MemberSet made = commits.make(step, isDone);
-    vacant.requestFilling();
-    return made;
+    MemberSet committed = committer.commitOrRollBack(step, isDone);
+    spareAssigner.requestActivation();
+    return committed;
   }
 
   /** Returns the component that assigns spares to vacant roles. */
-  public SpareAssigner vacant() {
-    return vacant;
+  public SpareAssigner spareAssigner() {
+    return spareAssigner;
   }
 
   /** Returns the component that writes the member set and adopts the changes of other nodes. */
-  public MemberSetCommitter commits() {
-    return commits;
+  public MemberSetCommitter committer() {
+    return committer;
   }
 
   /**
    * Resumes I/O after a change of members has completed on all nodes. Until the change completes,
-   * other nodes could still decide to keep using a member that this node has removed. Writes that skipped the removed member must therefore not be acknowledged any earlier.
+   * other nodes could still decide to keep using a member that this node has removed. Writes that
+   * skipped the removed member must therefore not be acknowledged any earlier.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -451,9 +465,9 @@ public final class MemberSetManager {
     update(() -> {
       current.notFaulty().stream()
           .map(MirrorLeg::member)
-          .filter(member -> !condemned.contains(member))
+          .filter(member -> !pendingFailures.contains(member))
           .forEach(Member::clearFailureCause);
-      recorder.changeEnded(!condemned.isEmpty());
+      recorder.onChangeEnded(!pendingFailures.isEmpty());
     });
     gate.resume();
   }
@@ -465,13 +479,13 @@ public final class MemberSetManager {
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
     try {
-      condemned.evaluate(current);
-      Losses recorded = condemned.losses();
-      losses.addAndGet(recorded.incomplete().size() + (missed ? 1 : 0));
-      missed = false;
+      pendingFailures.failMembersWithFullLog(current);
+      FailureBatch recorded = pendingFailures.snapshot();
+      losses.addAndGet(recorded.membersWithLostWrites().size() + (writeMissed ? 1 : 0));
+      writeMissed = false;
       MemberSet next = step.apply(recorded.appliedTo(current));
       recorded.logBadBlocks(next);
-      proposed = vacant.filledIn(next).withEvents(events);
+      proposed = spareAssigner.withSparesAssigned(next).withEvents(events);
       return new Proposal(proposed, recorded);
     } finally {
       lock.unlock();
@@ -484,13 +498,13 @@ public final class MemberSetManager {
    * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
    *     the set is not activated
    */
-  List<ParallelMemberIo.Failure> use(MemberSet next) {
+  List<ParallelMemberIo.Failure> activate(MemberSet next) {
     lock.lock();
     try {
       if (next.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
-        var silent = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
+        var timeout = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
         return next.inSync().stream()
-            .map(leg -> new ParallelMemberIo.Failure(leg, silent))
+            .map(leg -> new ParallelMemberIo.Failure(leg, timeout))
             .toList();
       }
       current = next;
@@ -506,35 +520,35 @@ public final class MemberSetManager {
   }
 
   /** Removes the member failures that the superblocks now record. */
-  void recorded(Losses recorded) {
-    update(() -> condemned.remove(recorded));
+  void clearRecordedFailures(FailureBatch recorded) {
+    update(() -> pendingFailures.remove(recorded));
   }
 
   /**
    * Adopts a member set from another node. Returns the members that have failed on this node but
    * still receive writes in the new set.
    */
-  List<MirrorLeg> follow(MemberSet next) {
-    List<MirrorLeg> spared;
+  List<MirrorLeg> adoptPeerSet(MemberSet next) {
+    List<MirrorLeg> retained;
     lock.lock();
     try {
-      spared = next.receiving().stream().filter(leg -> isCondemned(leg.member())).toList();
+      retained = next.writable().stream().filter(leg -> isFailing(leg.member())).toList();
       current = next;
-      condemned.removeRecorded(next);
+      pendingFailures.removeRecorded(next);
     } finally {
       lock.unlock();
     }
     losses.incrementAndGet();
-    missed = false;
-    return spared;
+    writeMissed = false;
+    return retained;
   }
 
   /**
    * Returns the device numbers of the members that are about to lose their in-sync state because of
    * a failure that is not recorded yet.
    */
-  Set<Integer> condemnedNumbers() {
-    return numbers(verdict -> !verdict.stays());
+  Set<Integer> failingNumbers() {
+    return numbers(verdict -> !verdict.onlyLogsBadBlocks());
   }
 
   /**
@@ -559,34 +573,34 @@ public final class MemberSetManager {
    * is always false if the member had any other fault besides being unresponsive. This method may
    * take several seconds.
    */
-  public boolean isBack(int number) {
-    return locked(() -> condemned.silent(number))
-        .filter(member -> member.device().hasAnswered())
+  public boolean respondsAgain(int number) {
+    return withLock(() -> pendingFailures.findUnresponsive(number))
+        .filter(member -> member.device().awaitResponsive())
         .isPresent();
   }
 
   /** Confirms the failure of these members, and abandons the requests to them. */
   void confirm(Set<Integer> numbers) {
     update(() -> {
-      condemned.confirm(numbers);
-      condemned.abandonRequests();
+      pendingFailures.confirm(numbers);
+      pendingFailures.abandonRequests();
     });
   }
 
   /** Returns the member failures that the next change of members has to record. */
-  Losses unrecordedLosses() {
-    return locked(condemned::losses);
+  FailureBatch pendingFailureBatch() {
+    return withLock(pendingFailures::snapshot);
   }
 
   private Set<Integer> numbers(Predicate<Verdict> wanted) {
-    return locked(() -> condemned.numbers(wanted));
+    return withLock(() -> pendingFailures.numbers(wanted));
   }
 
   /**
    * Reports that no in-sync member could execute a request, which may indicate a fault on this
    * node.
    */
-  public void allFailed() {
+  public void reportAllFailed() {
     cluster.allFailed();
   }
 
@@ -594,12 +608,12 @@ public final class MemberSetManager {
    * Stops using the members that another node is about to mark as faulty. Recording the failures is
    * left to that node.
    */
-  public void condemnNumbers(Set<Integer> numbers) {
+  public void markFailingOnPeer(Set<Integer> numbers) {
     update(() -> {
-      condemned.addElsewhere(current, numbers);
-      condemned.abandonRequests();
-      if (!condemned.isEmpty()) {
-        recorder.unsettle();
+      pendingFailures.addFromPeer(current, numbers);
+      pendingFailures.abandonRequests();
+      if (!pendingFailures.isEmpty()) {
+        recorder.markPending();
       }
     });
   }
@@ -608,26 +622,27 @@ public final class MemberSetManager {
    * Starts a change of members on this node to record any failures that another node left
    * unrecorded.
    */
-  public void settleLeftOver() {
-    update(recorder::request);
-    vacant.requestFilling();
+  public void recordRemainingFailures() {
+    update(recorder::startRecording);
+    spareAssigner.requestActivation();
   }
 
   /**
-   * Stops using a member, as {@link #condemn} does. The member may already have a milder failure
-   * waiting to be recorded, one that would leave it in the array. This method replaces any such
-   * earlier failure and marks the member as faulty.
+   * Stops using a member, as {@link #markFailing} does. The member may already have a milder
+   * failure waiting to be recorded, one that would leave it in the array. This method replaces any
+   * such earlier failure and marks the member as faulty.
    */
-  boolean condemnAgain(ParallelMemberIo.Failure failure) {
+  boolean escalateFailure(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
     lock.lock();
     try {
-      if (isCondemned(member)) {
-        member.failed(causeOf(failure));
-        condemned.add(member, Verdict.of(new MemberState.Faulty(failure.cause().getMessage())));
+      if (isFailing(member)) {
+        member.recordFailureCause(causeOf(failure));
+        pendingFailures.add(
+            member, Verdict.of(new MemberState.Faulty(failure.cause().getMessage())));
         return true;
       }
-      return condemn(failure);
+      return markFailing(failure);
     } finally {
       lock.unlock();
     }

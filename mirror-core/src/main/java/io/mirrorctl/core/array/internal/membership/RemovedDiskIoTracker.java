@@ -21,7 +21,7 @@ import java.util.stream.Stream;
  * <p>Threading: safe to call from any thread.
  */
 public final class RemovedDiskIoTracker {
-  private final List<Member> members = new ArrayList<>();
+  private final List<Member> removedMembers = new ArrayList<>();
 
   /** Records that a disk is no longer a member, and closes it. */
   public void release(Member member) throws IOException {
@@ -40,17 +40,17 @@ public final class RemovedDiskIoTracker {
 
   private void add(Member member) {
     synchronized (this) {
-      members.add(member);
+      removedMembers.add(member);
     }
-    member.device().leaveBehind();
+    member.device().excludeFromDrain();
   }
 
   /**
    * Returns a disk that may still be modified by requests in flight. This method checks both the
    * disks in the given set and those that were removed from the array earlier.
    */
-  public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
-    return Stream.concat(set.legs().stream().map(MirrorLeg::member), members.stream())
+  public synchronized Optional<Member> findWithPendingWrites(MemberSet set) {
+    return Stream.concat(set.legs().stream().map(MirrorLeg::member), removedMembers.stream())
         .filter(member -> member.device().pendingWritesError().isPresent())
         .findFirst();
   }
@@ -61,13 +61,13 @@ public final class RemovedDiskIoTracker {
    *
    * @param uuid the device UUID, or null if the disk has none
    */
-  public synchronized void check(BlockDevice disk, UUID uuid) throws ArrayException {
-    for (Member member : List.copyOf(members)) {
-      Optional<ArrayException> out = member.device().pendingWritesError();
-      if (out.isEmpty()) {
-        members.remove(member);
+  public synchronized void checkNoPendingWrites(BlockDevice disk, UUID uuid) throws ArrayException {
+    for (Member member : List.copyOf(removedMembers)) {
+      Optional<ArrayException> error = member.device().pendingWritesError();
+      if (error.isEmpty()) {
+        removedMembers.remove(member);
       } else if (member.disk().equals(disk.name()) || member.uuid().equals(uuid)) {
-        throw out.get();
+        throw error.get();
       }
     }
   }

@@ -22,48 +22,48 @@ public final class ResyncThreadCoordinator {
 
   private final Condition passEnded = lock.newCondition();
 
-  private volatile Runnable waker = () -> {};
+  private volatile Runnable workListener = () -> {};
 
   /** The number of callers that have suspended sync passes. Changed only under the lock. */
-  private final AtomicInteger holds = new AtomicInteger();
+  private final AtomicInteger suspensions = new AtomicInteger();
 
   /** Whether a sync pass is in progress. Guarded by the lock. */
-  private boolean passing;
+  private boolean passRunning;
 
   public ResyncThreadCoordinator(ClusterPort cluster) {
     this.cluster = cluster;
   }
 
   public void onWork(Runnable wake) {
-    waker = wake;
+    workListener = wake;
   }
 
   /** Wakes the sync thread, because the members may now differ and need copying. */
   public void wake() {
-    waker.run();
+    workListener.run();
   }
 
   /** Returns whether passes are suspended; see {@link SyncWork#isHeld}. */
-  public boolean isHeld() {
-    return holds.get() > 0;
+  public boolean isSuspended() {
+    return suspensions.get() > 0;
   }
 
   /** Starts a sync pass unless passes are suspended, and returns whether the pass was started. */
-  public boolean take() {
+  public boolean tryBeginPass() {
     lock.lock();
     try {
-      passing = holds.get() == 0;
-      return passing;
+      passRunning = suspensions.get() == 0;
+      return passRunning;
     } finally {
       lock.unlock();
     }
   }
 
   /** Ends the current pass. */
-  public void release() {
+  public void endPass() {
     lock.lock();
     try {
-      passing = false;
+      passRunning = false;
       passEnded.signalAll();
     } finally {
       lock.unlock();
@@ -71,12 +71,12 @@ public final class ResyncThreadCoordinator {
   }
 
   /** Suspends passes until the result is closed. Returns when no pass is in progress. */
-  public Hold hold() {
+  public Suspension suspend() {
     lock.lock();
     try {
-      holds.incrementAndGet();
+      suspensions.incrementAndGet();
       wake();
-      while (passing) {
+      while (passRunning) {
         passEnded.awaitUninterruptibly();
       }
     } finally {
@@ -85,7 +85,7 @@ public final class ResyncThreadCoordinator {
     return () -> {
       lock.lock();
       try {
-        holds.decrementAndGet();
+        suspensions.decrementAndGet();
       } finally {
         lock.unlock();
       }
@@ -95,7 +95,7 @@ public final class ResyncThreadCoordinator {
 
   /** Runs a change while no node is copying. A running resync pauses for the change. */
   public void runWhileNotCopying(IoTask change) throws IOException {
-    try (var _ = hold();
+    try (var _ = suspend();
         ClusterPort.Permit _ = cluster.beginRepair()) {
       change.run();
     } catch (InterruptedException e) {
@@ -106,7 +106,7 @@ public final class ResyncThreadCoordinator {
   }
 
   /** A handle that keeps resync passes suspended until it is closed. */
-  public interface Hold extends AutoCloseable {
+  public interface Suspension extends AutoCloseable {
     @Override
     void close();
   }

@@ -10,23 +10,24 @@ public final class SpareAssigner {
   private static final System.Logger LOG = System.getLogger(SpareAssigner.class.getName());
 
   private final MemberSetManager members;
-  private final Executor changes;
-  private final boolean areTaken;
+  private final Executor changeExecutor;
+  private final boolean enabled;
   private final boolean shared;
   private final AtomicInteger attempts = new AtomicInteger();
-  private volatile boolean ending;
+  private volatile boolean stopped;
 
   /**
    * Creates the handler.
    *
-   * @param changes the executor that runs changes sequentially
-   * @param areTaken whether spares are activated at all
+   * @param changeExecutor the executor that runs changes sequentially
+   * @param enabled whether spares are activated at all
    * @param shared whether other nodes use the array too
    */
-  SpareAssigner(MemberSetManager members, Executor changes, boolean areTaken, boolean shared) {
+  SpareAssigner(
+      MemberSetManager members, Executor changeExecutor, boolean enabled, boolean shared) {
     this.members = members;
-    this.changes = changes;
-    this.areTaken = areTaken;
+    this.changeExecutor = changeExecutor;
+    this.enabled = enabled;
     this.shared = shared;
   }
 
@@ -34,13 +35,13 @@ public final class SpareAssigner {
    * Starts the activation of a spare in the background, if the array has a spare and is missing a
    * member.
    */
-  void requestFilling() {
-    if (isFilled()) {
+  void requestActivation() {
+    if (hasNothingToActivate()) {
       return;
     }
     attempts.incrementAndGet();
     try {
-      changes.execute(this::fill);
+      changeExecutor.execute(this::activateSpares);
     } catch (RuntimeException | OutOfMemoryError noThread) {
       attempts.decrementAndGet();
       LOG.log(Level.WARNING, "cannot start the thread that activates a spare: {0}", noThread);
@@ -48,25 +49,25 @@ public final class SpareAssigner {
   }
 
   /** Returns whether a spare may be about to replace a missing member. */
-  public boolean areBeingFilled() {
+  public boolean isActivationPending() {
     return attempts.get() > 0;
   }
 
   /** Stops activating spares, because the array is about to be closed. */
-  public void end() {
-    ending = true;
+  public void stop() {
+    stopped = true;
   }
 
-  private boolean isFilled() {
+  private boolean hasNothingToActivate() {
     MemberSet set = members.current();
-    return !areTaken
-        || ending
-        || set.withRolesFilled().receiving().size() == set.receiving().size();
+    return !enabled
+        || stopped
+        || set.withSparesAssigned().writable().size() == set.writable().size();
   }
 
-  private void fill() {
+  private void activateSpares() {
     try {
-      var _ = members.transact(MemberSet::withRolesFilled, this::isFilled);
+      var _ = members.transact(MemberSet::withSparesAssigned, this::hasNothingToActivate);
     } catch (IOException e) {
       LOG.log(Level.WARNING, "cannot replace a failed member with a spare: {0}", e.getMessage());
     } finally {
@@ -80,7 +81,7 @@ public final class SpareAssigner {
    * activates spares in a separate change. A node may refuse a spare that it cannot reach, which
    * would make a combined change fail as a whole.
    */
-  MemberSet filledIn(MemberSet set) {
-    return areTaken && !shared ? set.withRolesFilled() : set;
+  MemberSet withSparesAssigned(MemberSet set) {
+    return enabled && !shared ? set.withSparesAssigned() : set;
   }
 }

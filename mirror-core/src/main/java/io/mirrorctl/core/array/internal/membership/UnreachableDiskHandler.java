@@ -26,7 +26,7 @@ import java.util.stream.Stream;
 public final class UnreachableDiskHandler {
   private final MemberSetManager members;
   private final ClusterPort cluster;
-  private final BooleanSupplier reAdds;
+  private final BooleanSupplier isReAddEnabled;
   private final Ticker ticker;
 
   /**
@@ -38,13 +38,16 @@ public final class UnreachableDiskHandler {
   /**
    * Creates the policy.
    *
-   * @param reAdds whether a failed member will be re-added automatically
+   * @param isReAddEnabled whether a failed member will be re-added automatically
    */
   public UnreachableDiskHandler(
-      MemberSetManager members, ClusterPort cluster, BooleanSupplier reAdds, Ticker ticker) {
+      MemberSetManager members,
+      ClusterPort cluster,
+      BooleanSupplier isReAddEnabled,
+      Ticker ticker) {
     this.members = members;
     this.cluster = cluster;
-    this.reAdds = reAdds;
+    this.isReAddEnabled = isReAddEnabled;
     this.ticker = ticker;
     this.graceEndNanos = ticker.read();
   }
@@ -60,10 +63,10 @@ public final class UnreachableDiskHandler {
     } else if (isOverdue(device)) {
       // Abandon the requests in flight, because the regroup that removes the dead host's node must
       // not wait for that host's disk.
-      device.leaveBehind();
+      device.excludeFromDrain();
       members
           .current()
-          .first(member -> member.device() == device)
+          .findFirst(member -> member.device() == device)
           .map(MirrorLeg::member)
           .ifPresent(member -> cluster.confirmUnreachable(member.devNumber(), () -> fail(member)));
     }
@@ -72,8 +75,8 @@ public final class UnreachableDiskHandler {
   private boolean isOverdue(MemberDevice device) {
     return device.isUnreachableFor(cluster.unreachableDiskTimeout().toNanos())
         && ticker.read() - graceEndNanos >= 0
-        && reAdds.getAsBoolean()
-        && availableCopies().anyMatch(copy -> !copy.isSilent());
+        && isReAddEnabled.getAsBoolean()
+        && availableCopies().anyMatch(copy -> !copy.isStalled());
   }
 
   private Stream<MemberDevice> availableCopies() {
@@ -90,7 +93,7 @@ public final class UnreachableDiskHandler {
                   cluster.unreachableDiskTimeout().toSeconds(),
                   member.device().trouble().orElse("its disk server is unreachable"));
       boolean _ =
-          members.condemn(
+          members.markFailing(
               member, UnrecordedMemberFailures.Verdict.of(new MemberState.Faulty(cause)));
     }
   }

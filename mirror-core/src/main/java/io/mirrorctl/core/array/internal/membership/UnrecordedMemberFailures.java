@@ -34,18 +34,19 @@ final class UnrecordedMemberFailures {
   }
 
   /** Returns whether the member has been taken out of use and receives no more requests. */
-  boolean isOut(Member member) {
+  boolean isOutOfUse(Member member) {
     Verdict verdict = verdicts.get(member);
-    return verdict != null && !verdict.stays();
+    return verdict != null && !verdict.onlyLogsBadBlocks();
   }
 
   /**
    * Returns whether the member set has a usable in-sync member other than the given one. Returns
    * true if the set is null.
    */
-  boolean othersRemain(MemberSet set, Member member) {
+  boolean hasOtherInSync(MemberSet set, Member member) {
     return set == null
-        || set.inSync().stream().anyMatch(leg -> leg.member() != member && !isOut(leg.member()));
+        || set.inSync().stream()
+            .anyMatch(leg -> leg.member() != member && !isOutOfUse(leg.member()));
   }
 
   /**
@@ -54,30 +55,33 @@ final class UnrecordedMemberFailures {
    */
   void add(Member member, Verdict verdict) {
     verdicts.merge(
-        member, verdict, (known, next) -> next.stays() ? next.withBad(known.bad()) : next);
+        member,
+        verdict,
+        (known, next) -> next.onlyLogsBadBlocks() ? next.withBadSectors(known.badSectors()) : next);
   }
 
   /**
    * Records that another node is failing the members with the given numbers, and will write their
    * failure to the superblocks.
    */
-  void addElsewhere(MemberSet set, Set<Integer> numbers) {
+  void addFromPeer(MemberSet set, Set<Integer> numbers) {
     for (MirrorLeg leg : set.legs()) {
       Member member = leg.member();
-      boolean isLast = leg.isInSync() && !othersRemain(set, member);
+      boolean isLast = leg.isInSync() && !hasOtherInSync(set, member);
       if (numbers.contains(member.devNumber()) && !leg.isFaulty() && !isLast) {
         verdicts.merge(
             member,
-            new Verdict(member.failedElsewhere(), BadBlockLog.EMPTY, true, Verdict.Doubt.NONE),
-            (known, elsewhere) -> known.stays() ? elsewhere : known.confirmed());
+            new Verdict(
+                member.peerFailureState(), BadBlockLog.EMPTY, true, Verdict.PathSuspicion.NONE),
+            (known, elsewhere) -> known.onlyLogsBadBlocks() ? elsewhere : known.confirmed());
       }
     }
   }
 
   /** Returns the member with this number, if its only fault is that it did not respond. */
-  Optional<Member> silent(int number) {
+  Optional<Member> findUnresponsive(int number) {
     return verdicts.entrySet().stream()
-        .filter(entry -> entry.getValue().doubt() == Verdict.Doubt.SILENT)
+        .filter(entry -> entry.getValue().suspicion() == Verdict.PathSuspicion.UNRESPONSIVE)
         .map(Map.Entry::getKey)
         .filter(member -> member.devNumber() == number)
         .findFirst();
@@ -109,17 +113,19 @@ final class UnrecordedMemberFailures {
     return verdicts.keySet().stream().map(Member::disk).sorted().collect(toImmutableList());
   }
 
-  Losses losses() {
-    return new Losses(ImmutableMap.copyOf(verdicts));
+  FailureBatch snapshot() {
+    return new FailureBatch(ImmutableMap.copyOf(verdicts));
   }
 
   /**
    * Fails each member whose bad-block log is too full to record new bad sectors. The last usable
    * in-sync member is never failed for this reason.
    */
-  void evaluate(MemberSet set) {
+  void failMembersWithFullLog(MemberSet set) {
     verdicts.replaceAll((member, verdict) ->
-        verdict.stays() && !member.canLog(verdict.bad()) && othersRemain(set, member)
+        verdict.onlyLogsBadBlocks()
+                && !member.canLogBadBlocks(verdict.badSectors())
+                && hasOtherInSync(set, member)
             ? Verdict.of(verdict.next())
             : verdict);
   }
@@ -128,7 +134,7 @@ final class UnrecordedMemberFailures {
    * Removes the pending failures that the superblocks now record. A member's entry stays if the
    * member has failed again in the meantime.
    */
-  void remove(Losses recorded) {
+  void remove(FailureBatch recorded) {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
@@ -138,7 +144,7 @@ final class UnrecordedMemberFailures {
    */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
-    boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
+    boolean noneLeft = next.inSync().stream().allMatch(leg -> isOutOfUse(leg.member()));
     if (noneLeft) { // The last in-sync members are never failed; their errors go to the clients.
       next.inSync().forEach(leg -> verdicts.remove(leg.member()));
     }
@@ -146,11 +152,13 @@ final class UnrecordedMemberFailures {
 
   private static boolean isRecorded(MemberSet next, Member member, Verdict verdict) {
     MirrorLeg leg = next.find(member).orElse(null);
-    if (leg == null || !leg.receives() || verdict.recordedElsewhere()) {
+    if (leg == null || !leg.receivesWrites() || verdict.recordedElsewhere()) {
       return true;
     }
     boolean lossRecorded =
-        !verdict.stays() && leg.isRecovering() && verdict.next() instanceof MemberState.Recovering;
+        !verdict.onlyLogsBadBlocks()
+            && leg.isRecovering()
+            && verdict.next() instanceof MemberState.Recovering;
     if (lossRecorded) {
       verdict.acknowledgeLoss(member);
     }
@@ -160,27 +168,31 @@ final class UnrecordedMemberFailures {
   /**
    * The consequence of a member's failure.
    *
-   * @param next the member's next state, unless the member {@linkplain #stays stays} in its current
-   *     state
-   * @param bad the array sectors for which the member has no valid data, if the member otherwise
-   *     stays in sync; empty in all other cases
+   * @param next the member's next state, unless the member {@linkplain #onlyLogsBadBlocks stays} in
+   *     its current state
+   * @param badSectors the array sectors for which the member has no valid data, if the member
+   *     otherwise stays in sync; empty in all other cases
    * @param recordedElsewhere whether another node records the failure
    */
-  record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Doubt doubt) {
+  record Verdict(
+      MemberState next,
+      BadBlockLog badSectors,
+      boolean recordedElsewhere,
+      PathSuspicion suspicion) {
 
     /** Whether other nodes may be able to reach a member that has failed on this node. */
-    enum Doubt {
+    enum PathSuspicion {
       NONE,
       /** No other node has checked the member yet. */
-      UNKNOWN,
+      UNCHECKED,
       /**
        * The member's only fault is that it did not respond, and no other node has checked it yet.
        */
-      SILENT
+      UNRESPONSIVE
     }
 
     static Verdict of(MemberState next) {
-      return new Verdict(next, BadBlockLog.EMPTY, false, Doubt.NONE);
+      return new Verdict(next, BadBlockLog.EMPTY, false, PathSuspicion.NONE);
     }
 
     /**
@@ -200,35 +212,35 @@ final class UnrecordedMemberFailures {
       };
     }
 
-    Verdict withBad(BadBlockLog more) {
-      return new Verdict(next, bad.with(more), recordedElsewhere, doubt);
+    Verdict withBadSectors(BadBlockLog more) {
+      return new Verdict(next, badSectors.union(more), recordedElsewhere, suspicion);
     }
 
     Verdict confirmed() {
-      return new Verdict(next, bad, recordedElsewhere, Doubt.NONE);
+      return new Verdict(next, badSectors, recordedElsewhere, PathSuspicion.NONE);
     }
 
     /** Returns whether the member has failed on this node but may still work for other nodes. */
     boolean isSuspect() {
-      return doubt != Doubt.NONE;
+      return suspicion != PathSuspicion.NONE;
     }
 
     /**
      * Returns whether the member keeps its current state and only adds sectors to its bad-block
      * log.
      */
-    boolean stays() {
-      return !bad.isEmpty();
+    boolean onlyLogsBadBlocks() {
+      return !badSectors.isEmpty();
     }
 
     /** Returns whether all nodes have stopped using the member, or are about to stop. */
     boolean isFinal() {
-      return !stays() && !isSuspect();
+      return !onlyLogsBadBlocks() && !isSuspect();
     }
 
     /** Returns whether the member remains in use although it has lost acknowledged writes. */
-    boolean isIncomplete() {
-      return !stays() && next.receives();
+    boolean hasLostWrites() {
+      return !onlyLogsBadBlocks() && next.receives();
     }
 
     /**
@@ -236,7 +248,7 @@ final class UnrecordedMemberFailures {
      * directed to the member earlier have completed.
      */
     void acknowledgeLoss(Member member) {
-      if (!stays() && !(next instanceof MemberState.Faulty)) {
+      if (!onlyLogsBadBlocks() && !(next instanceof MemberState.Faulty)) {
         member.device().acknowledgeLoss();
       }
     }
@@ -246,7 +258,7 @@ final class UnrecordedMemberFailures {
    * The member failures that are recorded together in one change of the member set. For each
    * affected member, the map says what happens to it, such as being marked as faulty.
    */
-  record Losses(ImmutableMap<Member, Verdict> verdicts) {
+  record FailureBatch(ImmutableMap<Member, Verdict> verdicts) {
 
     /** Returns the member set that results from recording these failures. */
     MemberSet appliedTo(MemberSet set) {
@@ -257,15 +269,17 @@ final class UnrecordedMemberFailures {
           set.legs().stream()
               .map(leg -> {
                 Verdict verdict = verdicts.get(leg.member());
-                return verdict == null || verdict.stays() ? leg : leg.with(verdict.next());
+                return verdict == null || verdict.onlyLogsBadBlocks()
+                    ? leg
+                    : leg.with(verdict.next());
               })
               .collect(toImmutableList()));
     }
 
     /** Returns the members that stay in use even though they have lost acknowledged writes. */
-    ImmutableSet<Member> incomplete() {
+    ImmutableSet<Member> membersWithLostWrites() {
       return verdicts.entrySet().stream()
-          .filter(entry -> entry.getValue().isIncomplete())
+          .filter(entry -> entry.getValue().hasLostWrites())
           .map(Map.Entry::getKey)
           .collect(toImmutableSet());
     }
@@ -279,14 +293,17 @@ final class UnrecordedMemberFailures {
       for (MirrorLeg leg : next.legs()) {
         Member member = leg.member();
         if (member.logsBadBlocks()) {
-          member.badBlocks().begin(member.superblock());
+          member.badBlocks().beginChange(member.superblock());
         }
       }
       verdicts.forEach((member, verdict) -> {
-        if (verdict.stays() && member.canLog(verdict.bad())) {
-          boolean isFilled = next.find(member).filter(MirrorLeg::isRecovering).isPresent();
-          BadBlockLog lost = isFilled ? BadBlockLog.EMPTY : next.lost(verdict.bad(), member);
-          member.log(verdict.bad().without(lost));
+        if (verdict.onlyLogsBadBlocks() && member.canLogBadBlocks(verdict.badSectors())) {
+          boolean isRebuilding = next.find(member).filter(MirrorLeg::isRecovering).isPresent();
+          BadBlockLog lost =
+              isRebuilding
+                  ? BadBlockLog.EMPTY
+                  : next.sectorsWithoutValidCopy(verdict.badSectors(), member);
+          member.logBadBlocks(verdict.badSectors().without(lost));
         }
       });
     }

@@ -29,7 +29,7 @@ import java.util.concurrent.TimeUnit;
  */
 public final class UnresponsiveDiskPolicy {
   private final MemberIoQuiesceGate gate;
-  private final DiskWatchdog watch;
+  private final DiskWatchdog watchdog;
   private final Env env;
   private final MemberSetManager members;
   private final ClusterPort cluster;
@@ -43,11 +43,11 @@ public final class UnresponsiveDiskPolicy {
   public UnresponsiveDiskPolicy(
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      DiskWatchdog watch,
+      DiskWatchdog watchdog,
       ClusterPort cluster,
       Env env) {
     this.gate = gate;
-    this.watch = watch;
+    this.watchdog = watchdog;
     this.env = env;
     this.members = members;
     this.cluster = cluster;
@@ -57,12 +57,12 @@ public final class UnresponsiveDiskPolicy {
    * Handles a disk that has not responded for a long time. The array waits for the last in-sync
    * member, unless the array is being closed.
    */
-  public void evaluate(MemberDevice device, String cause) {
-    boolean stays = !fail(device, cause);
-    if (stays && watch.isClosing() && !cluster.isShared()) {
+  public void onTimeout(MemberDevice device, String cause) {
+    boolean remainsInUse = !fail(device, cause);
+    if (remainsInUse && watchdog.isClosing() && !cluster.isShared()) {
       device.abandon(cause);
     }
-    if (cluster.isShared() && (!stays || gate.isHeld())) {
+    if (cluster.isShared() && (!remainsInUse || gate.isPaused())) {
       // Shorten the wait for the disk, because a node that keeps other nodes waiting for 35 s
       // halts.
       device.cancelRetryExtension();
@@ -81,23 +81,24 @@ public final class UnresponsiveDiskPolicy {
       device.abandon(cause);
       return true;
     }
-    return members.locked(() -> fail(legOf(device), device, cause));
+    return members.withLock(() -> fail(legOf(device), device, cause));
   }
 
   private boolean fail(Optional<MirrorLeg> leg, MemberDevice device, String cause) {
-    if (leg.filter(this::isOnlyProposedAsLast).isPresent()) {
+    if (leg.filter(this::isLastOnlyInProposal).isPresent()) {
       // Abandoning the disk makes the pending change fail. The current set of members, which has
       // another in-sync member, then stays active.
       device.abandon(cause);
       return true;
     }
-    boolean suspect = cluster.checksPaths() && !device.isDismissed() && device.isRemote();
-    Verdict.Doubt doubt = suspect ? Verdict.Doubt.SILENT : Verdict.Doubt.NONE;
-    var verdict = new Verdict(new MemberState.Faulty(cause), BadBlockLog.EMPTY, false, doubt);
+    boolean suspect = cluster.checksPaths() && !device.isRemovalPending() && device.isRemote();
+    Verdict.PathSuspicion suspicion =
+        suspect ? Verdict.PathSuspicion.UNRESPONSIVE : Verdict.PathSuspicion.NONE;
+    var verdict = new Verdict(new MemberState.Faulty(cause), BadBlockLog.EMPTY, false, suspicion);
     if (leg.isPresent()) {
       Member member = leg.get().member();
-      if (areAllOthersGone(leg.get()) || !members.condemn(member, verdict)) {
-        if (members.commits().isReading()) {
+      if (areAllOthersGone(leg.get()) || !members.markFailing(member, verdict)) {
+        if (members.committer().hasUrgentRead()) {
           device.abandon(cause);
         }
         return false;
@@ -112,23 +113,25 @@ public final class UnresponsiveDiskPolicy {
     if (leg.isEmpty()
         || leg.get().isFaulty()
         || members.isProposing()
-        || members.commits().isUrgent()) {
+        || members.committer().hasUrgentOperation()) {
       device.abandon(cause);
     }
     return true;
   }
 
   private Optional<MirrorLeg> legOf(MemberDevice device) {
-    return members.current().first(member -> member.device() == device);
+    return members.current().findFirst(member -> member.device() == device);
   }
 
   /** Returns whether the member is in sync and in use, and is not the last such member. */
-  private boolean isOneOfSeveral(MirrorLeg leg) {
-    return leg.isInSync() && !members.isCondemned(leg.member()) && !members.isLast(leg.member());
+  private boolean isRedundant(MirrorLeg leg) {
+    return leg.isInSync()
+        && !members.isFailing(leg.member())
+        && !members.isLastInSync(leg.member());
   }
 
-  private boolean isOnlyProposedAsLast(MirrorLeg leg) {
-    return isOneOfSeveral(leg) && members.isProposedAsLast(leg.member());
+  private boolean isLastOnlyInProposal(MirrorLeg leg) {
+    return isRedundant(leg) && members.isLastInProposal(leg.member());
   }
 
   /**
@@ -138,12 +141,12 @@ public final class UnresponsiveDiskPolicy {
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();
-    boolean stays =
-        isOneOfSeveral(leg) && !member.device().isDismissed() && !isAnyOtherHealthy(member);
-    if (stays) {
+    boolean remainsInUse =
+        isRedundant(leg) && !member.device().isRemovalPending() && !isAnyOtherHealthy(member);
+    if (remainsInUse) {
       cluster.allFailed();
     }
-    return stays;
+    return remainsInUse;
   }
 
   /** Returns whether another in-sync member is in use and has no known fault. */
@@ -158,28 +161,29 @@ public final class UnresponsiveDiskPolicy {
    * to record the failure. If all disk servers of an idle array go down together, no member is
    * failed.
    *
-   * <p>This method does not read from a disconnected disk. Such a read would time out much later, and fail the member when the other members may be offline too.
+   * <p>This method does not read from a disconnected disk. Such a read would time out much later,
+   * and fail the member when the other members may be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;
     disconnectedSince = new HashMap<>();
-    for (MirrorLeg leg : members.current().receiving()) {
+    for (MirrorLeg leg : members.current().writable()) {
       Member member = leg.member();
-      Optional<String> trouble = member.device().trouble();
-      if (trouble.isEmpty() || !isAnyOtherHealthy(member)) {
+      Optional<String> fault = member.device().trouble();
+      if (fault.isEmpty() || !isAnyOtherHealthy(member)) {
         continue;
       }
       if (!member.device().isConnected()) {
         long now = env.ticker().read();
         long since = before.getOrDefault(member, now);
         disconnectedSince.put(member, since);
-        if (now - since >= watch.limitNanos()) {
-          long seconds = TimeUnit.NANOSECONDS.toSeconds(watch.limitNanos());
-          var _ = fail(member.device(), "no answer for %d s; %s".formatted(seconds, trouble.get()));
+        if (now - since >= watchdog.timeoutNanos()) {
+          long seconds = TimeUnit.NANOSECONDS.toSeconds(watchdog.timeoutNanos());
+          var _ = fail(member.device(), "no answer for %d s; %s".formatted(seconds, fault.get()));
         }
       } else {
         ParallelMemberIo.attempt(leg, one -> MemberMetadata.readSuperblock(one.member().device()))
-            .ifPresent(members::condemn);
+            .ifPresent(members::markFailing);
       }
     }
   }

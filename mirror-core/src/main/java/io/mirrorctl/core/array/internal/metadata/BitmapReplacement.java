@@ -53,7 +53,8 @@ public final class BitmapReplacement {
             "%s has no room before its data for a bitmap of %d slots with chunks of %d bytes; use larger chunks"
                 .formatted(leg.member(), next.slots(), chunk));
       }
-      if (!leg.member().badBlocks().isEmpty() && change.isOverLog(leg.member().superblock())) {
+      if (!leg.member().badBlocks().isEmpty()
+          && change.dropsBadBlockLog(leg.member().superblock())) {
         throw ArrayException.failed(
             "%s has a bad-block log in the space that the bitmap needs; replace that disk first"
                 .formatted(leg.member()));
@@ -66,16 +67,17 @@ public final class BitmapReplacement {
     return next.kind();
   }
 
-  private BitmapArea area(Superblock own) {
+  private BitmapArea area(Superblock superblock) {
     return new BitmapArea(
-        own.superOffset() + MemberLayout.BITMAP_OFFSET, geometry, Math.max(1, next.slots()));
+        superblock.superOffset() + MemberLayout.BITMAP_OFFSET, geometry, Math.max(1, next.slots()));
   }
 
   private boolean hasRoom(MirrorLeg leg) {
-    Superblock own = leg.member().superblock();
+    Superblock superblock = leg.member().superblock();
     long claims =
         next.kind() == BitmapKind.CLUSTERED ? OwnershipClaimArea.sectors(next.slots()) : 0;
-    return geometry.isSupported() && area(own).range().end() + claims <= own.dataOffset();
+    return geometry.isSupported()
+        && area(superblock).range().end() + claims <= superblock.dataOffset();
   }
 
   /**
@@ -83,11 +85,13 @@ public final class BitmapReplacement {
    * lost if the bitmap overlaps it. The log is also dropped for a clustered bitmap, because Linux
    * keeps no bad-block log on clustered arrays.
    */
-  private boolean isOverLog(Superblock own) {
-    long log = own.superOffset() + own.bblogOffset();
-    return own.bblogSize() > 0
+  private boolean dropsBadBlockLog(Superblock superblock) {
+    long log = superblock.superOffset() + superblock.bblogOffset();
+    return superblock.bblogSize() > 0
         && (next.kind() == BitmapKind.CLUSTERED
-            || area(own).range().overlaps(SectorRange.ofLength(log, own.bblogSize())));
+            || area(superblock)
+                .range()
+                .overlaps(SectorRange.ofLength(log, superblock.bblogSize())));
   }
 
   /**
@@ -97,28 +101,29 @@ public final class BitmapReplacement {
    * @param clean whether all members are identical; otherwise every bit of the first slot is set
    */
   void write(Member member, MemberSet set, boolean clean) throws IOException {
-    Superblock own = member.superblock();
+    Superblock superblock = member.superblock();
     if (next.kind() == BitmapKind.NONE) {
       return;
     }
     BlockDevice device = member.device();
-    BitmapSlotInitializer.writeAll(device, area(own), header(own, set.events()), clean);
-    Superblock.Builder told = own.toBuilder().bitmapOffset(MemberLayout.BITMAP_OFFSET);
-    if (isOverLog(own)) {
-      told.bblogSize(0).bblogOffset(0);
+    BitmapSlotInitializer.writeAll(
+        device, area(superblock), header(superblock, set.events()), clean);
+    Superblock.Builder updated = superblock.toBuilder().bitmapOffset(MemberLayout.BITMAP_OFFSET);
+    if (dropsBadBlockLog(superblock)) {
+      updated.bblogSize(0).bblogOffset(0);
     }
-    member.superblock(told.build());
-    if (next.kind() == BitmapKind.CLUSTERED && OwnershipClaimArea.fits(device)) {
-      OwnershipClaimArea.of(member.superblock(), area(own)).orElseThrow().clear(device);
+    member.superblock(updated.build());
+    if (next.kind() == BitmapKind.CLUSTERED && OwnershipClaimArea.supportsDevice(device)) {
+      OwnershipClaimArea.of(member.superblock(), area(superblock)).orElseThrow().clear(device);
     }
     device.flush();
   }
 
-  private BitmapHeader header(Superblock own, long events) {
+  private BitmapHeader header(Superblock superblock, long events) {
     boolean clustered = next.kind() == BitmapKind.CLUSTERED;
     return BitmapHeader.builder()
         .version(clustered ? BitmapHeader.VERSION_CLUSTERED : BitmapHeader.VERSION_INTERNAL)
-        .uuid(own.setUuid())
+        .uuid(superblock.setUuid())
         .events(events)
         .eventsCleared(events)
         .syncSize(geometry.syncSizeSectors())

@@ -42,9 +42,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   private final int slot;
   private final boolean inMemory;
   private volatile BitmapGeometry geometry;
-  private volatile boolean ownsAll;
+  private volatile boolean ownsAllSlots;
   private volatile ParallelMemberIo.LegOperation diskCheck = _ -> {};
-  private volatile IoTask beforeFlush = () -> {};
+  private volatile IoTask preFlushTask = () -> {};
 
   public BitmapSlotStorage(
       MemberWriteDispatcher writes,
@@ -60,7 +60,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /** Sets the identity check, which throws if a different disk has taken a member's place. */
-  public void checkDisksBy(ParallelMemberIo.LegOperation check) {
+  public void setDiskCheck(ParallelMemberIo.LegOperation check) {
     diskCheck = check;
   }
 
@@ -68,8 +68,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * Sets the task that writes other metadata, such as checksums, that must be durable before bitmap
    * bits are cleared.
    */
-  public void beforeFlush(IoTask task) {
-    beforeFlush = task;
+  public void setPreFlushTask(IoTask task) {
+    preFlushTask = task;
   }
 
   /** Returns the number of this node's slot. */
@@ -77,33 +77,33 @@ public final class BitmapSlotStorage implements BitmapStorage {
     return slot;
   }
 
-  public void geometry(BitmapGeometry next) {
+  public void setGeometry(BitmapGeometry next) {
     geometry = next;
   }
 
   @Override
   public void writePages(List<BitmapPage> pages) throws IOException {
     if (!inMemory) {
-      writes.toReceivers(leg -> {
+      writes.runOnWritableMembers(leg -> {
         // Check the disk's identity here, because the first write after an idle period updates the
         // bitmap before it writes data.
-        diskCheck.on(leg);
+        diskCheck.apply(leg);
         Member member = leg.member();
-        member.exclusively(() -> writePages(member, pages));
+        member.withBitmapWriteLock(() -> writePages(member, pages));
       });
     }
   }
 
   @Override
   public void flushMembers() throws IOException {
-    beforeFlush.run();
-    writes.flushReceivers();
+    preFlushTask.run();
+    writes.flushWritableMembers();
   }
 
   @Override
   public OptionalLong clearableAtEvents() {
     MemberSet set = members.current();
-    return set.isComplete() && !members.isUnsettled() && !writes.isDoubtful()
+    return set.isComplete() && !members.hasPendingFailures() && !writes.isDurabilityInDoubt()
         ? OptionalLong.of(set.events())
         : OptionalLong.empty();
   }
@@ -126,7 +126,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   /**
    * Rewrites the first bitmap page on one member with its current contents. The caller must be
-   * inside {@code Member.exclusively}.
+   * inside {@code Member.withBitmapWriteLock}.
    */
   public void writeFirstPage(Member member, WriteIntentBitmap bitmap) throws IOException {
     if (inMemory) {
@@ -142,7 +142,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * bits set.
    */
   public void ownAllSlots() {
-    ownsAll = true;
+    ownsAllSlots = true;
   }
 
   /**
@@ -150,13 +150,13 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * this node is responsible for those slots. Whatever a disk had in its bitmap slots before it
    * joined the array is meaningless.
    */
-  public void writeVacantSlots(BitmapHeader own) throws IOException {
-    if (inMemory || !ownsAll || own.slots() == 1) {
+  public void writeVacantSlots(BitmapHeader ownHeader) throws IOException {
+    if (inMemory || !ownsAllSlots || ownHeader.slots() == 1) {
       return;
     }
-    writes.toReceivers(leg -> {
+    writes.runOnWritableMembers(leg -> {
       if (leg.isRecovering()) {
-        vacate(leg.member(), own, Set.of());
+        clearUnusedSlots(leg.member(), ownHeader, Set.of());
         leg.member().flush();
       }
     });
@@ -169,12 +169,12 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * @param inUse the slots of other nodes, which those nodes write again later; empty to write only
    *     this node's slot
    */
-  public void introduce(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
+  public void initializeSlots(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
       throws IOException {
-    BitmapHeader own = bitmap.header();
-    BitmapArea area = area(member.superblock(), geometry, own.slots());
+    BitmapHeader ownHeader = bitmap.header();
+    BitmapArea area = area(member.superblock(), geometry, ownHeader.slots());
     if (inUse.isPresent()) {
-      vacate(member, own, inUse.get());
+      clearUnusedSlots(member, ownHeader, inUse.get());
       for (int number : inUse.get()) {
         copySlot(number, area, member);
       }
@@ -191,11 +191,12 @@ public final class BitmapSlotStorage implements BitmapStorage {
    *
    * @param inUse the slots of other nodes
    */
-  void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
-    BitmapArea area = area(member.superblock(), geometry, own.slots());
-    BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
-    RollbackDetectionCounter[] traces = inSyncTraces(own.slots());
-    for (int number = 0; number < own.slots(); number++) {
+  void clearUnusedSlots(Member member, BitmapHeader ownHeader, Set<Integer> inUse)
+      throws IOException {
+    BitmapArea area = area(member.superblock(), geometry, ownHeader.slots());
+    BitmapHeader vacant = ownHeader.toBuilder().events(0).eventsCleared(0).build();
+    RollbackDetectionCounter[] traces = inSyncTraces(ownHeader.slots());
+    for (int number = 0; number < ownHeader.slots(); number++) {
       if (number != slot && !inUse.contains(number)) {
         BitmapSlotInitializer.write(member.device(), area, number, vacant, traces[number]);
       }
@@ -229,11 +230,12 @@ public final class BitmapSlotStorage implements BitmapStorage {
    *
    * @param inUse the slots of other nodes
    */
-  void resizeVacantSlots(Member member, BitmapHeader own, BitmapGeometry next, Set<Integer> inUse)
+  void resizeVacantSlots(
+      Member member, BitmapHeader ownHeader, BitmapGeometry next, Set<Integer> inUse)
       throws IOException {
-    BitmapArea area = area(member.superblock(), next, own.slots());
+    BitmapArea area = area(member.superblock(), next, ownHeader.slots());
     ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
-    for (int number = 0; number < own.slots(); number++) {
+    for (int number = 0; number < ownHeader.slots(); number++) {
       if (number == slot || inUse.contains(number)) {
         continue;
       }
@@ -282,20 +284,20 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * whose bits cannot be read is marked faulty, because that member may have a bit that the other
    * members lack.
    */
-  public void load(int other, WriteIntentBitmap bitmap) throws IOException {
-    load(other, bitmap, false);
+  public void load(int otherSlot, WriteIntentBitmap bitmap) throws IOException {
+    load(otherSlot, bitmap, false);
   }
 
   /** Loads a slot; see {@link WriteIntentBitmap#load(BitmapGeometry, ByteBuffer, boolean)}. */
-  public void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
+  public void load(int otherSlot, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
     for (MirrorLeg leg : members.readable()) {
       try {
-        loadSlot(CandidateDisk.read(leg.member().device()), other, bitmap, tracked);
+        loadSlot(CandidateDisk.read(leg.member().device()), otherSlot, bitmap, tracked);
       } catch (IOException e) {
-        writes.lose(new ParallelMemberIo.Failure(leg, e));
+        writes.failMember(new ParallelMemberIo.Failure(leg, e));
         throw new DeviceException(
             DeviceException.kindOf(e),
-            "bitmap slot %d cannot be read: %s".formatted(other, e.getMessage()),
+            "bitmap slot %d cannot be read: %s".formatted(otherSlot, e.getMessage()),
             e);
       }
     }
@@ -310,32 +312,32 @@ public final class BitmapSlotStorage implements BitmapStorage {
       CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
       throws IOException {
     BitmapSlotImage image = candidate.metadata().readSlot(candidate.device(), slot);
-    BitmapGeometry then = image.geometry();
-    BitmapGeometry now = bitmap.geometry();
-    if (then.equals(now)) {
-      bitmap.load(now, image.bits(), tracked);
+    BitmapGeometry stored = image.geometry();
+    BitmapGeometry current = bitmap.geometry();
+    if (stored.equals(current)) {
+      bitmap.load(current, image.bits(), tracked);
       return;
     }
-    byte[] fitted = new byte[Math.toIntExact(now.bitmapBytes())];
-    if (then.chunkBytes() == now.chunkBytes()) {
+    byte[] fitted = new byte[Math.toIntExact(current.bitmapBytes())];
+    if (stored.chunkBytes() == current.chunkBytes()) {
       ByteBuffer bits = image.bits();
       int known = Math.min(fitted.length, bits.remaining());
       bits.get(fitted, 0, known);
-      if (then.syncSizeSectors() < now.syncSizeSectors()) {
+      if (stored.syncSizeSectors() < current.syncSizeSectors()) {
         Arrays.fill(fitted, Math.max(0, known - 1), fitted.length, (byte) 0xFF);
       }
     } else {
       Arrays.fill(fitted, (byte) 0xFF);
     }
-    bitmap.load(now, ByteBuffer.wrap(fitted), tracked);
+    bitmap.load(current, ByteBuffer.wrap(fitted), tracked);
   }
 
   /**
    * Raises events_cleared in this node's slot to the highest value of any slot. Without this copy,
    * the highest value could be lost when another node's slot is cleared.
    */
-  public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
-    long cleared = eventsClearedByOthers();
+  public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
+    long cleared = maxEventsCleared();
     if (cleared > bitmap.header().eventsCleared()) {
       bitmap.updateHeader(header ->
           header.toBuilder().eventsCleared(Math.max(cleared, header.eventsCleared())).build());
@@ -343,7 +345,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /** Returns the highest events_cleared of all slots on all in-sync members. */
-  public long eventsClearedByOthers() throws IOException {
+  public long maxEventsCleared() throws IOException {
     long cleared = 0;
     for (MirrorLeg leg : members.readable()) {
       cleared = Math.max(cleared, CandidateDisk.read(leg.member().device()).eventsCleared());
@@ -352,15 +354,15 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /** Durably clears another node's slot on every member that receives writes. */
-  public void clear(int other, BitmapHeader own) throws IOException {
-    BitmapHeader empty = own.toBuilder().events(0).build();
-    RollbackDetectionCounter last = traceOf(other);
+  public void clear(int otherSlot, BitmapHeader ownHeader) throws IOException {
+    BitmapHeader empty = ownHeader.toBuilder().events(0).build();
+    RollbackDetectionCounter last = traceOf(otherSlot);
     RollbackDetectionCounter next = last.isKnown() ? last.next(1) : last;
-    writes.toReceivers(leg -> {
+    writes.runOnWritableMembers(leg -> {
       BitmapSlotInitializer.write(
           leg.member().device(),
-          area(leg.member().superblock(), geometry, own.slots()),
-          other,
+          area(leg.member().superblock(), geometry, ownHeader.slots()),
+          otherSlot,
           empty,
           next);
       leg.member().flush();
@@ -371,11 +373,11 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * Returns the highest rollback-detection counter (trace) that any in-sync member stores for a
    * bitmap slot.
    */
-  private RollbackDetectionCounter traceOf(int other) throws IOException {
+  private RollbackDetectionCounter traceOf(int otherSlot) throws IOException {
     RollbackDetectionCounter last = RollbackDetectionCounter.NONE;
     for (MirrorLeg leg : members.readable()) {
       BlockDevice device = leg.member().device();
-      last = last.max(CandidateDisk.read(device).metadata().readTrace(device, other));
+      last = last.max(CandidateDisk.read(device).metadata().readTrace(device, otherSlot));
     }
     return last;
   }

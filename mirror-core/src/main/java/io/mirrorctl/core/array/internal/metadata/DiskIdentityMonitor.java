@@ -28,12 +28,11 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Verifies that each member device of an array still refers to the expected disk.
- * After a reconnection, the disk that responds must pass an {@linkplain MemberVerifier identity
- * check}. A disk that fails the check is treated as offline. Local disks
- * never reconnect, so they are {@linkplain #check checked} periodically instead. A local disk can
- * change its identity if its file is overwritten with another file, or if its volume is mapped to
- * different storage.
+ * Verifies that each member device of an array still refers to the expected disk. After a
+ * reconnection, the disk that responds must pass an {@linkplain MemberVerifier identity check}. A
+ * disk that fails the check is treated as offline. Local disks never reconnect, so they are
+ * {@linkplain #check checked} periodically instead. A local disk can change its identity if its
+ * file is overwritten with another file, or if its volume is mapped to different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
@@ -62,31 +61,32 @@ public final class DiskIdentityMonitor {
      * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
      * disk lacks another node's writes, the check reports this only after a grace period.
      */
-    PATIENT,
+    FULL_WITH_GRACE,
     /**
      * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
-     * writes of other nodes are missing, the disk is immediately treated as a clone rather than the shared member.
+     * writes of other nodes are missing, the disk is immediately treated as a clone rather than the
+     * shared member.
      */
-    CLOSE
+    FULL
   }
 
   private final MemberSetManager members;
-  private final MemberVerifier proof;
+  private final MemberVerifier verifier;
   private final boolean isShared;
   private final Consumer<ArrayEvent> events;
   private final Ticker ticker;
-  private final Map<UUID, Expected> all = new ConcurrentHashMap<>();
-  private volatile Consumer<String> whenTaken = _ -> {};
-  private volatile Consumer<String> whenLastIsLost = _ -> {};
+  private final Map<UUID, ExpectedDisk> expectedDisks = new ConcurrentHashMap<>();
+  private volatile Consumer<String> onForeignOwner = _ -> {};
+  private volatile Consumer<String> onLastMemberLost = _ -> {};
 
   public DiskIdentityMonitor(
       MemberSetManager members,
-      MemberVerifier proof,
+      MemberVerifier verifier,
       boolean isShared,
       Consumer<ArrayEvent> events,
       Ticker ticker) {
     this.members = members;
-    this.proof = proof;
+    this.verifier = verifier;
     this.isShared = isShared;
     this.events = events;
     this.ticker = ticker;
@@ -101,14 +101,14 @@ public final class DiskIdentityMonitor {
    */
   public void add(BlockDevice device, UUID uuid) {
     if (device instanceof VolatileCacheDevice disk) {
-      var expected = new Expected(device.name(), uuid, disk.isRemote());
+      var expected = new ExpectedDisk(device.name(), uuid, disk.isRemote());
       MemberSet set = members.current();
-      all.keySet().removeIf(other -> !set.has(other)); // These disks have left the array.
-      all.put(uuid, expected);
-      disk.setAdmission(expected);
+      expectedDisks.keySet().removeIf(other -> !set.has(other)); // These disks have left the array.
+      expectedDisks.put(uuid, expected);
+      disk.setConnectionCheck(expected);
     }
     if (device instanceof MemberDevice member) {
-      member.followShutdowns();
+      member.listenForShutdown();
     }
   }
 
@@ -120,32 +120,34 @@ public final class DiskIdentityMonitor {
    */
   public void add(Member member) throws ArrayException {
     add(member.device(), member.uuid());
-    Expected expected = all.get(member.uuid());
+    ExpectedDisk expected = expectedDisks.get(member.uuid());
     if (expected == null || !expected.isRemote) {
       return;
     }
     Optional<Mismatch> other;
     try {
-      other = proof.findMismatch(member.device(), member.uuid(), true);
+      other = verifier.findMismatch(member.device(), member.uuid(), true);
     } catch (IOException e) {
       return; // The array itself handles a disk that cannot be read.
     }
     if (other.isPresent()) {
       throw ArrayException.failed(
           "another disk has appeared at %s since it was opened: it has %s"
-              .formatted(member, other.get().contents()));
+              .formatted(member, other.get().description()));
     }
   }
 
   /**
    * Sets the listeners that receive the reason why the array must stop on this node.
    *
-   * @param taken called if another process has the array in use
-   * @param lastIsLost called if a different disk has replaced the last member that has all data
+   * @param foreignOwnerListener called if another process has the array in use
+   * @param lastMemberListener called if a different disk has replaced the last member that has all
+   *     data
    */
-  public void whenLost(Consumer<String> taken, Consumer<String> lastIsLost) {
-    whenTaken = taken;
-    whenLastIsLost = lastIsLost;
+  public void setLossListeners(
+      Consumer<String> foreignOwnerListener, Consumer<String> lastMemberListener) {
+    onForeignOwner = foreignOwnerListener;
+    onLastMemberLost = lastMemberListener;
   }
 
   /**
@@ -163,23 +165,24 @@ public final class DiskIdentityMonitor {
    *
    * @throws DeviceException if the device refers to a different disk
    */
-  public void check(MirrorLeg leg, CheckLevel how) throws DeviceException {
-    Expected expected = all.get(leg.member().uuid());
-    if (expected == null || (expected.isRemote && !(how != CheckLevel.BRIEF && isShared))) {
+  public void check(MirrorLeg leg, CheckLevel level) throws DeviceException {
+    ExpectedDisk expected = expectedDisks.get(leg.member().uuid());
+    if (expected == null || (expected.isRemote && !(level != CheckLevel.BRIEF && isShared))) {
       return;
     }
-    Mismatch other = expected.verify(leg.member().device(), how).orElse(null);
-    if (other == null) {
+    Mismatch mismatch = expected.verify(leg.member().device(), level).orElse(null);
+    if (mismatch == null) {
       return;
     }
     var cause =
         new DeviceException(
-            IoFailure.GONE, "another disk is at this address, and it has " + other.contents());
-    String reason = "%s has %s".formatted(leg.member(), other.contents());
-    if (other.isTaken()) {
-      whenTaken.accept(reason);
-    } else if (!members.condemn(new ParallelMemberIo.Failure(leg, cause))) {
-      whenLastIsLost.accept(reason);
+            IoFailure.GONE,
+            "another disk is at this address, and it has " + mismatch.description());
+    String reason = "%s has %s".formatted(leg.member(), mismatch.description());
+    if (mismatch.isUsedElsewhere()) {
+      onForeignOwner.accept(reason);
+    } else if (!members.markFailing(new ParallelMemberIo.Failure(leg, cause))) {
+      onLastMemberLost.accept(reason);
     }
     throw cause;
   }
@@ -190,7 +193,7 @@ public final class DiskIdentityMonitor {
    */
   public List<ArrayWait> waits() {
     MemberSet set = members.current();
-    return all.values().stream()
+    return expectedDisks.values().stream()
         .filter(expected -> expected.isRemote && set.has(expected.uuid))
         .map(expected -> expected.found)
         .filter(found -> found != null)
@@ -206,14 +209,14 @@ public final class DiskIdentityMonitor {
    * A record of an unexpected disk that was found at a member's address, and of the ticker time
    * when it was first seen.
    */
-  private record Found(String disk, String contents, long since) {}
+  private record UnexpectedDisk(String disk, String contents, long since) {}
 
-  private final class Expected implements VolatileCacheDevice.Admission {
+  private final class ExpectedDisk implements VolatileCacheDevice.ConnectionCheck {
     private final String name;
     private final UUID uuid;
     private final boolean isRemote;
-    private volatile @Nullable Found found;
-    private volatile long lookedAt = ticker.read();
+    private volatile @Nullable UnexpectedDisk found;
+    private volatile long lastCheckNanos = ticker.read();
 
     /**
      * The time at which the disk was first found to be lagging. A lagging disk shows all writes
@@ -222,32 +225,32 @@ public final class DiskIdentityMonitor {
      */
     private volatile @Nullable Long laggingSince;
 
-    Expected(String name, UUID uuid, boolean isRemote) {
+    ExpectedDisk(String name, UUID uuid, boolean isRemote) {
       this.name = name;
       this.uuid = uuid;
       this.isRemote = isRemote;
     }
 
-    Optional<Mismatch> verify(BlockDevice disk, CheckLevel how) {
-      long begun = ticker.read();
-      if (how == CheckLevel.BRIEF && begun - lookedAt < CHECK_INTERVAL_NANOS) {
+    Optional<Mismatch> verify(BlockDevice disk, CheckLevel level) {
+      long startNanos = ticker.read();
+      if (level == CheckLevel.BRIEF && startNanos - lastCheckNanos < CHECK_INTERVAL_NANOS) {
         return Optional.empty();
       }
       try {
-        Optional<Mismatch> other = proof.findMismatch(disk, uuid, how != CheckLevel.BRIEF);
-        lookedAt = begun;
-        if (how == CheckLevel.PATIENT && isWithinGracePeriod(other, begun)) {
+        Optional<Mismatch> mismatch = verifier.findMismatch(disk, uuid, level != CheckLevel.BRIEF);
+        lastCheckNanos = startNanos;
+        if (level == CheckLevel.FULL_WITH_GRACE && isWithinGracePeriod(mismatch, startNanos)) {
           return Optional.empty();
         }
-        note(other);
-        return other;
+        recordResult(mismatch);
+        return mismatch;
       } catch (IOException e) {
         return Optional.empty();
       }
     }
 
-    private boolean isWithinGracePeriod(Optional<Mismatch> other, long now) {
-      if (other.filter(Mismatch::isByOthers).isEmpty()) {
+    private boolean isWithinGracePeriod(Optional<Mismatch> mismatch, long now) {
+      if (mismatch.filter(Mismatch::lacksOnlyPeerWrites).isEmpty()) {
         laggingSince = null;
         return false;
       }
@@ -260,23 +263,24 @@ public final class DiskIdentityMonitor {
 
     @Override
     public void check(BlockDevice disk) throws IOException {
-      Optional<Mismatch> other = proof.findMismatch(disk, uuid, true);
-      note(other);
-      if (other.isPresent()) {
+      Optional<Mismatch> mismatch = verifier.findMismatch(disk, uuid, true);
+      recordResult(mismatch);
+      if (mismatch.isPresent()) {
         throw new WrongDiskException(
-            "another disk now responds at this address, and it has " + other.get().contents());
+            "another disk now responds at this address, and it has "
+                + mismatch.get().description());
       }
     }
 
-    private void note(Optional<Mismatch> other) {
-      Found before = found;
-      if (other.isEmpty()) {
+    private void recordResult(Optional<Mismatch> mismatch) {
+      UnexpectedDisk before = found;
+      if (mismatch.isEmpty()) {
         found = null;
         return;
       }
-      String contents = other.get().contents();
+      String contents = mismatch.get().description();
       if (before == null || !before.contents.equals(contents)) {
-        found = new Found(name, contents, before == null ? ticker.read() : before.since);
+        found = new UnexpectedDisk(name, contents, before == null ? ticker.read() : before.since);
         LOG.log(
             Level.WARNING,
             "{0} is not used because a different disk has appeared at that address; the new disk has {1}",

@@ -43,11 +43,11 @@ public final class MemberIdentityCheck {
         ("%s is not the expected disk: it has %s; if disks were swapped, reconnect the"
                 + " correct one. If this is its replacement, use add instead of re-add; its"
                 + " current contents are then lost")
-            .formatted(member.disk(), contents(device, read, set)));
+            .formatted(member.disk(), describeContents(device, read, set)));
   }
 
-  private static String contents(BlockDevice device, SuperblockReadResult read, MemberSet set)
-      throws IOException {
+  private static String describeContents(
+      BlockDevice device, SuperblockReadResult read, MemberSet set) throws IOException {
     return read.examinable().isPresent()
         ? describe(read, set)
         : ExistingDataDetector.find(device).orElse("no data");

@@ -32,11 +32,11 @@ import java.util.function.Consumer;
  * The component that applies a change of the member set to the rest of the array. This class writes
  * the bitmap slots and superblocks, and publishes the resulting events.
  */
-public final class MemberSetChangeApplier implements MemberSetCommitter.Durability {
+public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeApplier {
   private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final MemberSetManager members;
-  private final ResyncThreadCoordinator syncGate;
+  private final ResyncThreadCoordinator resyncCoordinator;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage storage;
@@ -50,7 +50,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
       ArrayAccessMode access,
       BitmapKind kind,
       MemberSetManager members,
-      ResyncThreadCoordinator syncGate,
+      ResyncThreadCoordinator resyncCoordinator,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
@@ -63,7 +63,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
     this.access = access;
     this.kind = kind;
     this.members = members;
-    this.syncGate = syncGate;
+    this.resyncCoordinator = resyncCoordinator;
     this.writes = writes;
     this.bitmap = bitmap;
     this.storage = storage;
@@ -74,7 +74,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
   }
 
   @Override
-  public BitmapGeometry bitmap(long sectors) {
+  public BitmapGeometry bitmapGeometry(long sectors) {
     return new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
   }
 
@@ -84,7 +84,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
   }
 
   @Override
-  public List<ParallelMemberIo.Failure> introduce(
+  public List<ParallelMemberIo.Failure> writeBeforeSuperblocks(
       MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (access.isReadOnly()) {
       return List.of();
@@ -92,12 +92,12 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
     // Store the causes of failures first, because the other nodes need them if this node dies
     // during the change.
     if (cluster.isShared()) {
-      members.failures().reportFailures(before, next);
-      members.failures().flush();
+      members.failureLog().reportFailures(before, next);
+      members.failureLog().flush();
     }
     if (kind == BitmapKind.CLUSTERED) {
       int slots = bitmap.header().slots();
-      next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
+      next.writable().forEach(leg -> leg.member().dropUnusedLog(slots));
     }
     List<ParallelMemberIo.Failure> failures = writeSlots(before, next, incomplete);
     if (failures.isEmpty()) {
@@ -105,9 +105,12 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
     }
     if (failures.isEmpty()) {
       failures =
-          superblocks.resizeListener(before, next).map(one -> one.resizing(next)).orElse(List.of());
+          superblocks
+              .resizeListener(before, next)
+              .map(one -> one.beforeResize(next))
+              .orElse(List.of());
     }
-    return failures.isEmpty() ? superblocks.catchUp(next) : failures;
+    return failures.isEmpty() ? superblocks.catchUpEventCounts(next) : failures;
   }
 
   @Override
@@ -117,16 +120,16 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
 
   @Override
   public List<ParallelMemberIo.Failure> conclude(MemberSet set) {
-    return superblocks.conclude(set);
+    return superblocks.finalizeRemovals(set);
   }
 
   @Override
   public boolean canRetry(ParallelMemberIo.Failure last) {
     if (!last.isCacheLoss()) {
-      writes.doubt(last, MirroredWriteOperation.Durable.NOTHING);
+      writes.recordDurabilityFailure(last, MirroredWriteOperation.Durability.NONE);
       return false;
     }
-    return !writes.lose(last);
+    return !writes.failMember(last);
   }
 
   /**
@@ -150,10 +153,10 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
       Set<Integer> others = cluster.otherSlots();
       List<ParallelMemberIo.Failure> failures =
           ParallelMemberIo.run(
-              next.receiving(),
+              next.writable(),
               leg ->
                   storage.resizeVacantSlots(
-                      leg.member(), bitmap.header(), bitmap(next.sizeSectors()), others),
+                      leg.member(), bitmap.header(), bitmapGeometry(next.sizeSectors()), others),
               io);
       if (!failures.isEmpty()) {
         return failures;
@@ -163,8 +166,8 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
       return List.of(); // The slot is written when the rebuild begins.
     }
     Set<Integer> inUse = cluster.otherSlots();
-    List<MirrorLeg> first = next.newlyReceiving(before);
-    return next.receiving().stream()
+    List<MirrorLeg> first = next.newlyWritable(before);
+    return next.writable().stream()
         .filter(leg -> first.contains(leg) || incomplete.contains(leg.member()))
         .flatMap(leg ->
             ParallelMemberIo.attempt(
@@ -175,30 +178,30 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
 
   private void introduce(Member member, Set<Integer> inUse, boolean first) throws IOException {
     if (first) {
-      storage.introduce(member, bitmap, Optional.of(inUse));
+      storage.initializeSlots(member, bitmap, Optional.of(inUse));
     } else {
       // Rewrite the slots, because the member may still have bits that were cleared while it
       // received no writes, and may lack bits that were set.
-      storage.vacate(member, bitmap.header(), inUse);
-      member.exclusively(() -> storage.introduce(member, bitmap, Optional.empty()));
+      storage.clearUnusedSlots(member, bitmap.header(), inUse);
+      member.withBitmapWriteLock(() -> storage.initializeSlots(member, bitmap, Optional.empty()));
     }
   }
 
   @Override
-  public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {
-    members.failures().reportFailures(before, after);
+  public void onActivated(MemberSet before, MemberSet after, Set<Member> incomplete) {
+    members.failureLog().reportFailures(before, after);
     for (MirrorLeg leg : after.legs()) {
-      MemberState was = before.find(leg.member()).map(MirrorLeg::state).orElse(null);
-      if (was == null) {
+      MemberState previous = before.find(leg.member()).map(MirrorLeg::state).orElse(null);
+      if (previous == null) {
         events.accept(new ArrayEvent.MemberAdded(leg.member().disk()));
       }
-      boolean sameKind = was != null && leg.state().getClass() == was.getClass();
+      boolean sameKind = previous != null && leg.state().getClass() == previous.getClass();
       if (!sameKind || incomplete.contains(leg.member())) {
-        changed(leg);
+        onStateChanged(leg);
       }
       BadBlocks bad = leg.member().badBlocks();
-      boolean hasLacks = !sameKind && leg.isInSync() && !bad.isEmpty();
-      if (leg.member().logsMissingData() ? hasLacks : bad.commit()) {
+      boolean rebuiltWithBadBlocks = !sameKind && leg.isInSync() && !bad.isEmpty();
+      if (leg.member().logsMissingData() ? rebuiltWithBadBlocks : bad.commit()) {
         events.accept(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
       }
     }
@@ -206,7 +209,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
       if (!after.has(leg.member().uuid())) {
         if (cluster.isShared()) { // A node of an earlier release does not record its removals.
           members
-              .failures()
+              .failureLog()
               .report(
                   leg.member().id(),
                   new DiskFailure(DiskFailureCause.REMOVED, before.events(), after.events()));
@@ -214,13 +217,15 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
         events.accept(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }
-    superblocks.resizeListener(before, after).ifPresent(SuperblockWriter.ResizeListener::resized);
+    superblocks
+        .resizeListener(before, after)
+        .ifPresent(SuperblockWriter.ResizeListener::afterResize);
     onSwitch.accept(after);
     events.accept(new ArrayEvent.SuperblocksWritten(after.events()));
-    syncGate.wake();
+    resyncCoordinator.wake();
   }
 
-  private void changed(MirrorLeg leg) {
+  private void onStateChanged(MirrorLeg leg) {
     String disk = leg.member().disk();
     if (!leg.isRecovering()) {
       leg.member().resumeOffset(0);
@@ -236,7 +241,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
       }
       case MemberState.InSync _ -> events.accept(new ArrayEvent.MemberInSync(disk));
       case MemberState.Faulty faulty -> {
-        leg.member().device().leaveBehind();
+        leg.member().device().excludeFromDrain();
         events.accept(new ArrayEvent.MemberFailed(disk, faulty.cause()));
       }
     }

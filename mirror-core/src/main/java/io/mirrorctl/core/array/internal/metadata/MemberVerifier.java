@@ -25,7 +25,8 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that a disk is the member that an array expects. It reads the disk's superblock and bitmap without holding a lock, and writes nothing.
+ * A check that a disk is the member that an array expects. It reads the disk's superblock and
+ * bitmap without holding a lock, and writes nothing.
  *
  * <p>A member in use must have the latest event count and the latest {@link
  * RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a
@@ -37,40 +38,40 @@ public final class MemberVerifier {
   private final WriteIntentBitmap bitmap;
   private final int slot;
   private final boolean isShared;
-  private final boolean isAlone;
+  private final boolean isExclusive;
 
   /**
    * Creates the check.
    *
    * @param bitmap the bitmap of this node's slot
    * @param isShared whether other nodes may write too
-   * @param isAlone whether no other node may write
+   * @param isExclusive whether no other node may write
    */
   public MemberVerifier(
       MemberSetManager members,
       WriteIntentBitmap bitmap,
       int slot,
       boolean isShared,
-      boolean isAlone) {
+      boolean isExclusive) {
     this.members = members;
     this.bitmap = bitmap;
     this.slot = slot;
     this.isShared = isShared;
-    this.isAlone = isAlone;
+    this.isExclusive = isExclusive;
   }
 
   /**
    * A description of how a disk differs from the expected member.
    *
-   * @param contents a human-readable description
-   * @param isTaken whether the disk is the member, but another process has the array in use
-   * @param isByOthers whether only writes of other nodes are missing; the disk may then still be
-   *     the member, if one of those nodes has lost access to it
+   * @param description a human-readable description
+   * @param isUsedElsewhere whether the disk is the member, but another process has the array in use
+   * @param lacksOnlyPeerWrites whether only writes of other nodes are missing; the disk may then
+   *     still be the member, if one of those nodes has lost access to it
    */
-  record Mismatch(String contents, boolean isTaken, boolean isByOthers) {
-    private static Mismatch olderState(boolean isByOthers) {
+  record Mismatch(String description, boolean isUsedElsewhere, boolean lacksOnlyPeerWrites) {
+    private static Mismatch olderState(boolean lacksOnlyPeerWrites) {
       return new Mismatch(
-          "an older state of itself, as if restored from a snapshot", false, isByOthers);
+          "an older state of itself, as if restored from a snapshot", false, lacksOnlyPeerWrites);
     }
   }
 
@@ -78,25 +79,27 @@ public final class MemberVerifier {
    * Returns how a disk differs from the expected member, or an empty result if the disk is the
    * member.
    *
-   * @param closely whether to also check the traces in other nodes' bitmap slots, if the array is
-   *     clustered
+   * @param checkAllSlots whether to also check the traces in other nodes' bitmap slots, if the
+   *     array is clustered
    * @throws IOException if the disk's identity cannot be determined
    */
-  Optional<Mismatch> findMismatch(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
-    Optional<Mismatch> first = find(disk, uuid, closely);
+  Optional<Mismatch> findMismatch(BlockDevice disk, UUID uuid, boolean checkAllSlots)
+      throws IOException {
+    Optional<Mismatch> first = checkOnce(disk, uuid, checkAllSlots);
     // Check again, because the disk may just have been written.
-    return first.isEmpty() ? first : find(disk, uuid, closely);
+    return first.isEmpty() ? first : checkOnce(disk, uuid, checkAllSlots);
   }
 
-  private Optional<Mismatch> find(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
+  private Optional<Mismatch> checkOnce(BlockDevice disk, UUID uuid, boolean checkAllSlots)
+      throws IOException {
     MemberSet set = members.current();
     UUID array = set.legs().getFirst().member().superblock().setUuid();
-    Optional<MirrorLeg> used =
+    Optional<MirrorLeg> activeLeg =
         set.legs().stream()
-            .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
+            .filter(leg -> leg.receivesWrites() && leg.member().uuid().equals(uuid))
             .findFirst();
     // Take the expected superblock before reading the disk, because it may change meanwhile.
-    Optional<Superblock> known = used.map(leg -> leg.member().superblock());
+    Optional<Superblock> expected = activeLeg.map(leg -> leg.member().superblock());
     SuperblockReadResult read;
     try {
       read = MemberMetadata.readSuperblock(disk);
@@ -115,32 +118,33 @@ public final class MemberVerifier {
     if (own.isEmpty()) {
       return Optional.of(new Mismatch(MemberIdentityCheck.describe(read, set), false, false));
     }
-    if (used.isEmpty()) {
+    if (activeLeg.isEmpty()) {
       return Optional.empty();
     }
-    if (isAlone && used.get().member().isBehind(own.get())) {
+    if (isExclusive && activeLeg.get().member().isOlderThan(own.get())) {
       return Optional.of(
           new Mismatch(
               "changes by another node or program that has used the array in the meantime",
               true,
               false));
     }
-    if (own.get().events() < known.get().events() || isRebuiltLess(own.get(), known.get())) {
+    if (own.get().events() < expected.get().events()
+        || hasOlderRebuildOffset(own.get(), expected.get())) {
       return Optional.of(Mismatch.olderState(false));
     }
-    return used.get().isInSync()
-        ? lackingSlot(disk, own.get(), used.get().member(), closely)
-            .map(lacking -> Mismatch.olderState(lacking != slot))
+    return activeLeg.get().isInSync()
+        ? findOutdatedSlot(disk, own.get(), activeLeg.get().member(), checkAllSlots)
+            .map(outdatedSlot -> Mismatch.olderState(outdatedSlot != slot))
         : Optional.empty();
   }
 
-  private static boolean isRebuiltLess(Superblock found, Superblock known) {
+  private static boolean hasOlderRebuildOffset(Superblock found, Superblock expected) {
     // Compare offsets only at the same event count, because the rebuild may otherwise have
     // restarted from the beginning.
-    return found.events() == known.events()
+    return found.events() == expected.events()
         && found.has(SuperblockFeature.RECOVERY_OFFSET)
-        && known.has(SuperblockFeature.RECOVERY_OFFSET)
-        && found.recoveryOffset() < known.recoveryOffset();
+        && expected.has(SuperblockFeature.RECOVERY_OFFSET)
+        && found.recoveryOffset() < expected.recoveryOffset();
   }
 
   /** Returns whether the disk has the array's bitmap next to its superblock. */
@@ -166,50 +170,54 @@ public final class MemberVerifier {
    * counter (trace). A counter is outdated if it is lower than the value that all members should
    * have.
    */
-  private Optional<Integer> lackingSlot(
-      BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
+  private Optional<Integer> findOutdatedSlot(
+      BlockDevice disk, Superblock found, Member member, boolean checkAllSlots) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
     if (!found.has(SuperblockFeature.BITMAP_OFFSET)
         || !RollbackDetectionCounter.hasRoom(geometry.chunks())
         || disk.blockSizes().minimum() > BitmapPage.BYTES) {
       return Optional.empty();
     }
-    RollbackDetectionCounter left = bitmap.trace();
+    RollbackDetectionCounter lastWritten = bitmap.trace();
     // Read the other members' traces before this disk's, because a node writes its next trace only
     // after the previous trace has reached all members.
-    long[] least =
-        closely && isShared ? onAll(member, geometry) : new long[bitmap.header().slots()];
-    least[slot] = Math.max(least[slot], left.number());
-    Optional<Integer> lacking = Optional.empty();
-    for (int other = 0; other < least.length && lacking.isEmpty(); other++) {
-      if (least[other] > 0 && isOlder(disk, found, geometry, other, least[other], left)) {
-        lacking = Optional.of(other);
+    long[] minCounter =
+        checkAllSlots && isShared
+            ? readMinCounters(member, geometry)
+            : new long[bitmap.header().slots()];
+    minCounter[slot] = Math.max(minCounter[slot], lastWritten.number());
+    Optional<Integer> outdatedSlot = Optional.empty();
+    for (int other = 0; other < minCounter.length && outdatedSlot.isEmpty(); other++) {
+      if (minCounter[other] > 0
+          && isCounterOutdated(disk, found, geometry, other, minCounter[other], lastWritten)) {
+        outdatedSlot = Optional.of(other);
       }
     }
-    return lacking.filter(_ ->
+    return outdatedSlot.filter(_ ->
         // Ignore a member that is being excluded, because it is already known to have missed bitmap
         // pages.
-        !members.isCondemned(member) && bitmap.geometry().equals(geometry));
+        !members.isFailing(member) && bitmap.geometry().equals(geometry));
   }
 
-  private boolean isOlder(
+  private boolean isCounterOutdated(
       BlockDevice disk,
       Superblock found,
       BitmapGeometry geometry,
-      int of,
-      long least,
-      RollbackDetectionCounter left)
+      int checkedSlot,
+      long minCounter,
+      RollbackDetectionCounter lastWritten)
       throws IOException {
-    RollbackDetectionCounter its;
+    RollbackDetectionCounter onDisk;
     try {
-      its = readTrace(disk::read, found, geometry, of);
+      onDisk = readTrace(disk::read, found, geometry, checkedSlot);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM) {
         return false; // A bad sector does not mean that the disk is a different one.
       }
       throw e;
     }
-    return (its.isKnown() || (of == slot && left.isKnown())) && its.number() < least;
+    return (onDisk.isKnown() || (checkedSlot == slot && lastWritten.isKnown()))
+        && onDisk.number() < minCounter;
   }
 
   /**
@@ -217,42 +225,45 @@ public final class MemberVerifier {
    * an up-to-date member can have. The value is 0 for a slot that has no counter. The counters are
    * read from another member that is currently responsive.
    */
-  private long[] onAll(Member judged, BitmapGeometry geometry) {
-    long[] least = new long[bitmap.header().slots()];
+  private long[] readMinCounters(Member excluded, BitmapGeometry geometry) {
+    long[] minCounter = new long[bitmap.header().slots()];
     for (MirrorLeg leg : members.readable()) {
       Member member = leg.member();
-      if (member != judged
+      if (member != excluded
           && member.device().isResponsive()
           && member.device().blockSizes().minimum() <= BitmapPage.BYTES) {
         try {
-          for (int of = 0; of < least.length; of++) {
-            least[of] = readTrace(inTime(member), member.superblock(), geometry, of).before();
+          for (int slotIndex = 0; slotIndex < minCounter.length; slotIndex++) {
+            minCounter[slotIndex] =
+                readTrace(timedReader(member), member.superblock(), geometry, slotIndex).before();
           }
-          return least;
+          return minCounter;
         } catch (IOException e) {
-          Arrays.fill(least, 0); // The next member may respond.
+          Arrays.fill(minCounter, 0); // The next member may respond.
         }
       }
     }
-    return least;
+    return minCounter;
   }
 
-  private interface Read {
+  private interface DiskReader {
     void run(long offset, ByteBuffer into) throws IOException;
   }
 
-  private static Read inTime(Member member) {
+  private static DiskReader timedReader(Member member) {
     return (offset, into) -> member.device().read(offset, into, true);
   }
 
   private static RollbackDetectionCounter readTrace(
-      Read read, Superblock of, BitmapGeometry geometry, int slot) throws IOException {
+      DiskReader read, Superblock superblock, BitmapGeometry geometry, int slot)
+      throws IOException {
     long last =
-        BitmapSlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
+        BitmapSlotStorage.area(superblock, geometry, slot + 1)
+            .pageOffsetBytes(slot, geometry.pages() - 1);
     return RollbackDetectionCounter.ofPage(readPage(read, last));
   }
 
-  private static ByteBuffer readPage(Read read, long offset) throws IOException {
+  private static ByteBuffer readPage(DiskReader read, long offset) throws IOException {
     ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
     read.run(offset, page);
     return page.clear();

@@ -22,15 +22,15 @@ public final class MetadataAreaLocator {
   }
 
   /** Returns the location of the bitmap's slots, at their current size. */
-  public BitmapArea slotArea(Superblock own) {
-    return BitmapSlotStorage.area(own, bitmap.geometry(), bitmap.header().slots());
+  public BitmapArea slotArea(Superblock superblock) {
+    return BitmapSlotStorage.area(superblock, bitmap.geometry(), bitmap.header().slots());
   }
 
   /** Returns the location of a member's ownership record, or empty if it has no room for one. */
   public Optional<OwnershipClaimArea> claimArea(Member member) {
-    Superblock own = member.superblock();
-    return OwnershipClaimArea.fits(member.device())
-        ? OwnershipClaimArea.of(own, slotArea(own))
+    Superblock superblock = member.superblock();
+    return OwnershipClaimArea.supportsDevice(member.device())
+        ? OwnershipClaimArea.of(superblock, slotArea(superblock))
         : Optional.empty();
   }
 
@@ -38,12 +38,12 @@ public final class MetadataAreaLocator {
    * Returns the sectors of a member's bitmap and ownership records. The caller must have entered
    * the {@code MemberIoQuiesceGate}; otherwise the bitmap could be resized concurrently.
    */
-  public List<SectorRange> slotSectors(Superblock own) {
+  public List<SectorRange> slotSectors(Superblock superblock) {
     if (kind == BitmapKind.NONE) {
       return List.of();
     }
-    BitmapArea slots = slotArea(own);
-    return OwnershipClaimArea.of(own, slots)
+    BitmapArea slots = slotArea(superblock);
+    return OwnershipClaimArea.of(superblock, slots)
         .map(claims -> List.of(slots.range(), claims.range()))
         .orElse(List.of(slots.range()));
   }
@@ -53,9 +53,9 @@ public final class MetadataAreaLocator {
    * record.
    */
   public Optional<DamageRecordArea> damageArea(Member member) {
-    Superblock own = member.superblock();
-    return OwnershipClaimArea.fits(member.device())
-        ? DamageRecordArea.of(own, slotSectors(own))
+    Superblock superblock = member.superblock();
+    return OwnershipClaimArea.supportsDevice(member.device())
+        ? DamageRecordArea.of(superblock, slotSectors(superblock))
         : Optional.empty();
   }
 }

@@ -36,18 +36,18 @@ import java.util.Optional;
  */
 public final class SuperblockWriter {
   /**
-   * A listener that is notified of a resize, so that it can move metadata whose location depends on the array size. Both
-   * methods are called while I/O is paused.
+   * A listener that is notified of a resize, so that it can move metadata whose location depends on
+   * the array size. Both methods are called while I/O is paused.
    */
   public interface ResizeListener {
     /**
      * Called during a resize, before the new array size is written to the superblocks. Returns the
      * members that failed.
      */
-    List<ParallelMemberIo.Failure> resizing(MemberSet next);
+    List<ParallelMemberIo.Failure> beforeResize(MemberSet next);
 
     /** Called when this node has switched to the new size. */
-    void resized();
+    void afterResize();
   }
 
   private final Env env;
@@ -56,7 +56,7 @@ public final class SuperblockWriter {
   private volatile BitmapKind kind;
   private volatile Optional<BitmapReplacement> bitmapChange = Optional.empty();
   private volatile boolean keepsRedo;
-  private volatile Optional<ChecksumArea> checksums = Optional.empty();
+  private volatile Optional<ChecksumArea> checksumArea = Optional.empty();
 
   /**
    * Whether the superblocks must record checksums as enabled, even if the array is not updating
@@ -82,15 +82,16 @@ public final class SuperblockWriter {
   }
 
   /** Sets the value of {@link Superblock#keepsRedo} that all superblocks record from now on. */
-  public void keepsRedo(boolean value) {
+  public void setKeepsRedo(boolean value) {
     keepsRedo = value;
   }
 
   /**
-   * Sets the checksum area. Later superblock writes set {@link Superblock#keepsChecksums} if the area is present, and clear it otherwise.
+   * Sets the checksum area. Later superblock writes set {@link Superblock#keepsChecksums} if the
+   * area is present, and clear it otherwise.
    */
-  public void keepsChecksums(Optional<ChecksumArea> area) {
-    checksums = area;
+  public void setChecksumArea(Optional<ChecksumArea> area) {
+    checksumArea = area;
   }
 
   public void resizeListener(Optional<ResizeListener> listener) {
@@ -122,7 +123,7 @@ public final class SuperblockWriter {
    * SuperblockExtension#expectsChecksums} flag even if there is no checksum area. Without the flag,
    * a crash could silently disable checksums.
    */
-  public void checksumsPending(boolean pending) {
+  public void setChecksumsPending(boolean pending) {
     checksumsPending = pending;
   }
 
@@ -133,14 +134,17 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>The mdadm tool refuses to assemble disks whose creation times differ. The creation time is therefore not truncated to seconds while a member is missing or faulty, because that member cannot be updated. However, if the time has already been truncated on one member, it is truncated on all the others too.
+   * <p>The mdadm tool refuses to assemble disks whose creation times differ. The creation time is
+   * therefore not truncated to seconds while a member is missing or faulty, because that member
+   * cannot be updated. However, if the time has already been truncated on one member, it is
+   * truncated on all the others too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
     boolean allWritable = !set.isDegraded() && set.legs().stream().noneMatch(MirrorLeg::isFaulty);
-    boolean begun =
+    boolean anyTruncated =
         set.legs().stream().anyMatch(leg -> leg.member().superblock().ctime() == seconds);
-    return allWritable || begun ? seconds : own.ctime();
+    return allWritable || anyTruncated ? seconds : own.ctime();
   }
 
   public void resyncOffset(long sectors) {
@@ -156,11 +160,12 @@ public final class SuperblockWriter {
    * The update is needed because the next {@link #write} lists these members as active. An active
    * member with a low event count would look stale.
    */
-  public List<ParallelMemberIo.Failure> catchUp(MemberSet set) {
+  public List<ParallelMemberIo.Failure> catchUpEventCounts(MemberSet set) {
     Superblock newest = newest(set);
     List<MirrorLeg> behind =
         set.legs().stream().filter(leg -> leg.isRecovering() && isBehind(leg, newest)).toList();
-    return ParallelMemberIo.run(behind, leg -> writeOne(leg, caughtUp(leg, newest)), env.io());
+    return ParallelMemberIo.run(
+        behind, leg -> writeOne(leg, interimSuperblock(leg, newest)), env.io());
   }
 
   /**
@@ -174,20 +179,22 @@ public final class SuperblockWriter {
    * members are behind, this method first raises their event counts to match the other members.
    *
    * @param before the member set that the superblocks record now
-   * @param concludes whether a call to {@link #conclude} follows. If true, the superblocks of the
-   *     in-sync members only mark the departing members as leaving. The array cannot yet start
-   *     without a member that is only marked as leaving
+   * @param twoPhase whether a call to {@link #finalizeRemovals} follows. If true, the superblocks
+   *     of the in-sync members only mark the departing members as leaving. The array cannot yet
+   *     start without a member that is only marked as leaving
    */
-  public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
+  public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean twoPhase) {
     ImmutableIntArray roles = roles(before, set);
     ParallelMemberIo.LegOperation inSync =
-        leg -> writeInSync(leg, compose(leg, set, roles), concludes);
+        leg -> writeInSync(leg, buildSuperblock(leg, set, roles), twoPhase);
     Superblock newest = newest(set);
     Map<Boolean, List<MirrorLeg>> byBehind =
         set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
     List<MirrorLeg> behind = requireNonNull(byBehind.get(true));
     List<ParallelMemberIo.Failure> failures =
-        behind.size() < 2 ? List.of() : repeat(before, behind, newest.events(), concludes);
+        behind.size() < 2
+            ? List.of()
+            : updateLaggingMembers(before, behind, newest.events(), twoPhase);
     if (failures.isEmpty()) {
       failures = ParallelMemberIo.run(behind, inSync, env.io());
     }
@@ -197,7 +204,8 @@ public final class SuperblockWriter {
     List<MirrorLeg> others =
         set.legs().stream().filter(leg -> !leg.isFaulty() && !leg.isInSync()).toList();
     return failures.isEmpty()
-        ? ParallelMemberIo.run(others, leg -> writeOne(leg, compose(leg, set, roles)), env.io())
+        ? ParallelMemberIo.run(
+            others, leg -> writeOne(leg, buildSuperblock(leg, set, roles)), env.io())
         : failures;
   }
 
@@ -205,24 +213,25 @@ public final class SuperblockWriter {
    * Brings the superblocks of lagging members up to date, by writing the member set that the other
    * members already have.
    */
-  private List<ParallelMemberIo.Failure> repeat(
-      MemberSet told, List<MirrorLeg> behind, long events, boolean concludes) {
-    ImmutableIntArray roles = roles(told, told);
+  private List<ParallelMemberIo.Failure> updateLaggingMembers(
+      MemberSet recorded, List<MirrorLeg> behind, long events, boolean twoPhase) {
+    ImmutableIntArray roles = roles(recorded, recorded);
     return ParallelMemberIo.run(
         behind,
         leg -> {
-          MirrorLeg now = told.find(leg.member()).orElse(leg);
-          Superblock next = compose(now, told, roles).toBuilder().events(events).build();
-          writeInSync(leg, next, concludes);
+          MirrorLeg now = recorded.find(leg.member()).orElse(leg);
+          Superblock next =
+              buildSuperblock(now, recorded, roles).toBuilder().events(events).build();
+          writeInSync(leg, next, twoPhase);
         },
         env.io());
   }
 
-  private static void writeInSync(MirrorLeg leg, Superblock next, boolean concludes)
+  private static void writeInSync(MirrorLeg leg, Superblock next, boolean twoPhase)
       throws IOException {
     // No member is marked as leaving when the clustered bitmap is being removed.
-    boolean marks = concludes && next.has(SuperblockFeature.CLUSTERED);
-    writeOne(leg, marks ? leaving(leg.member().superblock(), next) : next);
+    boolean markLeaving = twoPhase && next.has(SuperblockFeature.CLUSTERED);
+    writeOne(leg, markLeaving ? withLeavingFlags(leg.member().superblock(), next) : next);
   }
 
   private static Superblock newest(MemberSet set) {
@@ -237,9 +246,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. It states that the member holds no data, and stays on the disk until the other members record that disk as active.
+   * Returns the interim superblock for a member that is to be rebuilt. It states that the member
+   * holds no data, and stays on the disk until the other members record that disk as active.
    */
-  private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
+  private static Superblock interimSuperblock(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
         leg.member().superblock().toBuilder()
             .events(newest.events())
@@ -256,7 +266,7 @@ public final class SuperblockWriter {
    * Completes the removal of members by marking them as faulty in the superblocks. This method is
    * called once all nodes have adopted the new member set.
    */
-  List<ParallelMemberIo.Failure> conclude(MemberSet set) {
+  List<ParallelMemberIo.Failure> finalizeRemovals(MemberSet set) {
     List<MirrorLeg> pending =
         set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
     return ParallelMemberIo.run(
@@ -268,7 +278,7 @@ public final class SuperblockWriter {
    * member that is flagged as leaving keeps its role for now. If another member takes over the role
    * of a failed member, the failed one is listed as faulty immediately.
    */
-  private static Superblock leaving(Superblock own, Superblock next) {
+  private static Superblock withLeavingFlags(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
     long leaving = 0;
     for (int number = 0; number < Math.min(roles.length, Long.SIZE); number++) {
@@ -291,11 +301,11 @@ public final class SuperblockWriter {
    * them with older contents.
    */
   public List<ParallelMemberIo.Failure> rewrite(MemberSet set) {
-    List<MirrorLeg> logged =
-        set.receiving().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
+    List<MirrorLeg> withBadBlocks =
+        set.writable().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
     List<ParallelMemberIo.Failure> failures =
         new ArrayList<>(
-            ParallelMemberIo.run(logged, leg -> rewriteBadBlocks(leg.member()), env.io()));
+            ParallelMemberIo.run(withBadBlocks, leg -> rewriteBadBlocks(leg.member()), env.io()));
     failures.addAll(write(set, set, false));
     return failures;
   }
@@ -309,48 +319,48 @@ public final class SuperblockWriter {
     writeLog(member, own, own.bblogOffset(), member.badBlocks().onDisk());
   }
 
-  private static void writeLog(Member member, Superblock own, int place, BadBlockLog log)
+  private static void writeLog(Member member, Superblock own, int offset, BadBlockLog log)
       throws IOException {
     member
         .device()
         .write(
-            (own.superOffset() + place) * SectorRange.SECTOR_BYTES,
+            (own.superOffset() + offset) * SectorRange.SECTOR_BYTES,
             log.encode(own.bblogShift(), own.bblogSize()),
             WriteOption.ONLY_DURABLE);
   }
 
   private static void writeOne(MirrorLeg leg, Superblock superblock) throws IOException {
     Member member = leg.member();
-    BadBlockLog log = member.badBlocks().toStore(superblock);
-    boolean logged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
-    Superblock next = logged ? writeBadBlocks(member, superblock, log) : superblock;
+    BadBlockLog log = member.badBlocks().storableLog(superblock);
+    boolean logChanged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
+    Superblock next = logChanged ? writeBadBlocks(member, superblock, log) : superblock;
     member.recordSent(next);
     store(member.device(), next);
     member.superblock(next);
-    member.badBlocks().stored(log);
+    member.badBlocks().recordStored(log);
   }
 
   /** Durably writes a superblock to its location on a disk. */
   public static void store(BlockDevice disk, Superblock superblock) throws IOException {
-    long place = superblock.superOffset() * SectorRange.SECTOR_BYTES;
-    disk.write(place, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
+    long offset = superblock.superOffset() * SectorRange.SECTOR_BYTES;
+    disk.write(offset, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
   }
 
   /** Writes the bad-block log, and returns the superblock that records its new location. */
   private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
       throws IOException {
-    int place =
+    int offset =
         BadBlockLogLayout.hasClusteredLog(superblock)
-            ? BadBlockLogLayout.other(superblock.bblogOffset())
+            ? BadBlockLogLayout.alternateOffset(superblock.bblogOffset())
             : superblock.bblogOffset();
     // The writes that repaired the sectors must be durable before the log stops listing them as
     // bad.
     member.flush();
-    writeLog(member, superblock, place, log);
-    return superblock.toBuilder().bblogOffset(place).build();
+    writeLog(member, superblock, offset, log);
+    return superblock.toBuilder().bblogOffset(offset).build();
   }
 
-  private Superblock compose(MirrorLeg leg, MemberSet set, ImmutableIntArray roles) {
+  private Superblock buildSuperblock(MirrorLeg leg, MemberSet set, ImmutableIntArray roles) {
     Superblock own = leg.member().superblock();
     Superblock.Builder next =
         own.toBuilder()
@@ -361,11 +371,11 @@ public final class SuperblockWriter {
             .events(set.events())
             .utime(Superblock.toRawTime(env.wallClock().instant()))
             .keepsRedo(keepsRedo)
-            .keepsChecksums(checksums.isPresent())
+            .keepsChecksums(checksumArea.isPresent())
             .resyncOffset(resyncOffset)
             .ctime(ctime(own, set))
             .logicalBlockSize(sectorSize.logicalBlockSize())
-            .newLayout(sectorSize.extension(checksums.isPresent() || checksumsPending).encode())
+            .newLayout(sectorSize.extension(checksumArea.isPresent() || checksumsPending).encode())
             .recoveryOffset(0)
             .cntCorrectedRead(own.cntCorrectedRead() + leg.member().takeCorrectedReads())
             .devRoles(roles);
@@ -398,13 +408,13 @@ public final class SuperblockWriter {
    * that is too small to hold the checksums, only the data is counted.
    */
   private long usedSectors(Member member, MemberSet set) {
-    long room =
+    long availableSectors =
         member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
-    return checksums
+    return checksumArea
         .map(area ->
             area.resized(set.sizeSectors() * SectorRange.SECTOR_BYTES).end()
                 / SectorRange.SECTOR_BYTES)
-        .filter(end -> end <= room)
+        .filter(end -> end <= availableSectors)
         .orElse(set.sizeSectors());
   }
 

@@ -31,26 +31,26 @@ public final class InUseDiskGuard {
     MemberMetadata metadata = MemberMetadata.read(disk);
     Optional<OwnershipClaimArea> area = metadata.claimArea();
     if (area.isEmpty()
-        || !OwnershipClaimArea.fits(disk)
+        || !OwnershipClaimArea.supportsDevice(disk)
         || !(metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock superblock))) {
       return;
     }
-    ArrayOwnerIdentity nobody = ArrayOwnerIdentity.alone(env.randomUuid(), "");
-    var watch = new OwnerLivenessMonitor(superblock.setUuid(), nobody, env::millis);
+    ArrayOwnerIdentity observer = ArrayOwnerIdentity.exclusive(env.randomUuid(), "");
+    var liveness = new OwnerLivenessMonitor(superblock.setUuid(), observer, env::millis);
     boolean unknown = true;
     while (unknown) {
-      long asked = watch.now();
+      long readStartMillis = liveness.now();
       List<OwnershipClaimReadResult> reads = area.get().read(disk);
-      List<OwnerLivenessMonitor.ClaimState> sights =
-          watch.observe(superblock.deviceUuid(), asked, reads);
-      int living = sights.indexOf(OwnerLivenessMonitor.ClaimState.LIVING);
-      if (living >= 0) {
+      List<OwnerLivenessMonitor.ClaimState> states =
+          liveness.observe(superblock.deviceUuid(), readStartMillis, reads);
+      int liveSlot = states.indexOf(OwnerLivenessMonitor.ClaimState.LIVE);
+      if (liveSlot >= 0) {
         throw ArrayException.refused(
             ("%s is in use by %s, which is still renewing its claim on the disk; stop"
                     + " the array there first")
-                .formatted(disk.name(), OwnerLivenessMonitor.describeOwner(reads.get(living))));
+                .formatted(disk.name(), OwnerLivenessMonitor.describeOwner(reads.get(liveSlot))));
       }
-      unknown = sights.contains(OwnerLivenessMonitor.ClaimState.UNKNOWN);
+      unknown = states.contains(OwnerLivenessMonitor.ClaimState.UNKNOWN);
       if (unknown) {
         OwnerLivenessMonitor.sleepUntilNextPoll(env, disk.name() + " is in use");
       }

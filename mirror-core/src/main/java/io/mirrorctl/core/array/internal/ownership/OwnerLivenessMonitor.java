@@ -17,7 +17,8 @@ import java.util.function.LongSupplier;
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
  * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals.
- * The time between two polls counts as at most one renewal interval, because a host or disk stall that delayed the polls may also have delayed the owner's renewals.
+ * The time between two polls counts as at most one renewal interval, because a host or disk stall
+ * that delayed the polls may also have delayed the owner's renewals.
  *
  * <p>Threading: thread-safe.
  */
@@ -30,27 +31,29 @@ final class OwnerLivenessMonitor {
    * The interval at which an owner is assumed to renew its ownership record, if that record cannot
    * be decoded.
    */
-  private static final int UNKNOWN_INTERVAL_MILLIS = 10_000;
+  private static final int DEFAULT_INTERVAL_MILLIS = 10_000;
 
   private final UUID array;
-  private final ArrayOwnerIdentity own;
+  private final ArrayOwnerIdentity self;
   private final LongSupplier millis;
-  private final Map<Key, Seen> seen = new HashMap<>();
+  private final Map<Key, Observation> observations = new HashMap<>();
 
   private record Key(UUID member, int slot) {}
 
   /**
    * A claim that has not changed between polls.
    *
-   * @param at the time at which the last poll ended
-   * @param silent how long the owner has had the opportunity to renew the claim, in milliseconds
+   * @param polledAtMillis the time at which the last poll ended
+   * @param silentMillis how long the owner has had the opportunity to renew the claim, in
+   *     milliseconds
    */
-  private record Seen(OwnershipClaimReadResult read, long at, long silent) {}
+  private record Observation(
+      OwnershipClaimReadResult read, long polledAtMillis, long silentMillis) {}
 
   /** The state of a slot's claim, as determined by the polls so far. */
   enum ClaimState {
     /** No owner from another ensemble holds the claim. */
-    NOTHING,
+    NONE,
     /**
      * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and it
      * is not known whether that node is alive.
@@ -60,7 +63,7 @@ final class OwnerLivenessMonitor {
      * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and that
      * node is still renewing it.
      */
-    LIVING,
+    LIVE,
     /**
      * The ownership record names an owner from another ZooKeeper ensemble, and has gone unrenewed
      * for so long that this owner must be dead.
@@ -73,9 +76,9 @@ final class OwnerLivenessMonitor {
    *
    * @param millis a monotonic clock
    */
-  OwnerLivenessMonitor(UUID array, ArrayOwnerIdentity own, LongSupplier millis) {
+  OwnerLivenessMonitor(UUID array, ArrayOwnerIdentity self, LongSupplier millis) {
     this.array = array;
-    this.own = own;
+    this.self = self;
     this.millis = millis;
   }
 
@@ -87,36 +90,38 @@ final class OwnerLivenessMonitor {
    * Examines a member's ownership records (claims), and returns for each slot whether another owner
    * may be alive.
    *
-   * @param asked the value of {@link #now} when the read of the blocks began; the blocks may not
-   *     reflect later changes
+   * @param readStartMillis the value of {@link #now} when the read of the blocks began; the blocks
+   *     may not reflect later changes
    */
   synchronized List<ClaimState> observe(
-      UUID member, long asked, List<OwnershipClaimReadResult> blocks) {
-    ClaimState[] sights = new ClaimState[blocks.size()];
-    for (int slot = 0; slot < sights.length; slot++) {
-      sights[slot] = observe(new Key(member, slot), asked, blocks.get(slot));
+      UUID member, long readStartMillis, List<OwnershipClaimReadResult> blocks) {
+    ClaimState[] states = new ClaimState[blocks.size()];
+    for (int slot = 0; slot < states.length; slot++) {
+      states[slot] = observe(new Key(member, slot), readStartMillis, blocks.get(slot));
     }
-    return List.of(sights);
+    return List.of(states);
   }
 
-  private ClaimState observe(Key key, long asked, OwnershipClaimReadResult read) {
+  private ClaimState observe(Key key, long readStartMillis, OwnershipClaimReadResult read) {
     if (!isForeign(read) || !isHeld(read)) {
-      seen.remove(key);
-      return ClaimState.NOTHING;
+      observations.remove(key);
+      return ClaimState.NONE;
     }
-    Seen before = seen.get(key);
+    Observation before = observations.get(key);
     if (before == null) {
-      seen.put(key, new Seen(read, now(), 0));
+      observations.put(key, new Observation(read, now(), 0));
       return ClaimState.UNKNOWN;
     }
     if (!before.read().equals(read)) {
-      seen.put(key, new Seen(read, now(), 0));
-      return ClaimState.LIVING;
+      observations.put(key, new Observation(read, now(), 0));
+      return ClaimState.LIVE;
     }
-    long silent =
-        before.silent() + Math.clamp(asked - before.at(), 0L, (long) intervalMillis(read));
-    seen.put(key, new Seen(read, now(), silent));
-    return silent > silenceTimeoutMillis(read) ? ClaimState.SILENT : ClaimState.UNKNOWN;
+    long silentMillis =
+        before.silentMillis()
+            + Math.clamp(
+                readStartMillis - before.polledAtMillis(), 0L, (long) intervalMillis(read));
+    observations.put(key, new Observation(read, now(), silentMillis));
+    return silentMillis > silenceTimeoutMillis(read) ? ClaimState.SILENT : ClaimState.UNKNOWN;
   }
 
   /**
@@ -126,7 +131,7 @@ final class OwnerLivenessMonitor {
   boolean isForeign(OwnershipClaimReadResult read) {
     return switch (read) {
       case OwnershipClaimReadResult.Valid(OwnershipRecord block) ->
-          block.array().equals(array) && !block.owner().ensemble().equals(own.ensemble());
+          block.array().equals(array) && !block.owner().ensemble().equals(self.ensemble());
       case OwnershipClaimReadResult.Unsupported _ -> true;
       case OwnershipClaimReadResult.Absent _, OwnershipClaimReadResult.Corrupt _ -> false;
     };
@@ -136,11 +141,11 @@ final class OwnerLivenessMonitor {
    * Returns whether the ownership record is held by an owner that is allowed to share the array
    * with this node.
    */
-  boolean isHeldByOwn(OwnershipClaimReadResult read) {
+  boolean isHeldByOwnEnsemble(OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
         && block.isHeld()
         && block.array().equals(array)
-        && block.owner().ensemble().equals(own.ensemble());
+        && block.owner().ensemble().equals(self.ensemble());
   }
 
   private static boolean isHeld(OwnershipClaimReadResult read) {
@@ -158,26 +163,26 @@ final class OwnerLivenessMonitor {
    * unknown.
    */
   static int intervalMillis(OwnershipClaimReadResult read) {
-    return block(read).map(OwnershipRecord::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
+    return decodedRecord(read).map(OwnershipRecord::intervalMillis).orElse(DEFAULT_INTERVAL_MILLIS);
   }
 
   /**
    * Sleeps until the next poll is due.
    *
-   * @param whether the condition that is being checked, which the exception message names if the
+   * @param condition the condition that is being checked, which the exception message names if the
    *     thread is interrupted
    */
-  static void sleepUntilNextPoll(Env env, String whether) throws InterruptedIOException {
+  static void sleepUntilNextPoll(Env env, String condition) throws InterruptedIOException {
     try {
       env.sleep(POLL_INTERVAL);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while checking whether " + whether);
+      throw new InterruptedIOException("interrupted while checking whether " + condition);
     }
   }
 
   /** Returns the ownership record that was read, or empty if it could not be decoded. */
-  static Optional<OwnershipRecord> block(OwnershipClaimReadResult read) {
+  static Optional<OwnershipRecord> decodedRecord(OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
         ? Optional.of(block)
         : Optional.empty();
@@ -185,7 +190,7 @@ final class OwnerLivenessMonitor {
 
   /** Returns a human-readable description of the owner. */
   static String describeOwner(OwnershipClaimReadResult read) {
-    return block(read)
+    return decodedRecord(read)
         .map(block -> block.owner().toString())
         .orElse("a node with a later release of this program");
   }

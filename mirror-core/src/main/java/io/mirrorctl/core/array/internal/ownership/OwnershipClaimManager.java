@@ -45,21 +45,22 @@ import org.jspecify.annotations.Nullable;
  * <p>The protection has limits. If two nodes both check for claims before either writes its own,
  * the conflict goes undetected until the next renewal. When a node takes the array from an inactive
  * owner, the old owner may still have writes in flight. The old owner can also keep writing until
- * it next checks the claims. A node that was started on cloned disks is detected only while another node is using the array. A member has no claims if its sectors are larger than 4096 bytes
- * or if it has no space for the record. Spares carry no claims, because a hung spare must not delay
- * a takeover.
+ * it next checks the claims. A node that was started on cloned disks is detected only while another
+ * node is using the array. A member has no claims if its sectors are larger than 4096 bytes or if
+ * it has no space for the record. Spares carry no claims, because a hung spare must not delay a
+ * takeover.
  *
- * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
- * other methods may be called at any time.
+ * <p>Threading: {@link #acquire}, {@link #startRenewing} and {@link #release} must be called
+ * sequentially; the other methods may be called at any time.
  */
 public final class OwnershipClaimManager {
   private static final System.Logger LOG = System.getLogger(OwnershipClaimManager.class.getName());
 
   /** The interval at which a node renews its claim. */
-  static final int INTERVAL_MILLIS = 2000;
+  static final int RENEWAL_INTERVAL_MILLIS = 2000;
 
   /** The shorter renewal interval that is used briefly while another node waits for a renewal. */
-  private static final int SHORT_MILLIS = 200;
+  private static final int FAST_RENEWAL_INTERVAL_MILLIS = 200;
 
   /**
    * How long to wait for in-flight renewals when releasing ownership. The value equals the timeout
@@ -69,31 +70,31 @@ public final class OwnershipClaimManager {
 
   private final MemberSetManager members;
   private final MetadataAreaLocator areas;
-  private final DiskIdentityMonitor expected;
+  private final DiskIdentityMonitor identityMonitor;
   private final UUID array;
   private final int slot;
   private final ClusterPort.Claimant claimant;
   private final ArrayOwnerIdentity owner;
   private final Env env;
-  private final OwnerLivenessMonitor watch;
-  private final AtomicLong counter = new AtomicLong();
+  private final OwnerLivenessMonitor liveness;
+  private final AtomicLong renewalCount = new AtomicLong();
 
   /**
    * The members on which this node has written its claim. If another cluster overwrites one of
    * these claims, this node loses ownership of the array.
    */
-  private final Set<Member> marked = ConcurrentHashMap.newKeySet();
+  private final Set<Member> claimedMembers = ConcurrentHashMap.newKeySet();
 
-  private final Set<Member> failing = ConcurrentHashMap.newKeySet();
+  private final Set<Member> failingMembers = ConcurrentHashMap.newKeySet();
 
   /** The claim renewals that are in flight. Guarded by this. */
   private final List<CompletableFuture<Void>> renewalsInFlight = new ArrayList<>();
 
-  private final Set<Member> busy = ConcurrentHashMap.newKeySet();
-  private @Nullable ScheduledFuture<?> ticks;
-  private boolean ended;
-  private boolean taken;
-  private volatile boolean overruled;
+  private final Set<Member> renewingMembers = ConcurrentHashMap.newKeySet();
+  private @Nullable ScheduledFuture<?> renewalTask;
+  private boolean stopped;
+  private boolean acquired;
+  private volatile boolean ownershipLost;
 
   /** The location of a member's claim blocks. */
   private record ClaimLocation(MirrorLeg leg, OwnershipClaimArea area) {
@@ -112,10 +113,10 @@ public final class OwnershipClaimManager {
 
   /** A claim of another owner. */
   private record ForeignClaim(
-      ClaimLocation place,
+      ClaimLocation location,
       int slot,
       OwnershipClaimReadResult read,
-      OwnerLivenessMonitor.ClaimState sight) {}
+      OwnerLivenessMonitor.ClaimState state) {}
 
   /**
    * Creates the manager for an array's ownership records.
@@ -127,27 +128,27 @@ public final class OwnershipClaimManager {
       UUID uuid,
       MemberSetManager members,
       MetadataAreaLocator areas,
-      DiskIdentityMonitor expected,
+      DiskIdentityMonitor identityMonitor,
       ClusterPort cluster,
       Env env,
       ClusterPort.Claimant claimant) {
     this.members = members;
     this.areas = areas;
-    this.expected = expected;
+    this.identityMonitor = identityMonitor;
     this.array = uuid;
     this.slot = cluster.slot();
     this.claimant = claimant;
     this.owner = claimant.owner();
     this.env = env;
-    this.watch = new OwnerLivenessMonitor(array, owner, env::millis);
+    this.liveness = new OwnerLivenessMonitor(array, owner, env::millis);
   }
 
   /**
    * Returns whether another owner has taken the array, in which case its members must not be
    * modified.
    */
-  public boolean isOverruled() {
-    return overruled;
+  public boolean isOwnershipLost() {
+    return ownershipLost;
   }
 
   /**
@@ -161,36 +162,36 @@ public final class OwnershipClaimManager {
    * @throws ArrayException if this node may not take the array; nothing has been changed in that
    *     case
    */
-  public List<String> take(boolean alone, boolean force) throws IOException {
-    List<ClaimLocation> places = locations();
-    if (places.stream().noneMatch(place -> place.leg().receives())) {
+  public List<String> acquire(boolean alone, boolean force) throws IOException {
+    List<ClaimLocation> locations = locations();
+    if (locations.stream().noneMatch(location -> location.leg().receivesWrites())) {
       return List.of(
           "its members have no room for an ownership record, so nothing prevents a node"
               + " outside this cluster's ZooKeeper ensemble from using them too");
     }
     List<String> notices = new ArrayList<>();
-    for (ForeignClaim silent : foreign(places)) {
-      if (!silent.place().leg().receives()) {
+    for (ForeignClaim silent : findForeignClaims(locations)) {
+      if (!silent.location().leg().receivesWrites()) {
         continue; // This disk holds no data of the array, and its claim may be long out of date.
       }
       if (alone && !force) {
-        throw ArrayException.refused(silenceText(silent))
+        throw ArrayException.refused(silentClaimMessage(silent))
             .withRemedy(ArrayException.Remedy.OPERATOR);
       }
       notices.add(
           "taken from %s, which has stopped renewing its claim".formatted(describeOwner(silent)));
     }
-    Optional<ForeignClaim> other = rival(readForeignClaims(places));
+    Optional<ForeignClaim> other = findRival(readForeignClaims(locations));
     if (other.isEmpty()) {
-      taken = true;
-      other = mark(places, alone);
+      acquired = true;
+      other = writeClaims(locations, alone);
       if (other.isEmpty()) {
-        other = rival(readForeignClaims(places));
+        other = findRival(readForeignClaims(locations));
       }
     }
     if (other.isPresent()) {
       release();
-      throw ArrayException.refused(livingText(other.get()))
+      throw ArrayException.refused(liveClaimMessage(other.get()))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     return notices;
@@ -201,10 +202,10 @@ public final class OwnershipClaimManager {
    * the array at the same time as this node. If two owners start at the same time, both detect the
    * conflict.
    */
-  private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
+  private static Optional<ForeignClaim> findRival(List<ForeignClaim> found) {
     return found.stream()
-        .filter(one -> !one.place().leg().isFaulty())
-        .filter(one -> one.sight() != OwnerLivenessMonitor.ClaimState.SILENT)
+        .filter(one -> !one.location().leg().isFaulty())
+        .filter(one -> one.state() != OwnerLivenessMonitor.ClaimState.SILENT)
         .findFirst();
   }
 
@@ -212,48 +213,49 @@ public final class OwnershipClaimManager {
    * Returns the ownership records that were written by clusters on other ZooKeeper ensembles. This
    * method first waits until it is certain that none of these records is still being renewed.
    */
-  private List<ForeignClaim> foreign(List<ClaimLocation> places) throws IOException {
+  private List<ForeignClaim> findForeignClaims(List<ClaimLocation> locations) throws IOException {
     while (true) {
-      List<ForeignClaim> found = readForeignClaims(places);
+      List<ForeignClaim> found = readForeignClaims(locations);
       for (ForeignClaim one : found) {
-        if (one.sight() == OwnerLivenessMonitor.ClaimState.LIVING) {
-          throw ArrayException.refused(livingText(one)).withRemedy(ArrayException.Remedy.OPERATOR);
+        if (one.state() == OwnerLivenessMonitor.ClaimState.LIVE) {
+          throw ArrayException.refused(liveClaimMessage(one))
+              .withRemedy(ArrayException.Remedy.OPERATOR);
         }
       }
-      if (found.stream().allMatch(one -> one.sight() == OwnerLivenessMonitor.ClaimState.SILENT)) {
+      if (found.stream().allMatch(one -> one.state() == OwnerLivenessMonitor.ClaimState.SILENT)) {
         return found;
       }
       OwnerLivenessMonitor.sleepUntilNextPoll(env, "another owner is using the array");
     }
   }
 
-  private List<ForeignClaim> readForeignClaims(List<ClaimLocation> places) throws IOException {
+  private List<ForeignClaim> readForeignClaims(List<ClaimLocation> locations) throws IOException {
     List<ForeignClaim> found = new ArrayList<>();
     IOException failure = null;
-    boolean looked = false;
-    for (ClaimLocation place : places) {
+    boolean anyRead = false;
+    for (ClaimLocation location : locations) {
       try {
-        long asked = watch.now();
-        found.addAll(foreign(place, asked, place.read()));
-        looked |= !place.leg().isFaulty();
+        long readStartMillis = liveness.now();
+        found.addAll(findForeignClaims(location, readStartMillis, location.read()));
+        anyRead |= !location.leg().isFaulty();
       } catch (IOException e) {
         failure = e;
       }
     }
-    if (!looked && failure != null) {
+    if (!anyRead && failure != null) {
       throw failure;
     }
     return found;
   }
 
-  private List<ForeignClaim> foreign(
-      ClaimLocation place, long asked, List<OwnershipClaimReadResult> reads) {
+  private List<ForeignClaim> findForeignClaims(
+      ClaimLocation location, long readStartMillis, List<OwnershipClaimReadResult> reads) {
     List<ForeignClaim> found = new ArrayList<>();
-    List<OwnerLivenessMonitor.ClaimState> sights =
-        watch.observe(place.member().uuid(), asked, reads);
+    List<OwnerLivenessMonitor.ClaimState> states =
+        liveness.observe(location.member().uuid(), readStartMillis, reads);
     for (int number = 0; number < reads.size(); number++) {
-      if (sights.get(number) != OwnerLivenessMonitor.ClaimState.NOTHING) {
-        found.add(new ForeignClaim(place, number, reads.get(number), sights.get(number)));
+      if (states.get(number) != OwnerLivenessMonitor.ClaimState.NONE) {
+        found.add(new ForeignClaim(location, number, reads.get(number), states.get(number)));
       }
     }
     return found;
@@ -263,37 +265,39 @@ public final class OwnershipClaimManager {
    * Writes this node's claim and releases the claims of departed nodes. If another owner's claim
    * has appeared since the last check, this method stops and returns that claim.
    */
-  private Optional<ForeignClaim> mark(List<ClaimLocation> places, boolean alone)
+  private Optional<ForeignClaim> writeClaims(List<ClaimLocation> locations, boolean alone)
       throws IOException {
     IOException failure = null;
     boolean done = false;
-    for (ClaimLocation place : places) {
+    for (ClaimLocation location : locations) {
       // Skip members that receive no writes, so that a hung request on one of them cannot delay
       // this node.
-      if (!place.leg().receives()) {
+      if (!location.leg().receivesWrites()) {
         continue;
       }
       try {
-        long asked = watch.now();
-        List<OwnershipClaimReadResult> reads = place.read();
-        Optional<ForeignClaim> came = rival(foreign(place, asked, reads));
-        if (came.isPresent()) {
-          return came;
+        long readStartMillis = liveness.now();
+        List<OwnershipClaimReadResult> reads = location.read();
+        Optional<ForeignClaim> rival =
+            findRival(findForeignClaims(location, readStartMillis, reads));
+        if (rival.isPresent()) {
+          return rival;
         }
         for (int number = 0; number < reads.size(); number++) {
           OwnershipClaimReadResult read = reads.get(number);
-          boolean gone = watch.isForeign(read) || (alone && watch.isHeldByOwn(read));
-          if (gone && number != slot) {
-            place.write(block(number, OwnershipRecord.State.RELEASED), WriteOption.NONE);
+          boolean obsolete =
+              liveness.isForeign(read) || (alone && liveness.isHeldByOwnEnsemble(read));
+          if (obsolete && number != slot) {
+            location.write(newRecord(number, OwnershipRecord.State.RELEASED), WriteOption.NONE);
           }
         }
-        place.write(block(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
-        place.member().flush();
-        marked.add(place.member());
+        location.write(newRecord(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
+        location.member().flush();
+        claimedMembers.add(location.member());
         done = true;
       } catch (IOException e) {
         failure = e;
-        failed(place, e);
+        logUpdateFailure(location, e);
       }
     }
     if (!done) {
@@ -303,9 +307,10 @@ public final class OwnershipClaimManager {
   }
 
   /** Starts renewing this node's claim periodically and checking for other owners. */
-  public void begin() {
-    ticks =
-        env.repeat("renew the ownership record", Duration.ofMillis(INTERVAL_MILLIS), this::renew);
+  public void startRenewing() {
+    renewalTask =
+        env.repeat(
+            "renew the ownership record", Duration.ofMillis(RENEWAL_INTERVAL_MILLIS), this::renew);
   }
 
   /**
@@ -313,7 +318,9 @@ public final class OwnershipClaimManager {
    * verify that it uses the same disks.
    */
   public void renewFrequently() {
-    for (int millis = SHORT_MILLIS; millis < INTERVAL_MILLIS; millis += SHORT_MILLIS) {
+    for (int millis = FAST_RENEWAL_INTERVAL_MILLIS;
+        millis < RENEWAL_INTERVAL_MILLIS;
+        millis += FAST_RENEWAL_INTERVAL_MILLIS) {
       Future<?> _ = env.timer().schedule(() -> renew(), millis, TimeUnit.MILLISECONDS);
     }
   }
@@ -323,13 +330,13 @@ public final class OwnershipClaimManager {
    * delay the others.
    */
   private void renew() {
-    long _ = counter.incrementAndGet();
-    for (ClaimLocation place : locations()) {
-      if (place.leg().isFaulty()) {
+    long _ = renewalCount.incrementAndGet();
+    for (ClaimLocation location : locations()) {
+      if (location.leg().isFaulty()) {
         // What happens to a faulty member's disk does not concern this array.
-        marked.remove(place.member());
-      } else if (place.leg().receives() && busy.add(place.member())) {
-        start(place);
+        claimedMembers.remove(location.member());
+      } else if (location.leg().receivesWrites() && renewingMembers.add(location.member())) {
+        renewAsync(location);
       }
     }
   }
@@ -339,63 +346,63 @@ public final class OwnershipClaimManager {
    * claimed the array.
    */
   public void checkNow() {
-    for (ClaimLocation place : locations()) {
-      if (place.leg().receives() && busy.add(place.member())) {
-        renew(place);
+    for (ClaimLocation location : locations()) {
+      if (location.leg().receivesWrites() && renewingMembers.add(location.member())) {
+        renew(location);
       }
     }
   }
 
-  private synchronized void start(ClaimLocation place) {
+  private synchronized void renewAsync(ClaimLocation location) {
     renewalsInFlight.removeIf(CompletableFuture::isDone);
-    if (ended) {
-      busy.remove(place.member());
+    if (stopped) {
+      renewingMembers.remove(location.member());
       return;
     }
     try {
-      renewalsInFlight.add(CompletableFuture.runAsync(() -> renew(place), env.io()));
+      renewalsInFlight.add(CompletableFuture.runAsync(() -> renew(location), env.io()));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      busy.remove(place.member());
+      renewingMembers.remove(location.member());
     }
   }
 
-  private void renew(ClaimLocation place) {
+  private void renew(ClaimLocation location) {
     try {
-      long asked = watch.now();
-      List<OwnershipClaimReadResult> reads = place.read();
+      long readStartMillis = liveness.now();
+      List<OwnershipClaimReadResult> reads = location.read();
       OwnershipClaimReadResult own = reads.get(slot);
-      List<ForeignClaim> others = foreign(place, asked, reads);
-      if (watch.isForeign(own) && marked.contains(place.member())) {
-        overrule(
+      List<ForeignClaim> others = findForeignClaims(location, readStartMillis, reads);
+      if (liveness.isForeign(own) && claimedMembers.contains(location.member())) {
+        loseOwnership(
             "the ownership record on %s shows that the array was taken by %s"
-                .formatted(place.member(), OwnerLivenessMonitor.describeOwner(own)));
+                .formatted(location.member(), OwnerLivenessMonitor.describeOwner(own)));
         return;
       }
-      if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
-        expected.check(place.leg(), DiskIdentityMonitor.CheckLevel.CLOSE);
+      if (claimedMembers.contains(location.member()) && !liveness.isHeldByOwnEnsemble(own)) {
+        identityMonitor.check(location.leg(), DiskIdentityMonitor.CheckLevel.FULL);
       }
       boolean unknown = false;
       for (ForeignClaim other : others) {
-        switch (other.sight()) {
-          case LIVING -> {
-            overrule(livingText(other));
+        switch (other.state()) {
+          case LIVE -> {
+            loseOwnership(liveClaimMessage(other));
             return;
           }
           case SILENT -> releaseObsolete(other);
-          case UNKNOWN, NOTHING -> unknown |= other.slot() == slot;
+          case UNKNOWN, NONE -> unknown |= other.slot() == slot;
         }
       }
       // An unknown claim in this node's slot is not overwritten yet. Such a claim is left over on a
       // member that has only just been added.
       if (!unknown) {
-        place.write(block(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
-        marked.add(place.member());
+        location.write(newRecord(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
+        claimedMembers.add(location.member());
       }
-      failing.remove(place.member());
+      failingMembers.remove(location.member());
     } catch (IOException e) {
-      failed(place, e);
+      logUpdateFailure(location, e);
     } finally {
-      busy.remove(place.member());
+      renewingMembers.remove(location.member());
     }
   }
 
@@ -403,32 +410,34 @@ public final class OwnershipClaimManager {
     LOG.log(
         Level.INFO,
         "{0}: found an obsolete ownership claim by {1}",
-        other.place().member(),
+        other.location().member(),
         describeOwner(other));
     if (other.slot() != slot) {
-      other.place().write(block(other.slot(), OwnershipRecord.State.RELEASED), WriteOption.NONE);
+      other
+          .location()
+          .write(newRecord(other.slot(), OwnershipRecord.State.RELEASED), WriteOption.NONE);
     }
   }
 
-  private void overrule(String reason) {
+  private void loseOwnership(String reason) {
     synchronized (this) {
-      if (ended || overruled) {
+      if (stopped || ownershipLost) {
         return;
       }
-      overruled = true;
+      ownershipLost = true;
     }
     LOG.log(Level.ERROR, "array {0}: {1}", array, reason);
     claimant.overruled(reason);
   }
 
-  private void failed(ClaimLocation place, IOException e) {
+  private void logUpdateFailure(ClaimLocation location, IOException e) {
     // If the device is closed, this node has already stopped using the array.
-    boolean over = DeviceException.kindOf(e) == IoFailure.CLOSED;
-    if (!over && failing.add(place.member())) {
+    boolean closed = DeviceException.kindOf(e) == IoFailure.CLOSED;
+    if (!closed && failingMembers.add(location.member())) {
       LOG.log(
           Level.WARNING,
           "{0}: cannot update the ownership record: {1}",
-          place.member(),
+          location.member(),
           e.getMessage());
     }
   }
@@ -436,13 +445,13 @@ public final class OwnershipClaimManager {
   /**
    * Marks a dead node's ownership record as released, after that node's slot has been taken over.
    */
-  public void adopted(int dead) {
-    for (ClaimLocation place : locations()) {
-      if (place.leg().receives() && taken && !overruled) {
+  public void releaseDeadSlot(int deadSlot) {
+    for (ClaimLocation location : locations()) {
+      if (location.leg().receivesWrites() && acquired && !ownershipLost) {
         try {
-          place.write(block(dead, OwnershipRecord.State.RELEASED), WriteOption.NONE);
+          location.write(newRecord(deadSlot, OwnershipRecord.State.RELEASED), WriteOption.NONE);
         } catch (IOException e) {
-          failed(place, e);
+          logUpdateFailure(location, e);
         }
       }
     }
@@ -455,55 +464,55 @@ public final class OwnershipClaimManager {
   public void release() {
     List<CompletableFuture<Void>> last;
     synchronized (this) {
-      ended = true;
+      stopped = true;
       last = List.copyOf(renewalsInFlight);
     }
-    if (ticks != null) {
-      ticks.cancel(false);
+    if (renewalTask != null) {
+      renewalTask.cancel(false);
     }
     CompletableFuture<Void> all =
         CompletableFuture.allOf(last.toArray(CompletableFuture<?>[]::new));
-    Future<?> limit =
+    Future<?> timeoutTask =
         env.timer()
             .schedule(() -> all.complete(null), RELEASE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
     // A renewal may have failed, for example for lack of memory.
     all.exceptionally(_ -> null).join();
-    limit.cancel(false);
-    if (!taken || overruled) {
+    timeoutTask.cancel(false);
+    if (!acquired || ownershipLost) {
       return;
     }
-    taken = false;
-    for (ClaimLocation place : locations()) {
-      boolean hangs = busy.contains(place.member());
-      if (marked.contains(place.member()) && place.leg().receives() && !hangs) {
+    acquired = false;
+    for (ClaimLocation location : locations()) {
+      boolean hung = renewingMembers.contains(location.member());
+      if (claimedMembers.contains(location.member()) && location.leg().receivesWrites() && !hung) {
         try {
-          place.write(block(slot, OwnershipRecord.State.RELEASED), WriteOption.ONLY_DURABLE);
+          location.write(newRecord(slot, OwnershipRecord.State.RELEASED), WriteOption.ONLY_DURABLE);
         } catch (IOException e) {
-          failed(place, e);
+          logUpdateFailure(location, e);
         }
       }
     }
   }
 
   private List<ClaimLocation> locations() {
-    List<ClaimLocation> places = new ArrayList<>();
+    List<ClaimLocation> locations = new ArrayList<>();
     for (MirrorLeg leg : members.current().legs()) {
       Optional<OwnershipClaimArea> own =
           areas.claimArea(leg.member()).filter(area -> slot < area.slots());
-      own.ifPresent(area -> places.add(new ClaimLocation(leg, area)));
+      own.ifPresent(area -> locations.add(new ClaimLocation(leg, area)));
     }
-    return places;
+    return locations;
   }
 
-  private OwnershipRecord block(int of, OwnershipRecord.State state) {
+  private OwnershipRecord newRecord(int recordSlot, OwnershipRecord.State state) {
     return new OwnershipRecord(
         array,
-        of,
+        recordSlot,
         owner,
         state,
         claimant.epoch(),
-        INTERVAL_MILLIS,
-        counter.get(),
+        RENEWAL_INTERVAL_MILLIS,
+        renewalCount.get(),
         env.wallClock().millis());
   }
 
@@ -511,22 +520,22 @@ public final class OwnershipClaimManager {
     return OwnerLivenessMonitor.describeOwner(found.read());
   }
 
-  private String livingText(ForeignClaim found) {
+  private String liveClaimMessage(ForeignClaim found) {
     boolean otherEnsemble =
-        OwnerLivenessMonitor.block(found.read())
+        OwnerLivenessMonitor.decodedRecord(found.read())
             .filter(b -> b.owner().cluster().isEmpty())
             .isEmpty();
     return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop the"
             + " array there first, because --force does not override an active claim")
         .formatted(
-            found.place().member(),
+            found.location().member(),
             describeOwner(found),
             otherEnsemble ? ", through a different ZooKeeper ensemble from this node's" : "");
   }
 
-  private static String silenceText(ForeignClaim found) {
+  private static String silentClaimMessage(ForeignClaim found) {
     String last =
-        OwnerLivenessMonitor.block(found.read())
+        OwnerLivenessMonitor.decodedRecord(found.read())
             .map(block -> ", last at %s by its clock".formatted(time(block)))
             .orElse("");
     return ("%s says that it is in use by %s, not through this node's ZooKeeper ensemble;"
@@ -534,7 +543,7 @@ public final class OwnershipClaimManager {
             + " sure that the owner is stopped: --force takes the array, which destroys data"
             + " if the owner is only paused or disconnected and later resumes")
         .formatted(
-            found.place().member(),
+            found.location().member(),
             describeOwner(found),
             TimeUnit.MILLISECONDS.toSeconds(
                 OwnerLivenessMonitor.silenceTimeoutMillis(found.read())),

@@ -25,7 +25,7 @@ import java.util.UUID;
  */
 public final class SharedDiskVerifier {
   /** The time within which a node must renew its claim, provided that the node can write. */
-  private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.INTERVAL_MILLIS;
+  private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.RENEWAL_INTERVAL_MILLIS;
 
   /**
    * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this
@@ -41,7 +41,7 @@ public final class SharedDiskVerifier {
   private final Env env;
   private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
-  private final Map<MemberSlot, Seen> seen = new HashMap<>();
+  private final Map<MemberSlot, Observation> observations = new HashMap<>();
 
   private record MemberSlot(Member member, int slot) {}
 
@@ -50,9 +50,9 @@ public final class SharedDiskVerifier {
    *
    * @param since the time at which it was first seen
    */
-  private record Seen(OwnershipClaimReadResult read, long since, int looks) {
-    Seen again() {
-      return new Seen(read, since, looks + 1);
+  private record Observation(OwnershipClaimReadResult read, long since, int polls) {
+    Observation polledAgain() {
+      return new Observation(read, since, polls + 1);
     }
   }
 
@@ -70,8 +70,11 @@ public final class SharedDiskVerifier {
      * write.
      */
     OTHER_DISK,
-    /** There is no evidence either way: the claim cannot be read, or its node is no longer in the cluster. */
-    NOTHING
+    /**
+     * There is no evidence either way: the claim cannot be read, or its node is no longer in the
+     * cluster.
+     */
+    NO_EVIDENCE
   }
 
   public SharedDiskVerifier(
@@ -95,12 +98,12 @@ public final class SharedDiskVerifier {
    * @throws ArrayException if one of the disks is not the disk that the other nodes use
    */
   public void check() throws IOException {
-    List<Member> pending = members.current().receiving().stream().map(MirrorLeg::member).toList();
+    List<Member> pending = members.current().writable().stream().map(MirrorLeg::member).toList();
     while (!pending.isEmpty()) {
-      Map<Member, Verdict> sights = new HashMap<>();
+      Map<Member, Verdict> verdicts = new HashMap<>();
       for (Member member : pending) {
-        sights.put(member, poll(member));
-        if (sights.get(member) == Verdict.OTHER_DISK) {
+        verdicts.put(member, poll(member));
+        if (verdicts.get(member) == Verdict.OTHER_DISK) {
           throw ArrayException.refused(
               ("%s is not the disk that other nodes use as this member, because their writes"
                       + " do not appear on it; it may be a copy. Give this node the same disk that the"
@@ -108,7 +111,7 @@ public final class SharedDiskVerifier {
                   .formatted(member));
         }
       }
-      pending = pending.stream().filter(m -> sights.get(m) == Verdict.NOT_YET_KNOWN).toList();
+      pending = pending.stream().filter(m -> verdicts.get(m) == Verdict.NOT_YET_KNOWN).toList();
       if (!pending.isEmpty()) {
         OwnerLivenessMonitor.sleepUntilNextPoll(env, "other nodes use the same disks");
       }
@@ -126,9 +129,9 @@ public final class SharedDiskVerifier {
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
     } catch (IOException e) {
-      return Verdict.NOTHING; // Nothing can be concluded.
+      return Verdict.NO_EVIDENCE; // Nothing can be concluded.
     }
-    Verdict all = Verdict.NOTHING;
+    Verdict all = Verdict.NO_EVIDENCE;
     for (int slot : cluster.otherSlots()) {
       OptionalLong incarnation = cluster.incarnation(slot);
       if (slot < reads.size() && incarnation.isPresent()) {
@@ -139,26 +142,29 @@ public final class SharedDiskVerifier {
     return all;
   }
 
-  private Verdict poll(MemberSlot place, long incarnation, OwnershipClaimReadResult read)
+  private Verdict poll(MemberSlot memberSlot, long incarnation, OwnershipClaimReadResult read)
       throws IOException {
     long now = env.millis();
-    Seen before = seen.get(place);
-    if (before != null && !before.read().equals(read) && isOf(incarnation, read)) {
+    Observation before = observations.get(memberSlot);
+    if (before != null && !before.read().equals(read) && isWrittenBy(incarnation, read)) {
       return Verdict.SAME_DISK;
     }
     Optional<ClusterPort.Renewal> renewal = claimant.renewal(incarnation);
     if (renewal.isEmpty()) {
-      return Verdict.NOTHING;
+      return Verdict.NO_EVIDENCE;
     }
-    Seen next = before == null || !renewal.get().holds() ? new Seen(read, now, 0) : before.again();
-    seen.put(place, next);
+    Observation next =
+        before == null || !renewal.get().holds()
+            ? new Observation(read, now, 0)
+            : before.polledAgain();
+    observations.put(memberSlot, next);
     boolean couldWrite = now - renewal.get().agoMillis() - next.since() > TIMEOUT_MILLIS;
-    return couldWrite && next.looks() > MIN_POLLS ? Verdict.OTHER_DISK : Verdict.NOT_YET_KNOWN;
+    return couldWrite && next.polls() > MIN_POLLS ? Verdict.OTHER_DISK : Verdict.NOT_YET_KNOWN;
   }
 
-  private boolean isOf(long incarnation, OwnershipClaimReadResult read) {
+  private boolean isWrittenBy(long incarnation, OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Unsupported
-        || OwnerLivenessMonitor.block(read)
+        || OwnerLivenessMonitor.decodedRecord(read)
             .filter(block -> block.array().equals(uuid))
             .filter(block -> block.owner().incarnation() == incarnation)
             .isPresent();

@@ -36,93 +36,96 @@ final class MemberChangeOutcome {
    * event count. The amount is large enough to skip every event count that the failed attempts
    * could have written.
    */
-  private static final int ATTEMPTS = 1000;
+  private static final int EVENT_COUNT_MARGIN = 1000;
 
   /** The metadata that was read from a member. */
-  private record Found(Superblock superblock, BadBlockLog badBlocks) {}
+  private record DiskMetadata(Superblock superblock, BadBlockLog badBlocks) {}
 
   private final MemberSet before;
   private final PendingMemberChange proposed;
-  private final Map<Member, Found> found;
+  private final Map<Member, DiskMetadata> found;
   private final Superblock freshest;
 
   /**
    * The members that may have lost writes from this node. Each entry describes the member as it was
    * before the change of members.
    */
-  private final List<ParallelMemberIo.Failure> restarted;
+  private final List<ParallelMemberIo.Failure> cacheLosses;
 
   private MemberChangeOutcome(
       MemberSet before,
       PendingMemberChange proposed,
-      Map<Member, Found> found,
+      Map<Member, DiskMetadata> found,
       Superblock freshest,
-      List<ParallelMemberIo.Failure> restarted) {
+      List<ParallelMemberIo.Failure> cacheLosses) {
     this.before = before;
     this.proposed = proposed;
     this.found = found;
     this.freshest = freshest;
-    this.restarted = restarted;
+    this.cacheLosses = cacheLosses;
   }
 
   /**
    * Reads the superblocks of all available members, including faulty members and disks that are
    * being added. A disk that has lost unflushed writes rejects requests until the loss is
    * acknowledged. For such a disk, this method acknowledges the loss and retries the read. The
-   * caller must then deal with the lost writes, which {@link #losses} reports.
+   * caller must then deal with the lost writes, which {@link #cacheLosses} reports.
    *
-   * @param decided the event count of a change that a live node is making. If superblocks with this
-   *     count mark a member as leaving, that member is not read, because its disk may hang
+   * @param committedEvents the event count of a change that a live node is making. If superblocks
+   *     with this count mark a member as leaving, that member is not read, because its disk may
+   *     hang
    */
-  static MemberChangeOutcome read(MemberSet set, PendingMemberChange proposed, OptionalLong decided)
+  static MemberChangeOutcome read(
+      MemberSet set, PendingMemberChange proposed, OptionalLong committedEvents)
       throws ArrayException {
-    Map<Member, Found> found = new LinkedHashMap<>();
-    List<String> unread = new ArrayList<>();
-    List<ParallelMemberIo.Failure> restarted = new ArrayList<>();
-    List<MirrorLeg> givenUp =
+    Map<Member, DiskMetadata> found = new LinkedHashMap<>();
+    List<String> readErrors = new ArrayList<>();
+    List<ParallelMemberIo.Failure> cacheLosses = new ArrayList<>();
+    List<MirrorLeg> abandoned =
         set.legs().stream().filter(leg -> leg.member().device().isAbandoned()).toList();
     for (MirrorLeg leg : set.legs()) {
-      if (!givenUp.contains(leg)) {
-        read(leg, found, unread).ifPresent(restarted::add);
+      if (!abandoned.contains(leg)) {
+        read(leg, found, readErrors).ifPresent(cacheLosses::add);
       }
     }
-    Optional<Superblock> told =
+    Optional<Superblock> newest =
         freshest(found)
-            .map(one -> one.events() >= decided.orElse(Long.MAX_VALUE) ? one.settled() : one);
-    for (MirrorLeg leg : givenUp) {
-      if (told.map(others -> isActive(others, leg)).orElse(true)) {
-        readAgain(leg, found, unread).ifPresent(restarted::add);
+            .map(one ->
+                one.events() >= committedEvents.orElse(Long.MAX_VALUE) ? one.settled() : one);
+    for (MirrorLeg leg : abandoned) {
+      if (newest.map(others -> isActive(others, leg)).orElse(true)) {
+        reinstateAndRead(leg, found, readErrors).ifPresent(cacheLosses::add);
       }
     }
     Optional<Superblock> freshest = freshest(found).map(Superblock::settled);
     if (freshest.isEmpty()) {
       throw ArrayException.failed(
-          "the array has no member with a readable superblock: " + String.join("; ", unread));
+          "the array has no member with a readable superblock: " + String.join("; ", readErrors));
     }
     for (Member member : proposed.incoming()) {
-      var _ = read(new MirrorLeg(member, -1, new MemberState.Spare()), found, unread);
+      var _ = read(new MirrorLeg(member, -1, new MemberState.Spare()), found, readErrors);
     }
-    return new MemberChangeOutcome(set, proposed, found, freshest.get(), restarted);
+    return new MemberChangeOutcome(set, proposed, found, freshest.get(), cacheLosses);
   }
 
-  private static Optional<Superblock> freshest(Map<Member, Found> found) {
-    return Superblock.freshest(found.values().stream().map(Found::superblock));
+  private static Optional<Superblock> freshest(Map<Member, DiskMetadata> found) {
+    return Superblock.freshest(found.values().stream().map(DiskMetadata::superblock));
   }
 
-  private static boolean isActive(Superblock told, MirrorLeg leg) {
-    return told.roleOf(leg.member().devNumber()) < told.raidDisks();
+  private static boolean isActive(Superblock newest, MirrorLeg leg) {
+    return newest.roleOf(leg.member().devNumber()) < newest.raidDisks();
   }
 
   /** Reads a member that other nodes still rely on, even though this node has stopped using it. */
-  private static Optional<ParallelMemberIo.Failure> readAgain(
-      MirrorLeg leg, Map<Member, Found> found, List<String> unread) {
-    Optional<ParallelMemberIo.Failure> out =
+  private static Optional<ParallelMemberIo.Failure> reinstateAndRead(
+      MirrorLeg leg, Map<Member, DiskMetadata> found, List<String> readErrors) {
+    Optional<ParallelMemberIo.Failure> failure =
         ParallelMemberIo.attempt(leg, one -> one.member().device().reinstate());
-    if (out.isPresent()) {
-      unread.add(out.get().cause().getMessage());
+    if (failure.isPresent()) {
+      readErrors.add(failure.get().cause().getMessage());
       return Optional.empty();
     }
-    return read(leg, found, unread);
+    return read(leg, found, readErrors);
   }
 
   /**
@@ -130,7 +133,7 @@ final class MemberChangeOutcome {
    * unflushed writes.
    */
   private static Optional<ParallelMemberIo.Failure> read(
-      MirrorLeg leg, Map<Member, Found> found, List<String> unread) {
+      MirrorLeg leg, Map<Member, DiskMetadata> found, List<String> readErrors) {
     Optional<ParallelMemberIo.Failure> failure =
         ParallelMemberIo.attempt(leg, one -> read(one.member(), found));
     Optional<ParallelMemberIo.Failure> loss = failure.filter(ParallelMemberIo.Failure::isCacheLoss);
@@ -138,14 +141,14 @@ final class MemberChangeOutcome {
       leg.member().device().acknowledgeLoss();
       failure = ParallelMemberIo.attempt(leg, one -> read(one.member(), found));
     }
-    failure.ifPresent(unreadable -> unread.add(unreadable.cause().getMessage()));
+    failure.ifPresent(unreadable -> readErrors.add(unreadable.cause().getMessage()));
     return loss;
   }
 
-  private static void read(Member member, Map<Member, Found> found) throws IOException {
+  private static void read(Member member, Map<Member, DiskMetadata> found) throws IOException {
     CandidateDisk candidate = CandidateDisk.read(member.device());
     if (candidate.superblock().deviceUuid().equals(member.uuid())) {
-      found.put(member, new Found(candidate.superblock(), candidate.badBlocks()));
+      found.put(member, new DiskMetadata(candidate.superblock(), candidate.badBlocks()));
     }
   }
 
@@ -153,21 +156,21 @@ final class MemberChangeOutcome {
    * Returns the active members that may have lost writes from this node. Members that this change
    * starts to rebuild are omitted.
    */
-  List<ParallelMemberIo.Failure> losses(MemberSet next) {
+  List<ParallelMemberIo.Failure> cacheLosses(MemberSet next) {
     List<ParallelMemberIo.Failure> losses = new ArrayList<>();
-    for (ParallelMemberIo.Failure loss : restarted) {
-      MirrorLeg was = loss.leg();
-      next.find(was.member())
-          .filter(leg -> was.receives() && leg.receives())
-          .filter(leg -> !(was.isInSync() && leg.isRecovering()))
+    for (ParallelMemberIo.Failure loss : cacheLosses) {
+      MirrorLeg previous = loss.leg();
+      next.find(previous.member())
+          .filter(leg -> previous.receivesWrites() && leg.receivesWrites())
+          .filter(leg -> !(previous.isInSync() && leg.isRecovering()))
           .ifPresent(leg -> losses.add(new ParallelMemberIo.Failure(leg, loss.cause())));
     }
     return losses;
   }
 
   /** Returns the member's superblock, or null if it could not be read. */
-  private @Nullable Superblock own(Member member) {
-    Found read = found.get(member);
+  private @Nullable Superblock superblockOf(Member member) {
+    DiskMetadata read = found.get(member);
     return read == null ? null : read.superblock();
   }
 
@@ -187,16 +190,18 @@ final class MemberChangeOutcome {
   }
 
   /** Returns the member set that the superblocks record after a completed change. */
-  MemberSet set() throws ArrayException {
-    return set(false, events());
+  MemberSet memberSet() throws ArrayException {
+    return memberSet(false, events());
   }
 
   /**
    * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
    * far the change got. If a member was being re-added but its superblock was not updated, the
-   * member stays faulty. An unreadable member becomes faulty. Because an unreadable member may have newer metadata than all the others, the new event count is set higher than any count that it could have.
+   * member stays faulty. An unreadable member becomes faulty. Because an unreadable member may have
+   * newer metadata than all the others, the new event count is set higher than any count that it
+   * could have.
    */
-  MemberSet undecided() throws ArrayException {
+  MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {
       throw ArrayException.failed(
           "the superblocks are older than expected: this node has event count %d, but the disks have only %d"
@@ -204,22 +209,22 @@ final class MemberChangeOutcome {
     }
     boolean allRead =
         before.legs().stream().allMatch(leg -> leg.isFaulty() || found.containsKey(leg.member()));
-    return set(true, allRead ? events() : events() + ATTEMPTS);
+    return memberSet(true, allRead ? events() : events() + EVENT_COUNT_MARGIN);
   }
 
-  private MemberSet set(boolean undecided, long events) throws ArrayException {
+  private MemberSet memberSet(boolean interrupted, long events) throws ArrayException {
     checkAllAttached();
     List<MirrorLeg> legs = new ArrayList<>();
-    List<MirrorLeg> come = new ArrayList<>();
+    List<MirrorLeg> added = new ArrayList<>();
     for (Member member : proposed.incoming()) {
-      arrived(member, undecided).ifPresent(come::add);
+      resolveAddedLeg(member, interrupted).ifPresent(added::add);
     }
     for (MirrorLeg leg : before.legs()) {
-      if (!wasRemoved(leg) && !isSuperseded(leg, come)) {
-        legs.add(settled(leg, undecided));
+      if (!wasRemoved(leg) && !isSuperseded(leg, added)) {
+        legs.add(resolveLeg(leg, interrupted));
       }
     }
-    legs.addAll(come);
+    legs.addAll(added);
     ImmutableList<MirrorLeg> all = ImmutableList.copyOf(legs);
     if (all.stream().noneMatch(MirrorLeg::isInSync)) {
       throw ArrayException.failed("this node cannot reach any in-sync member");
@@ -231,20 +236,21 @@ final class MemberChangeOutcome {
    * Returns the state of a disk that is being added, or empty if the disk's own superblock does not
    * show that it has joined the array.
    */
-  private Optional<MirrorLeg> arrived(Member member, boolean undecided) throws ArrayException {
+  private Optional<MirrorLeg> resolveAddedLeg(Member member, boolean interrupted)
+      throws ArrayException {
     int role = freshest.roleOf(member.devNumber());
-    Superblock own = own(member);
-    boolean told =
+    Superblock own = superblockOf(member);
+    boolean upToDate =
         own != null && own.events() == freshest.events() && own.devNumber() == member.devNumber();
     if (role >= freshest.raidDisks()) {
-      return told && role == Superblock.ROLE_SPARE
+      return upToDate && role == Superblock.ROLE_SPARE
           ? Optional.of(new MirrorLeg(member, -1, new MemberState.Spare()))
           : Optional.empty();
     }
-    if (told) {
+    if (upToDate) {
       return Optional.of(new MirrorLeg(member, role, AssemblyPlan.activeState(own)));
     }
-    if (!undecided) {
+    if (!interrupted) {
       throw ArrayException.failed(
           member
               + " was added by other nodes, but the superblock that they wrote cannot be read here");
@@ -261,7 +267,7 @@ final class MemberChangeOutcome {
   private boolean wasRemoved(MirrorLeg leg) {
     int number = leg.member().devNumber();
     int role = freshest.roleOf(number);
-    Superblock own = own(leg.member());
+    Superblock own = superblockOf(leg.member());
     boolean wasSpare = !leg.member().superblock().isActive();
     return proposed.isLeaving(number)
         && (role == Superblock.ROLE_SPARE || (role == Superblock.ROLE_FAULTY && wasSpare))
@@ -271,10 +277,10 @@ final class MemberChangeOutcome {
   /**
    * Returns whether a new member now has the given member's device number or uses the same disk.
    */
-  private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> come) {
+  private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> added) {
     Member old = leg.member();
-    return !leg.receives()
-        && come.stream()
+    return !leg.receivesWrites()
+        && added.stream()
             .map(MirrorLeg::member)
             .anyMatch(
                 other -> other.devNumber() == old.devNumber() || other.disk().equals(old.disk()));
@@ -289,7 +295,7 @@ final class MemberChangeOutcome {
       Superblock own = read.superblock();
       if (before.find(member).isPresent() || own.events() == freshest.events()) {
         member.superblock(own);
-        member.badBlocks().follow(read.badBlocks());
+        member.badBlocks().adoptPeerLog(read.badBlocks());
       }
     });
   }
@@ -299,7 +305,7 @@ final class MemberChangeOutcome {
       int role = freshest.roleOf(number);
       int wanted = number;
       if (role < freshest.raidDisks()
-          && before.withNumber(number).isEmpty()
+          && before.findByNumber(number).isEmpty()
           && proposed.incoming().stream().noneMatch(member -> member.devNumber() == wanted)) {
         throw ArrayException.failed(
             "member %d (role %d) is in use on other nodes and not attached here"
@@ -308,21 +314,22 @@ final class MemberChangeOutcome {
     }
   }
 
-  private MirrorLeg settled(MirrorLeg leg, boolean undecided) throws ArrayException {
+  private MirrorLeg resolveLeg(MirrorLeg leg, boolean interrupted) throws ArrayException {
     int role = freshest.roleOf(leg.member().devNumber());
     if (role < freshest.raidDisks()) {
-      return new MirrorLeg(leg.member(), role, leg.state()).with(active(leg, role, undecided));
+      return new MirrorLeg(leg.member(), role, leg.state())
+          .with(resolveActiveState(leg, role, interrupted));
     }
-    Superblock own = own(leg.member());
-    boolean told = own != null && own.events() == freshest.events();
-    if (leg.isFaulty() && !(told && role == Superblock.ROLE_SPARE)) {
+    Superblock own = superblockOf(leg.member());
+    boolean upToDate = own != null && own.events() == freshest.events();
+    if (leg.isFaulty() && !(upToDate && role == Superblock.ROLE_SPARE)) {
       return leg;
     }
     if (role != Superblock.ROLE_SPARE && isReplaced(leg)) {
       return leg.with(MemberState.Faulty.REPLACED);
     }
     return leg.with(
-        role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
+        role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().peerFailureState());
   }
 
   /** Returns whether the disk that replaces this member becomes in sync with this change. */
@@ -330,28 +337,29 @@ final class MemberChangeOutcome {
     return before.legs().stream()
         .filter(other ->
             other.member() != leg.member() && other.role() == leg.role() && other.isRecovering())
-        .map(other -> own(other.member()))
+        .map(other -> superblockOf(other.member()))
         .anyMatch(own ->
             own != null
                 && own.isActive()
                 && AssemblyPlan.activeState(own) instanceof MemberState.InSync);
   }
 
-  private MemberState active(MirrorLeg leg, int role, boolean undecided) throws ArrayException {
-    Superblock own = own(leg.member());
+  private MemberState resolveActiveState(MirrorLeg leg, int role, boolean interrupted)
+      throws ArrayException {
+    Superblock own = superblockOf(leg.member());
     // A member may lag by one event if the node that made the change died before writing to it.
     if (own != null && own.events() + 1 >= freshest.events()) {
       // The member is a spare whose superblock does not record its role yet.
       return own.isActive()
           ? AssemblyPlan.activeState(own)
-          : AssemblyPlan.activated(role, freshest);
+          : AssemblyPlan.activatedSpareState(role, freshest);
     }
-    if (!undecided) {
+    if (!interrupted) {
       throw ArrayException.failed(
           leg.member() + " is in use on other nodes and cannot be read here");
     }
-    if (own == null && leg.receives()) {
-      leg.member().failed(DiskFailureCause.UNREACHABLE);
+    if (own == null && leg.receivesWrites()) {
+      leg.member().recordFailureCause(DiskFailureCause.UNREACHABLE);
     }
     return new MemberState.Faulty(
         own == null

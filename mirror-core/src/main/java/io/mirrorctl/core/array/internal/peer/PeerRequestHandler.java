@@ -56,76 +56,77 @@ import java.util.concurrent.atomic.AtomicBoolean;
 public final class PeerRequestHandler implements ArrayControl {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
-  private final MaxMemberSectorSize unit;
-  private final RangeLock ranges;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final RangeLock rangeLock;
   private final SuspendedWriteRanges suspended;
-  private final ResyncThreadCoordinator syncGate;
-  private final ArrayIoHalter halt;
+  private final ResyncThreadCoordinator syncCoordinator;
+  private final ArrayIoHalter halter;
   private final MemberWriteDispatcher writes;
   private final SuperblockWriter superblocks;
-  private final DiskWatchdog watch;
-  private final DiskIdentityMonitor expected;
+  private final DiskWatchdog watchdog;
+  private final DiskIdentityMonitor identityMonitor;
   private final ClusterPort cluster;
   private final Env env;
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final BitmapSlotStorage storage;
   private final WriteIntentBitmap bitmap;
-  private final PendingMemberChange proposed;
-  private final RemovedDiskIoTracker removed;
+  private final PendingMemberChange pendingChange;
+  private final RemovedDiskIoTracker removedDisks;
   private final ArrayChecksumManager checksums;
-  private final ArrayLifecycle use;
-  private final DeadNodeAtomicWriteReplayer redo;
+  private final ArrayLifecycle lifecycle;
+  private final DeadNodeAtomicWriteReplayer redoReplayer;
 
   /** Whether another node has paused this node's I/O through {@link #hold}. */
-  private final AtomicBoolean held = new AtomicBoolean();
+  private final AtomicBoolean pausedByPeer = new AtomicBoolean();
 
   /**
-   * The locally failed members that have already been reported to the peer that paused this node's I/O.
+   * The locally failed members that have already been reported to the peer that paused this node's
+   * I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 
   public PeerRequestHandler(
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
+      RangeLock rangeLock,
       SuspendedWriteRanges suspended,
-      ResyncThreadCoordinator syncGate,
-      ArrayIoHalter halt,
+      ResyncThreadCoordinator syncCoordinator,
+      ArrayIoHalter halter,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       SuperblockWriter superblocks,
-      DiskWatchdog watch,
-      DiskIdentityMonitor expected,
-      PendingMemberChange proposed,
+      DiskWatchdog watchdog,
+      DiskIdentityMonitor identityMonitor,
+      PendingMemberChange pendingChange,
       ClusterPort cluster,
       Env env,
-      RemovedDiskIoTracker removed,
+      RemovedDiskIoTracker removedDisks,
       ArrayChecksumManager checksums,
-      DeadNodeAtomicWriteReplayer redo,
-      ArrayLifecycle use) {
-    this.unit = unit;
-    this.ranges = ranges;
+      DeadNodeAtomicWriteReplayer redoReplayer,
+      ArrayLifecycle lifecycle) {
+    this.maxSectorSize = maxSectorSize;
+    this.rangeLock = rangeLock;
     this.suspended = suspended;
-    this.syncGate = syncGate;
-    this.halt = halt;
+    this.syncCoordinator = syncCoordinator;
+    this.halter = halter;
     this.writes = writes;
     this.superblocks = superblocks;
-    this.watch = watch;
-    this.expected = expected;
+    this.watchdog = watchdog;
+    this.identityMonitor = identityMonitor;
     this.cluster = cluster;
     this.env = env;
     this.members = members;
     this.gate = gate;
     this.storage = storage;
     this.bitmap = bitmap;
-    this.proposed = proposed;
-    this.removed = removed;
+    this.pendingChange = pendingChange;
+    this.removedDisks = removedDisks;
     this.checksums = checksums;
-    this.redo = redo;
-    this.use = use;
+    this.redoReplayer = redoReplayer;
+    this.lifecycle = lifecycle;
   }
 
   @Override
@@ -133,8 +134,8 @@ public final class PeerRequestHandler implements ArrayControl {
     Optional<MirrorLeg> leg = members.current().find(device);
     if (leg.isEmpty()) {
       // The saved rebuild checkpoint may be out of date.
-      proposed.incoming().forEach(member -> member.resumeOffset(0));
-      return proposed.has(number, device);
+      pendingChange.incoming().forEach(member -> member.resumeOffset(0));
+      return pendingChange.hasIncoming(number, device);
     }
     Member member = leg.get().member();
     if (leg.get().isFaulty() && SuperblockWriter.isAnnouncement(member.superblock())) {
@@ -149,7 +150,7 @@ public final class PeerRequestHandler implements ArrayControl {
     if (leg.get().isFaulty()) {
       member.device().acknowledgeLoss();
     }
-    resumeFrom(member, read(member));
+    setResumeOffset(member, read(member));
     return true;
   }
 
@@ -159,25 +160,27 @@ public final class PeerRequestHandler implements ArrayControl {
    * not. This method therefore trusts the checkpoint only if every node is known to reset invalid
    * checkpoints.
    */
-  private void resumeFrom(Member member, Superblock own) {
+  private void setResumeOffset(Member member, Superblock own) {
     member.resumeOffset(
-        members.agreement().allEnabled() ? NewMemberDiskInitializer.checkpoint(own) : 0);
+        members.reAddConsensus().allEnabled()
+            ? NewMemberDiskInitializer.rebuildCheckpoint(own)
+            : 0);
   }
 
   @Override
   public void attach(int number, UUID device, BlockDevice disk) throws IOException {
-    removed.check(disk, device);
-    BlockDevice guarded = watch.guard(disk);
-    expected.add(guarded, device);
-    proposed.attach(number, device, guarded, members.current(), unit.bytes());
-    proposed.incoming().stream()
+    removedDisks.checkNoPendingWrites(disk, device);
+    BlockDevice guarded = watchdog.wrap(disk);
+    identityMonitor.add(guarded, device);
+    pendingChange.attach(number, device, guarded, members.current(), maxSectorSize.bytes());
+    pendingChange.incoming().stream()
         .filter(member -> member.uuid().equals(device))
-        .forEach(member -> resumeFrom(member, member.superblock()));
+        .forEach(member -> setResumeOffset(member, member.superblock()));
   }
 
   @Override
   public Optional<String> diskWithOutstandingRequests() {
-    return removed.withRequestsInFlight(members.current()).map(Member::disk);
+    return removedDisks.findWithPendingWrites(members.current()).map(Member::disk);
   }
 
   @Override
@@ -185,16 +188,16 @@ public final class PeerRequestHandler implements ArrayControl {
     MemberSet set = members.current();
     return set.find(device)
         .map(leg -> leg.member().device().pendingWritesError().isPresent())
-        .orElseGet(() -> removed.withRequestsInFlight(set).isPresent());
+        .orElseGet(() -> removedDisks.findWithPendingWrites(set).isPresent());
   }
 
   @Override
   public void prepareRemoval(int number) throws IOException {
-    Optional<MirrorLeg> leg = members.current().withNumber(number);
-    if (leg.filter(MirrorLeg::receives).isPresent()) {
+    Optional<MirrorLeg> leg = members.current().findByNumber(number);
+    if (leg.filter(MirrorLeg::receivesWrites).isPresent()) {
       throw ArrayException.failed(leg.get().member() + " is in use on this node");
     }
-    proposed.leave(number);
+    pendingChange.markLeaving(number);
   }
 
   @Override
@@ -212,14 +215,15 @@ public final class PeerRequestHandler implements ArrayControl {
       }
     }
     if (next.syncSizeSectors() < set.sizeSectors()) {
-      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+      pendingChange.blockWritesBeyondEnd(
+          rangeLock, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
     }
     return OptionalInt.empty();
   }
 
   @Override
   public void withdraw() {
-    proposed.withdrawn();
+    pendingChange.discard();
   }
 
   @CanIgnoreReturnValue
@@ -235,10 +239,10 @@ public final class PeerRequestHandler implements ArrayControl {
   public void probe(int number) throws IOException {
     MemberSet set = members.current();
     MirrorLeg leg =
-        set.withNumber(number)
+        set.findByNumber(number)
             .orElseThrow(
                 () -> ArrayException.failed("member %d is not attached here".formatted(number)));
-    if (!leg.receives()) {
+    if (!leg.receivesWrites()) {
       throw ArrayException.failed(leg.member() + " has failed");
     }
     Member member = leg.member();
@@ -248,7 +252,7 @@ public final class PeerRequestHandler implements ArrayControl {
     // If this node has halted, another node may have written to its bitmap slot in the meantime.
     gate.checkOpen();
     try {
-      member.exclusively(() -> {
+      member.withBitmapWriteLock(() -> {
         read(member);
         storage.writeFirstPage(member, bitmap);
       });
@@ -262,21 +266,21 @@ public final class PeerRequestHandler implements ArrayControl {
 
   @Override
   public boolean isBack(int number) {
-    return members.isBack(number);
+    return members.respondsAgain(number);
   }
 
   @Override
   public Optional<DiskServerSessionRecovery> sessions(int number) {
-    return device(number).flatMap(MemberDevice::sessions);
+    return device(number).flatMap(MemberDevice::sessionRecovery);
   }
 
   @Override
   public boolean isUnresponsive(int number) {
-    return device(number).filter(MemberDevice::isSilent).isPresent();
+    return device(number).filter(MemberDevice::isStalled).isPresent();
   }
 
   private Optional<MemberDevice> device(int number) {
-    return members.current().receiving().stream()
+    return members.current().writable().stream()
         .map(MirrorLeg::member)
         .filter(member -> member.devNumber() == number)
         .map(Member::device)
@@ -286,7 +290,7 @@ public final class PeerRequestHandler implements ArrayControl {
   @Override
   public Set<Integer> receiving() {
     Set<Integer> failed = members.confirmedNumbers();
-    return members.current().receiving().stream()
+    return members.current().writable().stream()
         .map(leg -> leg.member().devNumber())
         .filter(number -> !failed.contains(number))
         .collect(toImmutableSet());
@@ -294,7 +298,7 @@ public final class PeerRequestHandler implements ArrayControl {
 
   @Override
   public void quiesce() {
-    gate.hold();
+    gate.pause();
   }
 
   @Override
@@ -304,7 +308,7 @@ public final class PeerRequestHandler implements ArrayControl {
 
   @Override
   public Set<Integer> withAbandonedWrites() {
-    return members.current().receiving().stream()
+    return members.current().writable().stream()
         .map(MirrorLeg::member)
         .filter(member ->
             member.device().isAbandoned() && member.device().pendingWritesError().isPresent())
@@ -326,9 +330,9 @@ public final class PeerRequestHandler implements ArrayControl {
     if (!again) {
       reportedFailures.clear();
     }
-    members.condemnNumbers(failing);
-    if (held.compareAndSet(false, true)) {
-      gate.hold();
+    members.markFailingOnPeer(failing);
+    if (pausedByPeer.compareAndSet(false, true)) {
+      gate.pause();
     } else {
       gate.awaitDrained();
     }
@@ -339,11 +343,11 @@ public final class PeerRequestHandler implements ArrayControl {
         awaitOutstandingRequests(leg.member());
       }
     }
-    Set<Integer> further = new HashSet<>(members.confirmedNumbers());
-    further.removeAll(failing);
-    reportedFailures.addAll(further);
-    recordCauses(further);
-    return new Held(further, members.hasMissed());
+    Set<Integer> newFailures = new HashSet<>(members.confirmedNumbers());
+    newFailures.removeAll(failing);
+    reportedFailures.addAll(newFailures);
+    recordCauses(newFailures);
+    return new Held(newFailures, members.hasMissedWrite());
   }
 
   /**
@@ -352,11 +356,11 @@ public final class PeerRequestHandler implements ArrayControl {
    */
   private void recordCauses(Set<Integer> numbers) {
     MemberSet set = members.current();
-    for (MirrorLeg leg : set.receiving()) {
+    for (MirrorLeg leg : set.writable()) {
       Member member = leg.member();
       if (numbers.contains(member.devNumber())) {
-        members.failures().reportFailure(member, set.events(), set.events() + 1);
-        members.failures().flush();
+        members.failureLog().reportFailure(member, set.events(), set.events() + 1);
+        members.failureLog().flush();
       }
     }
   }
@@ -377,60 +381,62 @@ public final class PeerRequestHandler implements ArrayControl {
 
   @Override
   public void settle(long events) throws IOException {
-    MemberChangeOutcome settlement = readAll(OptionalLong.of(events));
-    if (settlement.events() < events) {
+    MemberChangeOutcome outcome = readOutcome(OptionalLong.of(events));
+    if (outcome.events() < events) {
       throw ArrayException.failed(
           "another node wrote superblocks with event count %d, but this node reads event count %d: these are not the same disks"
-              .formatted(events, settlement.events()));
+              .formatted(events, outcome.events()));
     }
-    adoptSet(settlement, settlement.set());
+    adoptSet(outcome, outcome.memberSet());
     cluster.recordPeerChange(members.current().inSyncMembers());
   }
 
-  private MemberChangeOutcome readAll(OptionalLong decided) throws IOException {
+  private MemberChangeOutcome readOutcome(OptionalLong committedEvents) throws IOException {
     return members
-        .commits()
-        .reading(() -> MemberChangeOutcome.read(members.current(), proposed, decided));
+        .committer()
+        .runUrgentRead(
+            () -> MemberChangeOutcome.read(members.current(), pendingChange, committedEvents));
   }
 
   /**
    * Adopts a new member set. If a member is about to start receiving writes, this node copies its
    * bitmap slot to that member before sending any other I/O.
    */
-  private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
+  private void adoptSet(MemberChangeOutcome outcome, MemberSet next) throws IOException {
     MemberSet before = members.current();
-    settlement.applyToMembers();
-    checksums.applyPeerChange(settlement.keepsChecksums(), next);
+    outcome.applyToMembers();
+    checksums.applyPeerChange(outcome.keepsChecksums(), next);
     if (next.sizeSectors() != before.sizeSectors()) {
       resizeSlot(next);
     }
-    for (MirrorLeg leg : next.newlyReceiving(before)) {
-      storage.introduce(leg.member(), bitmap, Optional.empty());
+    for (MirrorLeg leg : next.newlyWritable(before)) {
+      storage.initializeSlots(leg.member(), bitmap, Optional.empty());
     }
-    for (MirrorLeg leg : members.commits().adopt(next)) {
-      introduceAgain(leg);
+    for (MirrorLeg leg : members.committer().adopt(next)) {
+      rewriteSlot(leg);
     }
-    settlement.losses(next).forEach(writes::lose);
+    outcome.cacheLosses(next).forEach(writes::failMember);
     before.legs().stream()
         .map(MirrorLeg::member)
         .filter(member -> next.find(member).isEmpty())
-        .forEach(member -> removed.releaseAsync(member, env.io()));
+        .forEach(member -> removedDisks.releaseAsync(member, env.io()));
   }
 
   /**
    * Writes this node's bitmap slot to a member again. The member may have missed bitmap updates
    * while it was not receiving writes.
    */
-  private void introduceAgain(MirrorLeg leg) throws IOException {
+  private void rewriteSlot(MirrorLeg leg) throws IOException {
     Optional<ParallelMemberIo.Failure> failure =
         ParallelMemberIo.attempt(
             leg,
             one -> {
               one.member().device().reinstate();
               one.member()
-                  .exclusively(() -> storage.introduce(one.member(), bitmap, Optional.empty()));
+                  .withBitmapWriteLock(
+                      () -> storage.initializeSlots(one.member(), bitmap, Optional.empty()));
             });
-    if (failure.isPresent() && !members.condemn(failure.get())) {
+    if (failure.isPresent() && !members.markFailing(failure.get())) {
       throw failure.get().cause();
     }
   }
@@ -442,53 +448,53 @@ public final class PeerRequestHandler implements ArrayControl {
    */
   private void resizeSlot(MemberSet next) throws IOException {
     var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
-    storage.geometry(geometry);
+    storage.setGeometry(geometry);
     bitmap.follow(geometry);
-    for (MirrorLeg leg : next.receiving()) {
+    for (MirrorLeg leg : next.writable()) {
       ParallelMemberIo.attempt(
               leg,
               one -> {
                 // This updates the size that the member's device reports.
                 long _ = one.member().measureDataSectors();
-                storage.introduce(one.member(), bitmap, Optional.empty());
+                storage.initializeSlots(one.member(), bitmap, Optional.empty());
               })
-          .ifPresent(members::condemn);
+          .ifPresent(members::markFailing);
     }
   }
 
   @Override
   public void resume() {
-    if (held.compareAndSet(true, false)) {
+    if (pausedByPeer.compareAndSet(true, false)) {
       reportedFailures.clear();
       members.resume();
     }
-    members.settleLeftOver();
+    members.recordRemainingFailures();
   }
 
   @Override
   public Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException {
-    MemberChangeOutcome settlement = readAll(OptionalLong.empty());
-    MemberSet next = settlement.undecided();
+    MemberChangeOutcome outcome = readOutcome(OptionalLong.empty());
+    MemberSet next = outcome.memberSetAfterInterruption();
     if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
       return Optional.empty();
     }
-    superblocks.resyncOffset(settlement.resyncOffset());
-    adoptSet(settlement, next);
-    members.condemnNumbers(failing);
-    return Optional.of(members.commits().rewrite());
+    superblocks.resyncOffset(outcome.resyncOffset());
+    adoptSet(outcome, next);
+    members.markFailingOnPeer(failing);
+    return Optional.of(members.committer().rewrite());
   }
 
   @Override
   public Optional<ClusterPort.Committed> conclude() throws IOException {
-    return members.commits().conclude();
+    return members.committer().conclude();
   }
 
   @Override
   public void suspend(int slot, List<SectorRange> windows) {
     suspended.suspend(slot, windows);
     if (windows.isEmpty()) {
-      syncGate.wake();
-      members.settleLeftOver(); // The node that refused a spare may be gone.
+      syncCoordinator.wake();
+      members.recordRemainingFailures(); // The node that refused a spare may be gone.
     }
   }
 
@@ -497,24 +503,24 @@ public final class PeerRequestHandler implements ArrayControl {
     try {
       checksums.adopt(slot);
       storage.load(slot, bitmap);
-      storage.keepEventsCleared(bitmap);
+      storage.raiseEventsCleared(bitmap);
       bitmap.rewriteAll();
       storage.clear(slot, bitmap.header());
-      use.adopted(slot);
+      lifecycle.onSlotAdopted(slot);
     } finally {
       // Wake the sync thread even after a failure, when another node has to finish the takeover.
-      syncGate.wake();
+      syncCoordinator.wake();
     }
   }
 
   @Override
   public void finishWrite(int slot, Set<Integer> gone) throws IOException {
-    redo.finish(slot, gone);
+    redoReplayer.replay(slot, gone);
   }
 
   @Override
   public void expect() {
-    use.expecting();
+    lifecycle.onPeerJoining();
   }
 
   @Override
@@ -523,12 +529,12 @@ public final class PeerRequestHandler implements ArrayControl {
     if (writer != storage.slot()) {
       return;
     }
-    superblocks.rewrite(members.current()).forEach(members::condemn);
+    superblocks.rewrite(members.current()).forEach(members::markFailing);
   }
 
   @Override
   public void halt(String reason) {
-    halt.run(reason);
+    halter.halt(reason);
   }
 
   @Override

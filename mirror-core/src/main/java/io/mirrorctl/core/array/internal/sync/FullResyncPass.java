@@ -33,32 +33,32 @@ import java.util.OptionalLong;
 public final class FullResyncPass {
   private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
-  private final ResyncThreadCoordinator syncGate;
+  private final ResyncThreadCoordinator syncCoordinator;
   private final MemberSetManager members;
-  private final ResyncRangeCopier copy;
+  private final ResyncRangeCopier copier;
   private final ArrayChecksumManager checksums;
   private final WriteIntentBitmap bitmap;
-  private final long unitSectors;
-  private final MemberSet set;
-  private final long losses;
-  private final long deaths;
+  private final long alignmentSectors;
+  private final MemberSet initialSet;
+  private final long initialLosses;
+  private final long initialDeaths;
   private final List<MirrorLeg> rebuilding;
   private final long rebuildFrom;
   private final long sizeSectors;
   private final BitmapGeometry geometry;
-  private long openChunk = -1;
-  private boolean openNeeded;
+  private long currentChunk = -1;
+  private boolean chunkNeedsCopy;
 
   /**
    * Whether the copy of the current chunk also makes the in-sync members identical to each other.
    */
-  private boolean openEqualized;
+  private boolean chunkNeedsResync;
 
   /**
    * Whether the current chunk's checksums must be discarded after the chunk has been copied. The
    * checksums are discarded if the chunk had writes with an unknown outcome, as after a crash.
    */
-  private boolean openUntracked;
+  private boolean chunkHasUntrackedWrites;
 
   /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
   private long reconciledUpTo;
@@ -67,50 +67,51 @@ public final class FullResyncPass {
    * The next page of checksums to copy to the members that are being rebuilt, or -1 if they have
    * all pages.
    */
-  private int checksumPage;
+  private int nextChecksumPage;
 
   /**
    * Creates a pass.
    *
-   * @param losses the count of member losses, read before the set of members
-   * @param deaths the count of node deaths, read before the set of members
+   * @param initialLosses the count of member losses, read before the set of members
+   * @param initialDeaths the count of node deaths, read before the set of members
    */
   public FullResyncPass(
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
-      ResyncThreadCoordinator syncGate,
+      ResyncThreadCoordinator syncCoordinator,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
-      ResyncRangeCopier copy,
+      ResyncRangeCopier copier,
       ArrayChecksumManager checksums,
-      MemberSet set,
-      long losses,
-      long deaths) {
+      MemberSet initialSet,
+      long initialLosses,
+      long initialDeaths) {
     this.writes = writes;
     this.cluster = cluster;
-    this.syncGate = syncGate;
+    this.syncCoordinator = syncCoordinator;
     this.members = members;
-    this.copy = copy;
+    this.copier = copier;
     this.checksums = checksums;
     this.bitmap = bitmap;
-    this.unitSectors = unit.sectors();
-    this.set = set;
-    this.losses = losses;
-    this.deaths = deaths;
-    this.rebuilding = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
+    this.alignmentSectors = maxSectorSize.sectors();
+    this.initialSet = initialSet;
+    this.initialLosses = initialLosses;
+    this.initialDeaths = initialDeaths;
+    this.rebuilding =
+        initialSet.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
     this.rebuildFrom =
         rebuilding.stream()
             .mapToLong(
                 leg -> Math.max(recoveryOf(leg).recoveryOffset(), leg.member().resumeOffset()))
             .min()
             .orElse(Long.MAX_VALUE);
-    this.sizeSectors = set.sizeSectors();
+    this.sizeSectors = initialSet.sizeSectors();
     this.geometry = new BitmapGeometry(sizeSectors, bitmap.geometry().chunkBytes());
   }
 
   public SyncWork.Action action() {
-    return set.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
+    return initialSet.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
   }
 
   /**
@@ -119,8 +120,8 @@ public final class FullResyncPass {
    */
   public long remainingSectors(long from) {
     long chunkSectors = geometry.chunkSectors();
-    long fill = Math.max(0, sizeSectors - Math.max(from, rebuildFrom));
-    return Math.min(sizeSectors, Math.max(fill, bitmap.neededChunks() * chunkSectors));
+    long rebuildSectors = Math.max(0, sizeSectors - Math.max(from, rebuildFrom));
+    return Math.min(sizeSectors, Math.max(rebuildSectors, bitmap.neededChunks() * chunkSectors));
   }
 
   /**
@@ -131,31 +132,33 @@ public final class FullResyncPass {
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
-    if (openChunk >= 0 && at >= geometry.chunkRange(openChunk).end()) {
-      closeChunk(true);
+    if (currentChunk >= 0 && at >= geometry.chunkRange(currentChunk).end()) {
+      endChunk(true);
     }
     if (at >= sizeSectors) {
       return Optional.empty();
     }
     long chunk = at / geometry.chunkSectors();
-    if (chunk != openChunk) {
-      openNeeded = bitmap.startSync(chunk);
-      openChunk = chunk;
-      openEqualized = openNeeded && (checksums.kept().isEmpty() || bitmap.mayDiffer(chunk));
-      openUntracked = openNeeded && bitmap.hasUntrackedWrites(geometry.chunkRange(chunk));
+    if (chunk != currentChunk) {
+      chunkNeedsCopy = bitmap.startSync(chunk);
+      currentChunk = chunk;
+      chunkNeedsResync =
+          chunkNeedsCopy && (checksums.subsystem().isEmpty() || bitmap.mayDiffer(chunk));
+      chunkHasUntrackedWrites =
+          chunkNeedsCopy && bitmap.hasUntrackedWrites(geometry.chunkRange(chunk));
     }
-    if (!openNeeded) {
-      at = firstWanted(chunk, at);
+    if (!chunkNeedsCopy) {
+      at = firstSectorToCopy(chunk, at);
       if (at < 0) {
-        closeChunk(true);
+        endChunk(true);
         return Optional.empty();
       }
       if (at / geometry.chunkSectors() != chunk) {
-        closeChunk(true);
+        endChunk(true);
         return next(at);
       }
     }
-    return Optional.of(widened(at, endOfRange(at)));
+    return Optional.of(alignedRange(at, endOfRange(at)));
   }
 
   private long endOfRange(long at) {
@@ -164,39 +167,43 @@ public final class FullResyncPass {
     return Math.min((at / readUnit + 1) * readUnit, chunkEnd);
   }
 
-  private SectorRange widened(long start, long end) {
+  private SectorRange alignedRange(long start, long end) {
     return new SectorRange(
-        start / unitSectors * unitSectors, Math.ceilDiv(end, unitSectors) * unitSectors);
+        start / alignmentSectors * alignmentSectors,
+        Math.ceilDiv(end, alignmentSectors) * alignmentSectors);
   }
 
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
-   * from {@code from}. The run may be longer than requested, because its end is rounded up to the next range boundary of {@link #next}. It is shorter if fewer sectors need copying.
+   * from {@code from}. The run may be longer than requested, because its end is rounded up to the
+   * next range boundary of {@link #next}. It is shorter if fewer sectors need copying.
    */
-  public Optional<SectorRange> ahead(long from, long sectors) {
-    long start = firstAhead(from);
+  public Optional<SectorRange> lookAhead(long from, long sectors) {
+    long start = lookAheadStart(from);
     if (start >= sizeSectors) {
       return Optional.empty();
     }
     long end = start;
-    while (end < sizeSectors && end - start < sectors && isToCopy(end)) {
+    while (end < sizeSectors && end - start < sectors && needsCopy(end)) {
       end = endOfRange(end);
     }
-    return Optional.of(widened(start, end));
+    return Optional.of(alignedRange(start, end));
   }
 
-  private long firstAhead(long from) {
-    if (from >= sizeSectors || isToCopy(from)) {
+  private long lookAheadStart(long from) {
+    if (from >= sizeSectors || needsCopy(from)) {
       return from;
     }
-    long first = firstWanted(from / geometry.chunkSectors(), from);
+    long first = firstSectorToCopy(from / geometry.chunkSectors(), from);
     return first < 0 ? sizeSectors : first;
   }
 
-  private boolean isToCopy(long sector) {
+  private boolean needsCopy(long sector) {
     long chunk = sector / geometry.chunkSectors();
     return sector >= rebuildFrom
-        || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
+        || (chunk == currentChunk
+            ? chunkNeedsCopy
+            : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
   }
 
   /**
@@ -204,14 +211,14 @@ public final class FullResyncPass {
    * batch.
    */
   public boolean endsChunk(SectorRange range) {
-    return range.end() >= geometry.chunkRange(openChunk).end();
+    return range.end() >= geometry.chunkRange(currentChunk).end();
   }
 
   /**
    * Returns the first sector at or after the given position that has to be copied, or -1 if there
    * is none. The caller has already found that the bitmap requires no copy of the given chunk.
    */
-  private long firstWanted(long chunk, long at) {
+  private long firstSectorToCopy(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
     long byBitmap =
         needed.isEmpty() || needed.getAsLong() >= geometry.chunks()
@@ -228,16 +235,16 @@ public final class FullResyncPass {
    * @return false if the set of members has changed and the pass has to restart
    */
   public boolean copy(SectorRange range) throws IOException {
-    boolean dirty = openNeeded;
-    boolean equalizes = openEqualized;
-    if (openUntracked && endsChunk(range)) {
+    boolean dirty = chunkNeedsCopy;
+    boolean isResync = chunkNeedsResync;
+    if (chunkHasUntrackedWrites && endsChunk(range)) {
       reconcileRestOfPages();
     }
     boolean done =
-        copy.copy(
+        copier.copy(
             range,
             leg ->
-                equalizes
+                isResync
                     || (dirty && !leg.isInSync())
                     || (leg.state() instanceof MemberState.Recovering r
                         && !r.byBitmap()
@@ -247,46 +254,55 @@ public final class FullResyncPass {
   }
 
   /**
-   * Resolves mismatches in the neighboring sectors that share a checksum page with the current chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
+   * Resolves mismatches in the neighboring sectors that share a checksum page with the current
+   * chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
    * for these neighboring sectors. A shared array skips this step, because other nodes suspend
    * their writes only inside the resync window, which excludes the neighboring sectors. On a shared
    * array, mismatches in the neighboring sectors are reported later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
-    ChecksumSubsystem kept = checksums.kept().orElse(null);
-    if (kept == null || cluster.isShared()) {
+    ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
+    if (subsystem == null || cluster.isShared()) {
       return;
     }
-    SectorRange chunk = geometry.chunkRange(openChunk);
-    for (int page = kept.area().firstPage(chunk); page < kept.area().endPage(chunk); page++) {
-      SectorRange sectors = kept.area().rangeOf(page);
+    SectorRange chunk = geometry.chunkRange(currentChunk);
+    for (int page = subsystem.area().firstPage(chunk);
+        page < subsystem.area().endPage(chunk);
+        page++) {
+      SectorRange sectors = subsystem.area().rangeOf(page);
       if (sectors.end() > reconciledUpTo) {
         for (SectorRange rest : BadBlockLog.of(sectors).without(chunk).ranges()) {
-          copy.reconcile(kept, rest);
+          copier.reconcile(subsystem, rest);
         }
         reconciledUpTo = sectors.end();
       }
     }
   }
 
-  /** Returns whether the pass may continue: it is not paused, no member change is pending, and the members are the same as when it began. */
+  /**
+   * Returns whether the pass may continue: it is not paused, no member change is pending, and the
+   * members are the same as when it began.
+   */
   public boolean isCurrent() {
-    return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
+    return !syncCoordinator.isSuspended()
+        && !members.hasPendingFailures()
+        && hasSameLegs(members.current());
   }
 
   /**
    * Returns whether the members and their states are unchanged since the resync pass began. The
    * result is also false if a member has lost writes, even though its state looks the same.
    */
-  private boolean sameLegs(MemberSet now) {
-    if (now.legs().size() != set.legs().size()
-        || now.sizeSectors() != sizeSectors
-        || members.losses() != losses) {
+  private boolean hasSameLegs(MemberSet current) {
+    if (current.legs().size() != initialSet.legs().size()
+        || current.sizeSectors() != sizeSectors
+        || members.losses() != initialLosses) {
       return false;
     }
-    return now.legs().stream()
+    return current.legs().stream()
         .allMatch(leg ->
-            set.find(leg.member())
+            initialSet
+                .find(leg.member())
                 .filter(was -> was.state().getClass() == leg.state().getClass())
                 .isPresent());
   }
@@ -309,14 +325,14 @@ public final class FullResyncPass {
     if (rebuilding.isEmpty()) {
       return;
     }
-    writes.flushReceivers();
-    members.change(now -> sameLegs(now) ? withOffsets(now, position) : now);
+    writes.flushWritableMembers();
+    members.change(current -> hasSameLegs(current) ? withOffsets(current, position) : current);
   }
 
-  private MemberSet withOffsets(MemberSet now, long position) {
-    MemberSet next = now;
+  private MemberSet withOffsets(MemberSet current, long position) {
+    MemberSet next = current;
     for (MirrorLeg leg : rebuilding) {
-      if (now.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
+      if (current.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
           && r.recoveryOffset() < position) {
         next =
             next.with(
@@ -334,11 +350,11 @@ public final class FullResyncPass {
    * @return whether more pages remain, in which case {@link #finish} has to wait
    */
   public boolean copyChecksums() throws IOException {
-    if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
+    if (action() != SyncWork.Action.RECOVERY || nextChecksumPage < 0) {
       return false;
     }
-    checksumPage = checksums.copyFrom(checksumPage);
-    return checksumPage >= 0;
+    nextChecksumPage = checksums.copyToRebuildingMembers(nextChecksumPage);
+    return nextChecksumPage >= 0;
   }
 
   /**
@@ -347,34 +363,35 @@ public final class FullResyncPass {
    * @return false if another pass is needed, because chunks became dirty or the members changed
    */
   public boolean finish() throws IOException {
-    closeChunk(true);
+    endChunk(true);
     try {
       return activateIfDone();
     } finally {
-      syncGate.release();
+      syncCoordinator.endPass();
     }
   }
 
   private boolean activateIfDone() throws IOException {
-    writes.flushReceivers();
-    List<Member> filled = set.recovering().stream().map(MirrorLeg::member).toList();
-    if (filled.isEmpty()) {
+    writes.flushWritableMembers();
+    List<Member> rebuilt = initialSet.recovering().stream().map(MirrorLeg::member).toList();
+    if (rebuilt.isEmpty()) {
       return bitmap.neededChunks() == 0;
     }
     checksums.damage().replicate();
     boolean[] activated = {false};
-    members.change(now -> {
+    members.change(current -> {
       // If any of these checks fails, there may be new dirty chunks that were not copied.
-      activated[0] = sameLegs(now) && bitmap.neededChunks() == 0 && cluster.deaths() == deaths;
-      return activated[0] ? activate(now, filled) : now;
+      activated[0] =
+          hasSameLegs(current) && bitmap.neededChunks() == 0 && cluster.deaths() == initialDeaths;
+      return activated[0] ? activate(current, rebuilt) : current;
     });
     return activated[0];
   }
 
   /** Ends the pass early. The chunk that was being copied still needs a resync. */
   public void abort() {
-    closeChunk(false);
-    syncGate.release();
+    endChunk(false);
+    syncCoordinator.endPass();
   }
 
   /**
@@ -383,8 +400,8 @@ public final class FullResyncPass {
    * @return the first sector after the chunk
    */
   public long skipChunk() {
-    long end = geometry.chunkRange(openChunk).end();
-    closeChunk(false);
+    long end = geometry.chunkRange(currentChunk).end();
+    endChunk(false);
     return end;
   }
 
@@ -393,45 +410,45 @@ public final class FullResyncPass {
    * other member has the data.
    */
   public void failRebuild(IOException cause) throws IOException {
-    closeChunk(false);
-    members.change(now -> {
+    endChunk(false);
+    members.change(current -> {
       var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
-      MemberSet next = now;
-      for (MirrorLeg leg : now.recovering()) {
+      MemberSet next = current;
+      for (MirrorLeg leg : current.recovering()) {
         next = next.with(leg.member(), l -> l.with(stopped));
       }
       return next;
     });
   }
 
-  private void closeChunk(boolean copied) {
-    if (openChunk >= 0) {
-      if (copied && openUntracked) {
-        discardChecksums(openChunk);
+  private void endChunk(boolean copied) {
+    if (currentChunk >= 0) {
+      if (copied && chunkHasUntrackedWrites) {
+        discardChecksums(currentChunk);
       }
-      bitmap.endSync(openChunk, copied);
-      openChunk = -1;
+      bitmap.endSync(currentChunk, copied);
+      currentChunk = -1;
     }
   }
 
   private void discardChecksums(long chunk) {
-    checksums.forget(geometry.chunkRange(chunk));
+    checksums.discardChecksums(geometry.chunkRange(chunk));
     checksums
-        .kept()
-        .ifPresent(
-            kept -> checksums.reconciler().setBlank(kept, geometry.chunkRange(chunk), false));
+        .subsystem()
+        .ifPresent(subsystem ->
+            checksums.reconciler().setBlank(subsystem, geometry.chunkRange(chunk), false));
   }
 
-  private static MemberSet activate(MemberSet now, List<Member> filled) {
+  private static MemberSet activate(MemberSet current, List<Member> rebuilt) {
     List<MirrorLeg> legs = new ArrayList<>();
-    for (MirrorLeg leg : now.legs()) {
-      boolean done = leg.isRecovering() && filled.contains(leg.member());
+    for (MirrorLeg leg : current.legs()) {
+      boolean done = leg.isRecovering() && rebuilt.contains(leg.member());
       legs.add(
-          isReplaced(leg, now, filled)
+          isReplaced(leg, current, rebuilt)
               ? leg.with(new MemberState.Faulty("replaced"))
               : done ? leg.with(new MemberState.InSync()) : leg);
     }
-    return now.withLegs(ImmutableList.copyOf(legs));
+    return current.withLegs(ImmutableList.copyOf(legs));
   }
 
   /**
@@ -439,13 +456,13 @@ public final class FullResyncPass {
    * role. The old member need not be in sync, because it may have lost writes in the meantime and
    * be under rebuild itself.
    */
-  private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
-    return leg.receives()
-        && now.legs().stream()
+  private static boolean isReplaced(MirrorLeg leg, MemberSet current, List<Member> rebuilt) {
+    return leg.receivesWrites()
+        && current.legs().stream()
             .anyMatch(other ->
                 other.member() != leg.member()
                     && other.role() == leg.role()
-                    && filled.contains(other.member())
+                    && rebuilt.contains(other.member())
                     && other.state() instanceof MemberState.Recovering r
                     && r.replacement());
   }

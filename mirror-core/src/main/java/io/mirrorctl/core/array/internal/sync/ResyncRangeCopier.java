@@ -61,8 +61,8 @@ public final class ResyncRangeCopier {
    */
   private static final int MAX_ATTEMPTS = 3;
 
-  private final MaxMemberSectorSize unit;
-  private final RangeLock ranges;
+  private final MaxMemberSectorSize maxSectorSize;
+  private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
   private final MetadataAreaLocator areas;
   private final ClusterPort cluster;
@@ -72,23 +72,23 @@ public final class ResyncRangeCopier {
   private final ReadRepair repair;
   private final ArrayChecksumManager checksums;
   private final ReadBalancingStrategy policy;
-  private final LateWriteRanges late;
+  private final LateWriteRanges lateWrites;
   private final Executor io;
 
   public ResyncRangeCopier(
       ReadBalancingStrategy policy,
-      MaxMemberSectorSize unit,
+      MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
       MemberIoQuiesceGate gate,
-      RangeLock ranges,
+      RangeLock rangeLock,
       MemberWriteDispatcher writes,
       MetadataAreaLocator areas,
       ClusterPort cluster,
       Env env,
       ReadRepair repair,
       ArrayChecksumManager checksums) {
-    this.unit = unit;
-    this.ranges = ranges;
+    this.maxSectorSize = maxSectorSize;
+    this.rangeLock = rangeLock;
     this.writes = writes;
     this.areas = areas;
     this.cluster = cluster;
@@ -97,37 +97,37 @@ public final class ResyncRangeCopier {
     this.repair = repair;
     this.checksums = checksums;
     this.policy = policy;
-    this.late = new LateWriteRanges(cluster.late());
+    this.lateWrites = new LateWriteRanges(cluster.late());
     this.io = env.io();
   }
 
   private enum Result {
     DONE,
     /** The set of members has changed, and the caller must retry. */
-    CHANGED,
+    MEMBERS_CHANGED,
     /** The range cannot be read as a whole, and must be copied piece by piece. */
-    SICK,
+    UNREADABLE,
     /** The source does not have the expected checksums, so nothing was copied. */
-    SUSPECT
+    NEEDS_RECONCILING
   }
 
   /**
    * Makes the targets identical to the source in a range that lies within one read unit.
    *
-   * @param goesOn returns whether to continue. The condition is checked between pieces, because
-   *     each piece may take a long time
+   * @param shouldContinue returns whether to continue. The condition is checked between pieces,
+   *     because each piece may take a long time
    * @return true if every wanted target now holds the data; false if the set of members has changed
    *     and the caller must retry
    */
-  boolean copy(SectorRange range, Predicate<MirrorLeg> wanted, BooleanSupplier goesOn)
+  boolean copy(SectorRange range, Predicate<MirrorLeg> isTarget, BooleanSupplier shouldContinue)
       throws IOException {
-    Result whole = copyWhole(range, wanted);
-    if (whole != Result.SICK) {
+    Result whole = copyWhole(range, isTarget);
+    if (whole != Result.UNREADABLE) {
       return whole == Result.DONE;
     }
     for (long at = range.start(); at < range.end(); ) {
       SectorRange piece = pieceAt(at, range.end());
-      if (!goesOn.getAsBoolean() || copyWhole(piece, wanted) != Result.DONE) {
+      if (!shouldContinue.getAsBoolean() || copyWhole(piece, isTarget) != Result.DONE) {
         return false;
       }
       at = piece.end();
@@ -141,27 +141,28 @@ public final class ResyncRangeCopier {
   }
 
   private long pieceSectors() {
-    return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
+    return Math.max(BadBlocks.PIECE_SECTORS, maxSectorSize.sectors());
   }
 
-  private Result copyWhole(SectorRange range, Predicate<MirrorLeg> wanted) throws IOException {
+  private Result copyWhole(SectorRange range, Predicate<MirrorLeg> isTarget) throws IOException {
     ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
-    try (var _ = ranges.acquire(range)) {
+    try (var _ = rangeLock.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       // A member with larger sectors may have been added since the bad blocks were logged.
-      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
-      List<MirrorLeg> filled =
-          targets(members.current(), null, wanted.and(MirrorLeg::isRecovering));
-      Result result = logBadBlocks(lost, filled) ? Result.DONE : Result.CHANGED;
+      BadBlockLog lost =
+          members.current().sectorsWithoutValidCopy(all, null).alignedTo(maxSectorSize.sectors());
+      List<MirrorLeg> rebuilding =
+          targets(members.current(), null, isTarget.and(MirrorLeg::isRecovering));
+      Result result = logBadBlocks(lost, rebuilding) ? Result.DONE : Result.MEMBERS_CHANGED;
       for (SectorRange part : members.current().splitAtBadBlocks(all.without(lost))) {
-        for (SectorRange piece : late.split(part)) {
+        for (SectorRange piece : lateWrites.split(part)) {
           if (result == Result.DONE) {
-            result = copyHeld(piece, wanted, buffer.clear().limit((int) piece.lengthBytes()));
+            result = copyLocked(piece, isTarget, buffer.clear().limit((int) piece.lengthBytes()));
           }
         }
       }
       if (result == Result.DONE) {
-        late.copied(range);
+        lateWrites.markCopied(range);
       }
       return result;
     } finally {
@@ -175,60 +176,60 @@ public final class ResyncRangeCopier {
    * a bad-block log. A member whose log has no room for the sectors is marked as faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
-    List<Member> lacking =
+    List<Member> unlogged =
         targets.stream()
             .map(MirrorLeg::member)
             .filter(member -> !member.isFullyLogged(lost))
             .toList();
-    if (lacking.isEmpty()) {
+    if (unlogged.isEmpty()) {
       return true;
     }
-    for (Member member : lacking) {
-      boolean isNoted = canLog(member) && member.logsMissingData() && member.logMissing(lost);
-      if (!isNoted) {
-        members.lacks(member, lost);
+    for (Member member : unlogged) {
+      boolean logged = canLog(member) && member.logsMissingData() && member.logMissing(lost);
+      if (!logged) {
+        members.recordMissingSectors(member, lost);
       }
     }
-    members.awaitSettled();
-    return lacking.stream().allMatch(member -> member.isFullyLogged(lost));
+    members.awaitFailuresRecorded();
+    return unlogged.stream().allMatch(member -> member.isFullyLogged(lost));
   }
 
-  private Result copyHeld(SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer)
+  private Result copyLocked(SectorRange range, Predicate<MirrorLeg> isTarget, ByteBuffer buffer)
       throws IOException {
-    Optional<ChecksumSubsystem> kept = checksums.kept();
+    Optional<ChecksumSubsystem> subsystem = checksums.subsystem();
     BlockChecksums expected =
-        kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);
-    boolean equalizes = members.current().inSync().stream().anyMatch(wanted);
+        subsystem.isEmpty() ? BlockChecksums.EMPTY : subsystem.get().lookup().expected(range);
+    boolean isResync = members.current().inSync().stream().anyMatch(isTarget);
     Result result =
-        kept.isPresent() && needsComparison(range, expected, equalizes)
-            ? Result.SUSPECT
-            : copyHeld(range, wanted, buffer.duplicate(), expected);
-    for (int attempt = 0; result == Result.SUSPECT && attempt < MAX_ATTEMPTS; attempt++) {
+        subsystem.isPresent() && needsComparison(range, expected, isResync)
+            ? Result.NEEDS_RECONCILING
+            : copyLocked(range, isTarget, buffer.duplicate(), expected);
+    for (int attempt = 0; result == Result.NEEDS_RECONCILING && attempt < MAX_ATTEMPTS; attempt++) {
       result =
-          copyHeld(
+          copyLocked(
               range,
-              wanted,
+              isTarget,
               buffer.duplicate(),
-              reconcileHeld(kept.orElseThrow(), range, equalizes));
+              reconcileLocked(subsystem.orElseThrow(), range, isResync));
     }
-    if (result != Result.SUSPECT) {
+    if (result != Result.NEEDS_RECONCILING) {
       return result;
     }
     checksums.damage().uncertain(BadBlockLog.of(range));
-    return copyHeld(range, wanted, buffer, BlockChecksums.EMPTY);
+    return copyLocked(range, isTarget, buffer, BlockChecksums.EMPTY);
   }
 
   /**
    * Returns whether the members must be compared with each other. Checksums alone are not always
    * enough, because the source's data can be wrong even if it matches them.
    */
-  private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
+  private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean isResync)
       throws IOException {
     if (checksums.damage().isListed(range)) {
       return true;
     }
     List<MirrorLeg> inSync = members.readable();
-    if (!equalizes
+    if (!isResync
         && (inSync.size() < 2
             || (!cluster.isShared() && ChecksumBlockSectorConverter.areAllKnown(expected)))) {
       return false;
@@ -242,18 +243,19 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Resolves differences between the in-sync members in the given range, which lies outside the chunk that is being copied.
+   * Resolves differences between the in-sync members in the given range, which lies outside the
+   * chunk that is being copied.
    */
-  void reconcile(ChecksumSubsystem kept, SectorRange range) throws IOException {
+  void reconcile(ChecksumSubsystem subsystem, SectorRange range) throws IOException {
     AlignedRangeSplitter.forEach(
         range.startBytes(),
         range.startBytes() + range.lengthBytes(),
         ReadBalancingStrategy.UNIT_BYTES,
         (at, length) -> {
           SectorRange piece = SectorRange.coveringBytes(at, length);
-          try (var _ = ranges.acquire(piece)) {
+          try (var _ = rangeLock.acquire(piece)) {
             for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(piece))) {
-              var _ = reconcileHeld(kept, part, true);
+              var _ = reconcileLocked(subsystem, part, true);
             }
           }
         });
@@ -263,27 +265,27 @@ public final class ResyncRangeCopier {
    * Reconciles the members in a locked range, and returns the checksums of the data that was
    * selected as correct.
    */
-  private BlockChecksums reconcileHeld(ChecksumSubsystem kept, SectorRange range, boolean equalizes)
-      throws IOException {
+  private BlockChecksums reconcileLocked(
+      ChecksumSubsystem subsystem, SectorRange range, boolean isResync) throws IOException {
     BlockChecksums selected = BlockChecksums.none(range);
     checksums
         .reconciler()
         .reconcile(
-            kept,
+            subsystem,
             range,
-            part -> source(members.current(), part),
-            equalizes,
+            part -> chooseSource(members.current(), part),
+            isResync,
             (offset, data) -> {
               BlockChecksums values = BlockChecksums.of(offset, data);
-              for (long block = values.first(); block < values.end(); block++) {
+              for (long block = values.firstBlock(); block < values.endBlock(); block++) {
                 selected.set(block, values.get(block));
               }
             });
     return selected;
   }
 
-  private Result copyHeld(
-      SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer, BlockChecksums expected)
+  private Result copyLocked(
+      SectorRange range, Predicate<MirrorLeg> isTarget, ByteBuffer buffer, BlockChecksums expected)
       throws IOException {
     List<ParallelMemberIo.Failure> failures = List.of();
     Optional<ParallelMemberIo.Failure> unreadable = Optional.empty();
@@ -293,8 +295,8 @@ public final class ResyncRangeCopier {
     gate.enter();
     try {
       set = members.current();
-      source = source(set, range).orElse(null);
-      List<MirrorLeg> targets = targets(set, source, wanted);
+      source = chooseSource(set, range).orElse(null);
+      List<MirrorLeg> targets = targets(set, source, isTarget);
       if (targets.isEmpty()) {
         return Result.DONE;
       }
@@ -302,7 +304,7 @@ public final class ResyncRangeCopier {
           && source.member().discardsToZeroes()
           && ParallelMemberIo.isHole(source, range)) {
         if (expected.contradictsZeroes()) {
-          return Result.SUSPECT;
+          return Result.NEEDS_RECONCILING;
         }
         failures = ParallelMemberIo.run(targets, leg -> zero(leg, range), io);
       } else if (source != null) {
@@ -310,17 +312,17 @@ public final class ResyncRangeCopier {
             ParallelMemberIo.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
         if (unreadable.isEmpty()) {
           if (expected.contradicts(range.startBytes(), buffer.flip())) {
-            return Result.SUSPECT;
+            return Result.NEEDS_RECONCILING;
           }
           failures = writeToTargets(targets, range, buffer);
         }
       }
-      overwritten = overwritten(targets, BadBlockLog.of(range));
+      overwritten = overwrittenBadBlocks(targets, BadBlockLog.of(range));
     } finally {
       gate.exit();
     }
     if (source == null || unreadable.isPresent()) {
-      return copyByPieces(range, wanted, buffer.clear(), unreadable, set, expected);
+      return copyByPieces(range, isTarget, buffer.clear(), unreadable, set, expected);
     }
     return completeCopy(failures, overwritten);
   }
@@ -329,10 +331,10 @@ public final class ResyncRangeCopier {
    * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must
    * have entered the {@code MemberIoQuiesceGate}.
    */
-  private static Map<Member, BadBlockLog> overwritten(
+  private static Map<Member, BadBlockLog> overwrittenBadBlocks(
       List<MirrorLeg> targets, BadBlockLog sectors) {
     Map<Member, BadBlockLog> all = new LinkedHashMap<>();
-    targets.forEach(leg -> all.put(leg.member(), leg.member().overwrittenAmong(sectors)));
+    targets.forEach(leg -> all.put(leg.member(), leg.member().rewritableBadSectorsIn(sectors)));
     return all;
   }
 
@@ -340,10 +342,10 @@ public final class ResyncRangeCopier {
       List<ParallelMemberIo.Failure> failures, Map<Member, BadBlockLog> overwritten)
       throws IOException {
     if (!failures.isEmpty()) {
-      failures.forEach(writes::lose);
-      return Result.CHANGED;
+      failures.forEach(writes::failMember);
+      return Result.MEMBERS_CHANGED;
     }
-    members.unlog(overwritten);
+    members.clearBadBlocks(overwritten);
     return Result.DONE;
   }
 
@@ -356,31 +358,32 @@ public final class ResyncRangeCopier {
    */
   private Result copyByPieces(
       SectorRange range,
-      Predicate<MirrorLeg> wanted,
+      Predicate<MirrorLeg> isTarget,
       ByteBuffer buffer,
       Optional<ParallelMemberIo.Failure> unreadable,
       MemberSet set,
       BlockChecksums expected)
       throws IOException {
     buffer.limit((int) range.lengthBytes());
-    MirrorLeg mended = unreadable.map(ParallelMemberIo.Failure::leg).orElse(null);
+    MirrorLeg failedSource = unreadable.map(ParallelMemberIo.Failure::leg).orElse(null);
     BadBlockLog lost = BadBlockLog.EMPTY;
-    List<MirrorLeg> asked = targets(set, mended, wanted);
-    boolean salvages =
-        !asked.isEmpty() && asked.stream().allMatch(leg -> canRecordBadBlocks(leg, range));
-    if (salvages) {
+    List<MirrorLeg> candidates = targets(set, failedSource, isTarget);
+    boolean canSalvage =
+        !candidates.isEmpty()
+            && candidates.stream().allMatch(leg -> canRecordBadBlocks(leg, range));
+    if (canSalvage) {
       if (range.end() - range.start() > pieceSectors()) {
-        return Result.SICK;
+        return Result.UNREADABLE;
       }
       lost = repair.salvage(unreadable, range.startBytes(), buffer);
     } else if (unreadable.isPresent()) {
       repair.readInWindow(unreadable.get(), range.startBytes(), buffer);
     } else {
-      repair.gather(range.startBytes(), buffer);
+      repair.readPiecewise(range.startBytes(), buffer);
     }
     buffer.clear().limit((int) range.lengthBytes());
     if (lost.isEmpty() && expected.contradicts(range.startBytes(), buffer)) {
-      return Result.SUSPECT;
+      return Result.NEEDS_RECONCILING;
     }
     List<ParallelMemberIo.Failure> failures = new ArrayList<>();
     BadBlockLog readable = BadBlockLog.of(range).without(lost);
@@ -389,32 +392,32 @@ public final class ResyncRangeCopier {
     gate.enter();
     try {
       if (members.current() != set) {
-        return Result.CHANGED;
+        return Result.MEMBERS_CHANGED;
       }
       targets =
-          targets(set, mended, wanted).stream()
+          targets(set, failedSource, isTarget).stream()
               .filter(leg ->
-                  !salvages
-                      || !isAlone(
+                  !canSalvage
+                      || !isOnlyInSyncMember(
                           set, leg)) // The only in-sync member would just receive its own data.
               .toList();
       for (SectorRange part : readable.ranges()) {
         int at = (int) (part.startBytes() - range.startBytes());
         failures.addAll(writeToTargets(targets, part, buffer.slice(at, (int) part.lengthBytes())));
       }
-      overwritten = overwritten(targets, readable);
+      overwritten = overwrittenBadBlocks(targets, readable);
     } finally {
       gate.exit();
     }
     if (completeCopy(failures, overwritten) != Result.DONE) {
-      return Result.CHANGED;
+      return Result.MEMBERS_CHANGED;
     }
     for (MirrorLeg leg : targets) {
       if (leg.isInSync() && !leg.member().isFullyLogged(lost)) {
         throw new DeviceException(IoFailure.MEDIUM, "no member can read sectors " + lost.ranges());
       }
     }
-    return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;
+    return logBadBlocks(lost, targets) ? Result.DONE : Result.MEMBERS_CHANGED;
   }
 
   /**
@@ -430,20 +433,20 @@ public final class ResyncRangeCopier {
   private boolean canLog(Member member) {
     Superblock own = member.superblock();
     return own.has(SuperblockFeature.CLUSTERED)
-        ? member.allowLog(areas.slotArea(own))
+        ? member.allowTemporaryLog(areas.slotArea(own))
         : member.logsMissingData();
   }
 
-  private static boolean isAlone(MemberSet set, MirrorLeg leg) {
+  private static boolean isOnlyInSyncMember(MemberSet set, MirrorLeg leg) {
     return leg.isInSync() && set.inSync().size() == 1;
   }
 
   private List<MirrorLeg> targets(
-      MemberSet set, @Nullable MirrorLeg source, Predicate<MirrorLeg> wanted) {
-    return set.receiving().stream()
+      MemberSet set, @Nullable MirrorLeg source, Predicate<MirrorLeg> isTarget) {
+    return set.writable().stream()
         .filter(leg -> source == null || leg.member() != source.member())
-        .filter(wanted)
-        .filter(leg -> !members.isCondemned(leg.member()))
+        .filter(isTarget)
+        .filter(leg -> !members.isFailing(leg.member()))
         .toList();
   }
 
@@ -452,16 +455,17 @@ public final class ResyncRangeCopier {
    * have valid data for the whole range. If possible, this method avoids a member that has a late
    * write in the range. A late write is one that completed after this node's lease had expired.
    */
-  private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
+  private Optional<MirrorLeg> chooseSource(MemberSet set, SectorRange range) {
     Predicate<MirrorLeg> whole =
         leg ->
-            !members.isCondemned(leg.member())
-                && leg.member().isGood(range.startBytes(), range.lengthBytes());
-    return reader(set, range, whole.and(leg -> !late.affects(leg.member().uuid(), range)))
-        .or(() -> reader(set, range, whole));
+            !members.isFailing(leg.member())
+                && leg.member().hasNoStoredBadBlocks(range.startBytes(), range.lengthBytes());
+    return chooseReader(
+            set, range, whole.and(leg -> !lateWrites.affects(leg.member().uuid(), range)))
+        .or(() -> chooseReader(set, range, whole));
   }
 
-  private Optional<MirrorLeg> reader(
+  private Optional<MirrorLeg> chooseReader(
       MemberSet set, SectorRange range, Predicate<MirrorLeg> usable) {
     return policy.choose(set, range.startBytes() / ReadBalancingStrategy.UNIT_BYTES, false, usable);
   }
@@ -495,12 +499,13 @@ public final class ResyncRangeCopier {
     LateWriteRanges(Optional<PostLeaseWriteImpact> effects) {
       effects
           .filter(PostLeaseWriteImpact::takenOver)
-          .ifPresent(late ->
-              late.data()
+          .ifPresent(lateWrites ->
+              lateWrites
+                  .data()
                   .asMap()
                   .forEach((member, sectors) ->
                       byMember.put(
-                          member, BadBlockLog.of(sectors).inUnitsOf(BadBlocks.PIECE_SECTORS))));
+                          member, BadBlockLog.of(sectors).alignedTo(BadBlocks.PIECE_SECTORS))));
     }
 
     /**
@@ -509,7 +514,7 @@ public final class ResyncRangeCopier {
      * entirely affected by late writes or not affected at all.
      */
     List<SectorRange> split(SectorRange range) {
-      return BadBlockLog.of(range).cutBy(byMember.values());
+      return BadBlockLog.of(range).splitBy(byMember.values());
     }
 
     /**
@@ -521,8 +526,8 @@ public final class ResyncRangeCopier {
     }
 
     /** Records that all members now hold the same data in the range. */
-    void copied(SectorRange range) {
-      byMember.replaceAll((_, late) -> late.without(range));
+    void markCopied(SectorRange range) {
+      byMember.replaceAll((_, lateWrites) -> lateWrites.without(range));
     }
   }
 }

@@ -82,7 +82,7 @@ class AbsentMembersTest {
 
   @ParameterizedTest
   @EnumSource
-  void withRunTheGoodPartStartsWhateverIsWrongWithTheRest(Wrong wrong) throws Exception {
+  void withRunTheArrayStartsFromItsUsableMembers(Wrong wrong) throws Exception {
     for (int good = 0; good < 2; good++) {
       List<SimDisk> disks = disks(2);
       createArray(BitmapKind.INTERNAL, disks);
@@ -120,7 +120,7 @@ class AbsentMembersTest {
   }
 
   @Test
-  void ofTwoArraysNoneIsStartedIfNoneOrBothHaveTheName() throws Exception {
+  void neitherOfTwoArraysStartsUnlessExactlyOneMatchesTheName() throws Exception {
     for (String name : new String[] {"other", NAME}) {
       List<SimDisk> one = disks(1);
       List<SimDisk> two = List.of(new SimDisk("second", ArrayRig.DISK_BYTES));
@@ -178,7 +178,7 @@ class AbsentMembersTest {
   }
 
   @Test
-  void aReplacedDiskIsNotAdvisedToComeBack() throws Exception {
+  void reAddingAReplacedDiskIsNotSuggested() throws Exception {
     List<SimDisk> disks = replaced(2);
     assertThatThrownBy(() -> assemble(disks.subList(0, 2)))
         .hasMessageContaining(

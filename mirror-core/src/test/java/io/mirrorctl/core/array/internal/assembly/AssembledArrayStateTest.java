@@ -148,7 +148,7 @@ class AssembledArrayStateTest {
   }
 
   @Test
-  void aMemberLeftBehindByAnotherThatWasLeftBehindItselfIsOnlyStale() throws Exception {
+  void successivelyFailedMembersAreStaleRatherThanSplitBrain() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 3);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -215,7 +215,7 @@ class AssembledArrayStateTest {
     long dataStart = dataStart(after.get(2));
     after
         .get(2)
-        .hook(operation -> {
+        .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE && operation.offset() >= dataStart) {
             Uninterruptibles.awaitUninterruptibly(looked);
           }
@@ -302,13 +302,14 @@ class AssembledArrayStateTest {
   }
 
   @Test
-  void aDiskThatWasToReplaceAMemberIsNotMissed() throws Exception {
+  void aMissingReplacementDiskDoesNotDegradeTheArray() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     beginToReplaceTheFirst(disks, false);
     try (LocalMirror mirror = ArrayRig.assemble(ArrayRig.reopen(disks))) {
       assertThat(mirror.array().status().degraded()).isFalse();
-      assertThat(mirror.array().notices()).anyMatch(notice -> notice.contains("the replacement disk is missing"));
+      assertThat(mirror.array().notices())
+          .anyMatch(notice -> notice.contains("the replacement disk is missing"));
     }
   }
 
@@ -316,7 +317,7 @@ class AssembledArrayStateTest {
    * The disk may have replaced the member since then, and may be the only one that records this.
    */
   @Test
-  void aDiskThatWasToReplaceTheOnlyMemberIsMissed() throws Exception {
+  void aMissingReplacementForTheOnlyMemberPreventsAssembly() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     beginToReplaceTheFirst(disks, true);

@@ -96,7 +96,7 @@ class KernelImagesTest {
 
   @ParameterizedTest
   @MethodSource("images")
-  void isReadOnlyAsTheKernelReadsIt(KernelFixture fixture) throws Exception {
+  void aReadOnlyAssemblyReadsTheSameDataAsTheKernel(KernelFixture fixture) throws Exception {
     List<SimDisk> disks = disks(fixture);
     List<SimDisk> members = active(disks);
     Set<Long> dirty = dirtyChunks(members.getFirst());
@@ -136,7 +136,7 @@ class KernelImagesTest {
    * chunks.
    */
   @Test
-  void anInternalBitmapTakesThePlaceOfALocklessOneAndAllIsCopied() throws Exception {
+  void anInternalBitmapReplacesALocklessOneWithAFullResync() throws Exception {
     List<SimDisk> disks = disks(KernelFixture.LOCKLESS);
     for (long sector : new long[] {20_000, 90_000}) {
       disks

@@ -183,7 +183,7 @@ class ReusedDisksTest {
   }
 
   @Test
-  void anArrayThatStartsWhateverIsMissingStartsWithoutIt() throws IOException {
+  void anArrayThatMayStartDegradedStartsWithoutTheReusedDisk() throws IOException {
     for (ArrayOptions options : List.of(RUN, RUN.withForce(true))) {
       List<SimDisk> disks = members();
       take(disks.get(0));
@@ -223,7 +223,7 @@ class ReusedDisksTest {
 
   /** The disk is larger than the array, so the array would never overwrite its end. */
   @Test
-  void nothingOfAnotherArrayIsLeftAtTheEndOfOneThatIsAdded() throws IOException {
+  void addingADiskErasesAnotherArraysMetadataAtItsEnd() throws IOException {
     List<SimDisk> disks = members();
     SimDisk large = new SimDisk("large", 2 * disks.get(0).sizeBytes());
     long last = large.sizeBytes() / 512 - 16;

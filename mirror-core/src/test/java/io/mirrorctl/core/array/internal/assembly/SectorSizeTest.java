@@ -214,7 +214,7 @@ class SectorSizeTest {
     List<SimDisk> disks = copy(create(BitmapKind.CLUSTERED, 512), 4096);
     try (var cluster = new InProcessTestCluster(disks)) {
       var port = new TestNode(cluster, 0, disks);
-      DiskWatchdog watch = DiskWatchdog.withoutLimit();
+      DiskWatchdog watch = DiskWatchdog.withoutTimeout();
       refused(
           ArrayException.Reason.PROTECTED,
           "4096-byte sectors of a, b",
@@ -223,7 +223,7 @@ class SectorSizeTest {
           AssembledArrayState.read(
               "test", disks, ArrayOptions.DEFAULT.withForce(true), port, watch);
       assertThat(forced.sectorSize().bytes()).isEqualTo(512);
-      assertThat(forced.sectorSize().warning("test", forced.unit(), true)).isPresent();
+      assertThat(forced.sectorSize().warning("test", forced.maxSectorBytes(), true)).isPresent();
     }
   }
 }

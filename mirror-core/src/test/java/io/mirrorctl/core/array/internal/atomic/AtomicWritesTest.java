@@ -85,7 +85,7 @@ class AtomicWritesTest {
     write(1);
     List<DiskImage> left = new ArrayList<>();
     for (SimDisk first : disks) {
-      first.hook(operation -> {
+      first.setHook(operation -> {
         if (isInPlace(operation) && left.isEmpty()) {
           disks.forEach(disk -> left.add(DiskImage.of(disk)));
         }
@@ -103,7 +103,7 @@ class AtomicWritesTest {
     List<FutureTask<byte[]>> reads = new ArrayList<>();
     disks
         .get(1)
-        .hook(operation -> {
+        .setHook(operation -> {
           if (isInPlace(operation) && reads.isEmpty()) {
             Callable<byte[]> read = () -> read(array);
             reads.add(new FutureTask<>(read));
@@ -181,7 +181,7 @@ class AtomicWritesTest {
       left.set(operations);
       failing
           .get(1)
-          .hook(_ -> {
+          .setHook(_ -> {
             if (left.decrementAndGet() < 0) {
               throw new DeviceException(IoFailure.GONE, "as the test wants it");
             }
@@ -198,7 +198,7 @@ class AtomicWritesTest {
   void anInterruptIsDeferredUntilAfterTheWrite() throws IOException {
     disks
         .getFirst()
-        .hook(operation -> {
+        .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE) {
             Thread.currentThread().interrupt();
           }
@@ -220,7 +220,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void theEndIsHiddenAndComesBackAsZeroes() throws IOException {
+  void theRedoAreaIsHiddenAndReadsAsZeroesAfterItsRelease() throws IOException {
     write(1);
     assertThat(array.device().features()).contains(DeviceFeature.ATOMIC_WRITES);
     assertThatThrownBy(() -> array.members().growSize(1, true, false))
@@ -243,7 +243,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void theEndIsNotTakenWhileItMoves() throws Exception {
+  void redoAreaCreationAndAConcurrentResizeExcludeEachOther() throws Exception {
     array.redo().erase();
     int before = RedoBench.SECTORS + 16;
     int after = before + 8;
@@ -251,7 +251,7 @@ class AtomicWritesTest {
     List<FutureTask<Void>> growing = new ArrayList<>();
     disks
         .getFirst()
-        .hook(operation -> {
+        .setHook(operation -> {
           if (growing.isEmpty() && operation.kind() == SimOperation.Kind.WRITE) {
             growing.add(
                 new FutureTask<>(() -> {
@@ -281,7 +281,7 @@ class AtomicWritesTest {
     List<SimDisk> failing = RedoBench.disks(images);
     for (SimDisk disk : failing.subList(0, members)) {
       AtomicInteger writes = new AtomicInteger();
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.kind() == SimOperation.Kind.WRITE && writes.getAndIncrement() == from) {
           disk.inject(SimFault.everything(IoFailure.MEDIUM).times(count));
         }

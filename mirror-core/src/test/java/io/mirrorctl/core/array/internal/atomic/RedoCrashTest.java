@@ -53,7 +53,7 @@ class RedoCrashTest {
     List<DiskImage> before = RedoBench.create(kind);
     List<SimDisk> disks = RedoBench.disks(before);
     SectorOracle oracle = new SectorOracle(RedoBench.SECTORS);
-    DiskLog log = new DiskLog(oracle::promised);
+    DiskLog log = new DiskLog(oracle::durableVersions);
     MirrorArray array = start(disks, log, planted);
     Set<Integer> plain = new HashSet<>();
     int version = 0;
@@ -82,7 +82,7 @@ class RedoCrashTest {
     RedoRecoveryCheck powerBack = new RedoRecoveryCheck(FIRST, COUNT, plain, guest);
     CrashPoints points =
         new CrashPoints(before, (left, promised) -> powerBack.check(left, oracle, promised));
-    points.judge(log.entries(), 0, oracle.promised());
+    points.judge(log.entries(), 0, oracle.durableVersions());
     System.out.printf(
         "%s, bitmap %s: %d cuts, %s%n", operations, kind, points.cuts(), powerBack.figures());
   }
@@ -190,14 +190,14 @@ class RedoCrashTest {
 
   @Tag("slow")
   @Test
-  void dataThatIsNotKeptBeforeItIsInPlaceIsFound() {
+  void redoDataThatIsNotDurableBeforeTheInPlaceWriteIsDetected() {
     assertFound(
         "beside that of the first", notDurable(length -> length > 4096), Guest.STRANGER, "ATOMIC");
   }
 
   @Tag("slow")
   @Test
-  void anEntryThatIsNotVoidBeforeTheRangeGoesIsFound() {
+  void anEntryThatIsNotInvalidatedBeforeItsRangeIsReleasedIsDetected() {
     assertFound(
         "sector 3 holds version 1; 2 to 2 may be read",
         notDurable(length -> length == 4096),
@@ -207,7 +207,7 @@ class RedoCrashTest {
 
   @Tag("slow")
   @Test
-  void anEntryThatIsFinishedThoughAnotherProgramHadTheArrayIsFound() {
+  void aReplayAfterAnotherProgramUsedTheArrayIsDetected() {
     assertFound(
         "what another program has written",
         UnaryOperator.identity(),

@@ -74,7 +74,7 @@ class RedoStartTest {
   }
 
   @Test
-  void whatAnotherProgramHasWrittenWhereTheAreaWasStays() throws IOException {
+  void dataThatAnotherProgramWroteOverTheRedoAreaIsPreserved() throws IOException {
     RedoBench.useElsewhere(disks, PLACE, ArrayRig.bytes(9, 512), false);
 
     MirrorArray array = assemble(disks);
@@ -101,7 +101,7 @@ class RedoStartTest {
   }
 
   @Test
-  void whatOneMemberStillHoldsOfAnAtomicWriteIsNotFinishedAfterAnotherProgram() throws IOException {
+  void aLeftoverEntryOnOneMemberIsNotReplayedAfterUseByAnotherProgram() throws IOException {
     List<SimDisk> left = RedoBench.disks(cutOffAfterItWasInPlace());
     // The entry has been completed on this member.
     left.getFirst().corrupt((DATA_START + PLACE) * 512, new byte[4096]);
@@ -122,7 +122,7 @@ class RedoStartTest {
     List<DiskImage> left = new ArrayList<>();
     disks
         .get(1)
-        .hook(operation -> {
+        .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE && operation.touches(onDisk(PLACE, 1))) {
             disks.forEach(disk -> left.add(DiskImage.of(disk)));
           }
@@ -132,7 +132,7 @@ class RedoStartTest {
   }
 
   @Test
-  void aPlaceThatCannotBeWrittenKeepsNoArrayFromStarting() throws IOException {
+  void anUnwritableRedoSlotDoesNotPreventAssembly() throws IOException {
     disks.forEach(disk -> disk.inject(SimFault.writes(onDisk(PLACE, 1), IoFailure.MEDIUM)));
 
     MirrorArray array = assemble(disks);
@@ -144,7 +144,7 @@ class RedoStartTest {
   }
 
   @Test
-  void anUnreadablePlaceIsDiscardedWithForce() throws IOException {
+  void anUnreadableRedoSlotIsDiscardedWithForce() throws IOException {
     disks.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));
 
     assertThatThrownBy(() -> assemble(disks)).hasMessageContaining("--force discards the write");
@@ -176,7 +176,7 @@ class RedoStartTest {
     List<Throwable> refused = new ArrayList<>();
     disks
         .getFirst()
-        .hook(operation -> {
+        .setHook(operation -> {
           if (refused.isEmpty() && operation.kind() == SimOperation.Kind.FLUSH) {
             refused.add(catchThrowable(() -> device.writeAtomically(0, ArrayRig.filled(1, 512))));
           }
@@ -200,7 +200,7 @@ class RedoStartTest {
     List<DiskImage> left = new ArrayList<>();
     disks
         .getFirst()
-        .hook(operation -> {
+        .setHook(operation -> {
           if (left.isEmpty()
               && operation.kind() == SimOperation.Kind.WRITE
               && operation.touches(onDisk(0, 8))) {
@@ -236,16 +236,16 @@ class RedoStartTest {
 
   /** Another program has given the array a clustered bitmap. */
   @Test
-  void anAreaWithTooFewPlacesIsAbandonedOnAllNodes() throws Exception {
+  void anAreaWithTooFewSlotsIsAbandonedOnAllNodes() throws Exception {
     List<SimDisk> clustered = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, clustered);
     Superblock own = ArrayRig.superblock(clustered.getFirst());
     long bytes = own.size() * SectorRange.SECTOR_BYTES;
-    var area = new RedoArea(RedoArea.startIn(bytes, 1, 4096), 1, 4096);
+    var area = new RedoArea(RedoArea.startOffsetFor(bytes, 1, 4096), 1, 4096);
     ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
     RedoRecordCodec.encodeInto(label, area, own.setUuid());
     for (SimDisk disk : clustered) {
-      disk.corrupt(own.dataOffset() * SectorRange.SECTOR_BYTES + area.label(), label.array());
+      disk.corrupt(own.dataOffset() * SectorRange.SECTOR_BYTES + area.labelOffset(), label.array());
       ArrayRig.rewrite(disk, superblock -> superblock.keepsRedo(true));
     }
     try (InProcessTestCluster cluster = new InProcessTestCluster(clustered)) {

@@ -98,14 +98,14 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void aReadThatNeedsAPageFromTheDisksDoesNotBegin() throws Exception {
+  void aReadThatNeedsAnUncachedPageIsNotStartedAsynchronously() throws Exception {
     assertThat(startRead(ByteBuffer.allocate(BLOCK_BYTES))).isFalse();
     warmUp();
     assertThat(read()).isEqualTo(content(0));
   }
 
   @Test
-  void aPartOfABlockDoesNotBeginIfAllReadsAreVerified() throws Exception {
+  void aPartialBlockReadIsNotStartedAsynchronouslyIfAllReadsAreVerified() throws Exception {
     array.checksums().turnOn(Checksums.Verify.ALL);
     warmUp();
     assertThat(startRead(ByteBuffer.allocate(512))).isFalse();
@@ -113,7 +113,7 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void aReadOfWrongDataEndsWithTheRightOnes() throws Exception {
+  void aReadOfACorruptCopyReturnsCorrectDataAndRepairsIt() throws Exception {
     SimDisk reader = reader();
     reader.corrupt(DATA, content(9));
     assertThat(read()).isEqualTo(content(0));
@@ -121,7 +121,7 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void aReadOfWhichNoDiskHasTheRightDataFails() throws Exception {
+  void aReadFailsIfAllCopiesAreCorrupt() throws Exception {
     warmUp();
     disks.get(0).corrupt(DATA, content(8));
     disks.get(1).corrupt(DATA, content(9));
@@ -133,7 +133,7 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void whatComesFromTheOtherDiskAfterAReadErrorIsVerified() throws Exception {
+  void dataFromTheOtherDiskIsVerifiedAfterAReadError() throws Exception {
     SimDisk reader = reader();
     reader.inject(
         SimFault.reads(SectorRange.coveringBytes(DATA, BLOCK_BYTES), IoFailure.MEDIUM)
@@ -146,7 +146,7 @@ class AsyncChecksumsTest {
   /** The first write waits for its bitmap bit, and the second does not. */
   @ParameterizedTest
   @ValueSource(ints = {1, 2})
-  void aWriteLeavesTheValueOfItsData(int writes) throws Exception {
+  void aWriteRecordsItsChecksum(int writes) throws Exception {
     awaken();
     for (int version = 1; version <= writes; version++) {
       write(
@@ -164,7 +164,7 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void aWriteThatAMemberFailsLeavesItsValueToo() throws Exception {
+  void aWriteThatFailsOnOneMemberStillRecordsItsChecksum() throws Exception {
     awaken();
     write(ByteBuffer.wrap(content(1)));
     SectorRange first = SectorRange.coveringBytes(DATA, BLOCK_BYTES);

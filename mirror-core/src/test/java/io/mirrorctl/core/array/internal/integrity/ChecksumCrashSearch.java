@@ -123,8 +123,8 @@ final class ChecksumCrashSearch {
   }
 
   private static List<SimDisk> inSync(List<SimDisk> members) throws IOException {
-    return BitmapCoverage.plan(members).placed().stream()
-        .filter(AssemblyPlan.Placed::isInSync)
+    return BitmapCoverage.plan(members).placements().stream()
+        .filter(AssemblyPlan.Placement::isInSync)
         .map(place -> (SimDisk) place.candidate().device())
         .toList();
   }

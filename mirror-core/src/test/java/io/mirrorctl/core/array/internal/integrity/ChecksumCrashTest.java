@@ -36,38 +36,38 @@ class ChecksumCrashTest {
 
   /** C1, C5. */
   @Test
-  void whileAWriteIsSweptAndItsPageStored() throws IOException {
+  void sweepingAndStoringAPageAreCrashSafe() throws IOException {
     search("WRITE_0 SWEEP STORE SWEEP");
   }
 
   /** C8. */
   @Tag("slow")
   @Test
-  void afterPartsOfBlocksAndTrims() throws IOException {
+  void partialWritesAndTrimsAreCrashSafe() throws IOException {
     search("PART STOP", "WRITE_0 STOP TRIM SWEEP STORE CHECK");
   }
 
   @Tag("slow")
   @Test
-  void whileAPageIsWrittenAgainThroughAnotherChunk() throws IOException {
+  void updatingAPageThroughAnotherChunkIsCrashSafe() throws IOException {
     search("WRITE_4 SWEEP WRITE_0 STORE SWEEP");
   }
 
   @Tag("slow")
   @Test
-  void whileTheChunksOfACrashAreCopied() throws IOException {
+  void theResyncAfterACrashIsCrashSafe() throws IOException {
     search("WRITE_4 DIE COPY SWEEP FILL");
   }
 
   @Tag("slow")
   @Test
-  void whileChecksumsGoAndCome() throws IOException {
+  void disablingAndEnablingChecksumsIsCrashSafe() throws IOException {
     search("OFF WRITE_0 SWEEP ON FILL");
   }
 
   @Tag("slow")
   @Test
-  void whileTheArrayShrinksAndGrows() throws IOException {
+  void shrinkingAndGrowingAreCrashSafe() throws IOException {
     search("SHRINK WRITE_0 SWEEP GROW FILL");
   }
 
@@ -76,25 +76,25 @@ class ChecksumCrashTest {
    */
   @Tag("slow")
   @Test
-  void whileAMemberReturns() throws IOException {
+  void reAddingAMemberIsCrashSafe() throws IOException {
     search("WRITE_0 SWEEP FAIL WRITE_4 STORE READD COPY SWEEP STORE");
   }
 
   @Tag("slow")
   @Test
-  void whileADiskIsReplaced() throws IOException {
+  void replacingADiskIsCrashSafe() throws IOException {
     search("WRITE_0 SWEEP REPLACE STORE COPY STORE");
   }
 
   @Tag("slow")
   @Test
-  void whileOneNodeUsesAClusteredBitmap() throws IOException {
+  void aClusteredBitmapOnOneNodeIsCrashSafe() throws IOException {
     search(BitmapKind.CLUSTERED, "WRITE_0 SWEEP DIE FILL");
   }
 
   @Tag("nightly")
   @Test
-  void afterAWriteAndAnyTwoSteps() throws IOException {
+  void aWriteFollowedByAnyTwoStepsIsCrashSafe() throws IOException {
     var search = new ChecksumCrashSearch(BitmapKind.INTERNAL);
     for (List<Step> two : Lists.cartesianProduct(List.of(Step.values()), List.of(Step.values()))) {
       List<Step> steps = new ArrayList<>(List.of(Step.WRITE_0));

@@ -79,7 +79,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aWriteThatOneDiskDroppedIsNoticedAtOnce() throws IOException {
+  void aWriteThatOneDiskDroppedIsDetectedImmediately() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       SimDisk reader = readerOf(mirror, disks, 5 * BLOCK);
@@ -96,9 +96,9 @@ class ChecksumMismatchTest {
    */
   @ParameterizedTest
   @ValueSource(ints = {0, 1})
-  void aDiskThatDroppedDataAndPageIsNotBelieved(int liar) throws IOException {
+  void aDiskThatDroppedBothDataAndChecksumPageIsNotTrusted(int liar) throws IOException {
     List<SimDisk> disks = covered(2);
-    long page = dataStart(disks.getFirst()) + AREA.pageAt(0);
+    long page = dataStart(disks.getFirst()) + AREA.pageOffset(0);
     byte[] oldPage = disks.get(liar).peek(page, BLOCK);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 5 * BLOCK, 7, BLOCK);
@@ -120,7 +120,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void checkNamesTheWrongDiskAndOnlyMendChangesIt() throws IOException {
+  void checkNamesTheCorruptDiskAndRepairsItOnlyWithTheMendOption() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 300, 1);
@@ -139,7 +139,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void repairTakesTheRightDiskWhicheverIsRead() throws IOException {
+  void repairUsesTheCorrectCopyWhicheverDiskServesReads() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 6, 1);
@@ -165,7 +165,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void disksThatDifferAndAreAllWrongGiveAnErrorUntilAWrite() throws IOException {
+  void differingCorruptCopiesFailReadsUntilTheyAreOverwritten() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 5, 2);
@@ -183,7 +183,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void equalDisksAreDeliveredWithAnAlarmUntilARepair() throws IOException {
+  void identicalCopiesWithABadChecksumAreReturnedWithAnAlarmUntilARepair() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 5, 1);
@@ -200,7 +200,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums() throws IOException {
+  void aNewDiskIsRebuiltFromTheCorrectCopyAndGetsTheChecksums() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 6, 1);
@@ -218,7 +218,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aDiskThatReturnsBringsTheRightDataBack() throws IOException {
+  void aReAddedDiskRestoresTheCorrectData() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -233,7 +233,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aDiskThatRefusesTheRightDataIsFailed() throws IOException {
+  void aDiskThatRejectsTheRepairWriteIsFailed() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       SimDisk reader = readerOf(mirror, disks, 5 * BLOCK);
@@ -259,7 +259,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aPartOfABlockIsVerifiedIfAllReadsAre() throws IOException {
+  void aPartialBlockReadIsVerifiedIfAllReadsAreVerified() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       rot(readerOf(mirror, disks, 0), 5, 1);
@@ -271,7 +271,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void partsOfBlocksAndZeroesLeaveNoOldValue() throws IOException {
+  void partialWritesAndZeroingLeaveNoStaleChecksum() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 5 * BLOCK + 512, 7, BLOCK);
@@ -294,7 +294,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aHoleInPlaceOfDataIsWrongData() throws IOException {
+  void aHoleInPlaceOfDataCountsAsCorruption() throws IOException {
     List<SimDisk> disks = covered(2);
     for (SimDisk disk : disks) {
       disk.discard(dataStart(disk), SIZE, WriteOption.ONLY_DURABLE);
@@ -343,7 +343,7 @@ class ChecksumMismatchTest {
   }
 
   @Test
-  void aWriteMostlyDiskThatHangsKeepsNoReadWaiting() throws IOException {
+  void aHungWriteMostlyDiskBlocksNoRead() throws IOException {
     List<SimDisk> disks = covered(2);
     ArrayRig.rewrite(disks.get(1), superblock -> superblock.devflags(Superblock.WRITE_MOSTLY));
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withDiskTimeout(Duration.ZERO), disks);
@@ -355,7 +355,7 @@ class ChecksumMismatchTest {
   @Test
   void aCheckWritesADamagedPageAgain() throws IOException {
     List<SimDisk> disks = covered(2);
-    long page = dataStart(disks.getFirst()) + AREA.pageAt(3);
+    long page = dataStart(disks.getFirst()) + AREA.pageOffset(3);
     disks.get(0).corrupt(page, bytes(1, 512));
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(scrub(mirror, new Correction.Off()).mismatches()).isEmpty();

@@ -79,10 +79,11 @@ class ChecksumSchedulesTest {
   }
 
   @Test
-  void aWriteBetweenTheMarksOfASweepAndItsEndKeepsTheBit() throws IOException {
+  void aWriteAfterASweepHasStoredItsMarksKeepsItsBit() throws IOException {
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
-      var late = once(disks.get(1)::hook, ChecksumSchedulesTest::isFlush, () -> write(array, 3, 2));
+      var late =
+          once(disks.get(1)::setHook, ChecksumSchedulesTest::isFlush, () -> write(array, 3, 2));
       array.clearIdleBits();
       assertThat(late).isTrue();
       assertTrueOnDisks(disks);
@@ -91,7 +92,7 @@ class ChecksumSchedulesTest {
 
   /** C3. */
   @Test
-  void sweepsThatComeBeforeTheNoteOfAWriteLeaveItsBit() throws IOException {
+  void aSweepKeepsTheBitOfAWriteWhoseChecksumIsNotYetRecorded() throws IOException {
     try (MirrorArray array = assemble(disks)) {
       BlockChecksums values = BlockChecksums.of(0, ByteBuffer.wrap(content(1)));
       Runnable lateNote =
@@ -102,14 +103,20 @@ class ChecksumSchedulesTest {
               throw new UncheckedIOException(e);
             }
             assertTrueOnDisks(disks);
-            ArrayInternals.of(array).checksums().kept().orElseThrow().table().note(values);
+            ArrayInternals.of(array)
+                .checksums()
+                .subsystem()
+                .orElseThrow()
+                .table()
+                .recordWritten(values);
           };
-      var account = new BitmapTrackedWrite.Account(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
+      var account =
+          new BitmapTrackedWrite.SharedState(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
       BitmapTrackedWrite write =
           BitmapTrackedWrite.start(
               blocks(0, 1), lateNote, ArrayInternals.of(array).bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
-      write.done();
+      write.complete();
       assertNoneIsCalledWrong(array);
     }
   }
@@ -120,7 +127,8 @@ class ChecksumSchedulesTest {
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
       array.clearIdleBits();
-      var late = once(disks.get(1)::hook, ChecksumSchedulesTest::isFlush, () -> write(array, 0, 2));
+      var late =
+          once(disks.get(1)::setHook, ChecksumSchedulesTest::isFlush, () -> write(array, 0, 2));
       store(array);
       assertThat(late).isTrue();
       array.clearIdleBits();
@@ -131,7 +139,7 @@ class ChecksumSchedulesTest {
 
   /** C12: the disks have the new data, but the write has not yet recorded its checksum. */
   @Test
-  void aReadThatSeesAWriteBeforeItsNoteWaitsForIt() throws Exception {
+  void aReadWaitsUntilAConcurrentWriteHasRecordedItsChecksum() throws Exception {
     MirrorArray[] array = new MirrorArray[1];
     var read = new FutureTask<>(() -> read(array[0], 0));
     Thread reader = Thread.ofPlatform().unstarted(read);
@@ -167,14 +175,14 @@ class ChecksumSchedulesTest {
 
   /** C7: the disk's old page and its old data are consistent with each other. */
   @Test
-  void aPageIsNotPutTogetherFromADiskThatDroppedWrites() throws IOException {
-    byte[] oldPage = disks.getFirst().peek(DATA + AREA.pageAt(0), BLOCK_BYTES);
+  void aPageIsNotBuiltFromADiskThatDroppedWrites() throws IOException {
+    byte[] oldPage = disks.getFirst().peek(DATA + AREA.pageOffset(0), BLOCK_BYTES);
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
       array.clearIdleBits();
       store(array);
       disks.getFirst().corrupt(DATA, content(0));
-      disks.getFirst().corrupt(DATA + AREA.pageAt(0), oldPage);
+      disks.getFirst().corrupt(DATA + AREA.pageOffset(0), oldPage);
       write(array, 1, 2);
       array.clearIdleBits();
       store(array);
@@ -187,14 +195,14 @@ class ChecksumSchedulesTest {
   /** The disk server restarts and loses a page whose write it had acknowledged. */
   @Test
   void aPageThatWasLostBeforeItsFlushIsWrittenAgain() throws IOException {
-    long page = DATA + AREA.pageAt(0);
+    long page = DATA + AREA.pageOffset(0);
     byte[] oldPage = disks.get(1).peek(page, BLOCK_BYTES);
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
       array.clearIdleBits();
       var lost =
           once(
-              disks.get(1)::hook,
+              disks.get(1)::setHook,
               ChecksumSchedulesTest::isFlush,
               () -> {
                 disks.get(1).corrupt(page, oldPage);
@@ -217,13 +225,13 @@ class ChecksumSchedulesTest {
   /** C16: the member has lost the page, and no data is copied to that clean chunk. */
   @Test
   void aMemberThatReturnsGetsThePageThatItMissed() throws IOException {
-    byte[] oldPage = disks.get(1).peek(DATA + AREA.pageAt(0), BLOCK_BYTES);
+    byte[] oldPage = disks.get(1).peek(DATA + AREA.pageOffset(0), BLOCK_BYTES);
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
       array.clearIdleBits();
       store(array);
       array.members().fail("disk1");
-      disks.get(1).corrupt(DATA + AREA.pageAt(0), oldPage);
+      disks.get(1).corrupt(DATA + AREA.pageOffset(0), oldPage);
       array.members().reAdd("disk1");
       CrashBench.copyAll(array);
       assertTrueOnDisks(disks);
@@ -232,7 +240,7 @@ class ChecksumSchedulesTest {
 
   /** C2. */
   @Test
-  void aWriteThatFailsOnAllMembersLeavesNoOldValue() throws IOException {
+  void aWriteThatFailsOnAllMembersLeavesNoStaleChecksum() throws IOException {
     try (MirrorArray array = assemble(disks)) {
       SectorRange last = SectorRange.coveringBytes(DATA + BLOCK_BYTES - 512, 512);
       disks.forEach(disk -> disk.inject(SimFault.writes(last, IoFailure.NO_SPACE)));
@@ -250,14 +258,14 @@ class ChecksumSchedulesTest {
 
   /** The disks hold the old block, while clients read the new one. */
   @Test
-  void aCutOffAtomicWriteThatAReadOnlyArrayShowsIsNotWrong() throws IOException {
+  void anInterruptedAtomicWriteOnAReadOnlyArrayIsNotReportedAsCorrupt() throws IOException {
     List<DiskImage> cutOff = new ArrayList<>();
     try (MirrorArray array = assemble(disks)) {
       ArrayInternals.of(array).redo().create(false, BLOCK_BYTES);
       array.clearIdleBits();
       var _ =
           once(
-              hook -> disks.forEach(disk -> disk.hook(hook)),
+              hook -> disks.forEach(disk -> disk.setHook(hook)),
               operation -> operation.changes(SectorRange.coveringBytes(DATA, BLOCK_BYTES)),
               () -> disks.forEach(disk -> cutOff.add(DiskImage.of(disk))));
       array.device().writeAtomically(0, ByteBuffer.wrap(content(1)));
@@ -284,7 +292,7 @@ class ChecksumSchedulesTest {
    * C6: a checksum computed from the corrupt member would cause the correct copy to be overwritten.
    */
   @Test
-  void noValueIsMadeWhileAMemberIsAway() throws IOException {
+  void noChecksumIsComputedWhileTheArrayIsDegraded() throws IOException {
     try (MirrorArray array = assemble(disks)) {
       array.checksums().turnOff();
       array.checksums().turnOn(Checksums.Verify.CACHED, VALUES_PER_PAGE);
@@ -303,7 +311,7 @@ class ChecksumSchedulesTest {
 
   /** C13. */
   @Test
-  void aDiskThatIsFilledFromAWrongHalfDoesNotMakeItRight() throws IOException {
+  void aRebuildFromACorruptCopyDoesNotHideTheCorruption() throws IOException {
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1); // A blank disk would be a correct copy of zeroes.
       array.members().fail("disk1");
@@ -321,7 +329,7 @@ class ChecksumSchedulesTest {
 
   /** The page would be stored after the new disk has received its older version. */
   @Test
-  void aPageIsNotStoredWhileADiskIsFilled() throws IOException {
+  void aPageIsNotStoredDuringARebuild() throws IOException {
     SimDisk added = ChecksumBench.disk(2);
     try (MirrorArray array = assemble(disks)) {
       write(array, 0, 1);
@@ -329,9 +337,10 @@ class ChecksumSchedulesTest {
       array.members().replace("disk0", added, false);
       var stored =
           once(
-              added::hook,
+              added::setHook,
               operation ->
-                  operation.changes(SectorRange.coveringBytes(DATA + AREA.pageAt(0), BLOCK_BYTES)),
+                  operation.changes(
+                      SectorRange.coveringBytes(DATA + AREA.pageOffset(0), BLOCK_BYTES)),
               () -> store(array));
       CrashBench.copyAll(array);
       assertThat(stored).isTrue();

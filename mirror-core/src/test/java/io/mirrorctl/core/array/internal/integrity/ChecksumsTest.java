@@ -102,7 +102,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void offStaysOffAndOnAgainTrustsNoOldPage() throws IOException {
+  void checksumsStayDisabledAndReEnablingTrustsNoOldPage() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().checksums().turnOff();
@@ -170,7 +170,7 @@ class ChecksumsTest {
     for (SimDisk disk : disks) {
       disk.inject(
           SimFault.writes(
-              ArrayRig.onDisk(disk, ChecksumRig.AREA.pageAt(0), BLOCK), IoFailure.NO_SPACE));
+              ArrayRig.onDisk(disk, ChecksumRig.AREA.pageOffset(0), BLOCK), IoFailure.NO_SPACE));
     }
     mirror.close();
 
@@ -207,7 +207,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void aCrashLeavesNoOldValueUnderBitsOrMarks() throws IOException {
+  void aCrashLeavesNoStaleChecksumInDirtyChunksOrMarkedPages() throws IOException {
     List<SimDisk> disks = covered(2);
     LocalMirror crashing = assemble(disks);
     write(crashing, 0, 7, BLOCK);
@@ -226,7 +226,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void blocksThatDifferOrCannotBeReadDoNotKeepTheRestUncovered() throws IOException {
+  void differingOrUnreadableBlocksDoNotPreventChecksummingTheRest() throws IOException {
     List<SimDisk> disks = ChecksumRig.withRoom(2);
     rot(disks.get(0), 5, 1);
     for (SimDisk disk : disks) {

@@ -123,7 +123,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void aBlockIsVerifiedAgainAfterItsWriterHasStoredItsValue() throws IOException {
+  void aBlockIsVerifiedAgainAfterItsWriterHasStoredItsChecksum() throws IOException {
     write(two, 0, 1);
     two.clearIdleBits();
     var _ = read(one, 0);
@@ -170,7 +170,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void fillingGivesDifferingCopiesNoValue() throws IOException {
+  void noChecksumIsComputedForDifferingCopies() throws IOException {
     loseAWrite();
     sweepAndFill(two);
     assertWriteSurvives(1);
@@ -183,7 +183,8 @@ class ClusteredReadVerifierTest {
   void aWriteWhileItsPageIsStoredStaysStale() throws IOException {
     write(two, 1, 1);
     two.clearIdleBits();
-    long page = DATA + ArrayInternals.of(two).checksums().kept().orElseThrow().area().pageAt(0);
+    long page =
+        DATA + ArrayInternals.of(two).checksums().subsystem().orElseThrow().area().pageOffset(0);
     AtomicBoolean raced =
         once(
             second.disk(0)::hook,
@@ -206,7 +207,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void concurrentWritesToOneBlockAccuseNoDisk() throws IOException {
+  void concurrentWritesToOneBlockAreNotReportedAsCorruption() throws IOException {
     var _ =
         once(first.disk(1)::hook, operation -> operation.offset() == DATA, () -> write(two, 0, 2));
     write(one, 0, 1);
@@ -260,7 +261,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void aLeavingNodePreservesTheValuesBesideItsWrites() throws IOException {
+  void aLeavingNodePreservesTheChecksumsNextToItsWrites() throws IOException {
     write(two, 0, 1);
     two.finishChecksums();
     cluster.leave(second);
@@ -299,7 +300,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void fillingPreservesTheValuesOfUnwrittenBlocks() throws IOException {
+  void computingChecksumsPreservesThoseOfUnwrittenBlocks() throws IOException {
     corrupt(usual, 1, ROT);
     write(two, 0, 1);
     sweepAndFill(two);
@@ -349,12 +350,12 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void aChunkThatIsNeverIdleIsFilledEventually() throws IOException {
+  void aChunkThatIsNeverIdleEventuallyGetsChecksums() throws IOException {
     write(two, 0, 1);
-    assertThat(two.checksums().work().unfilled(0, 1)).isEmpty();
+    assertThat(two.checksums().work().nextRangeToCompute(0, 1)).isEmpty();
     for (int tick = 0; tick < 24; tick++) {
       store(two);
     }
-    assertThat(two.checksums().work().unfilled(0, 1)).contains(blocks(0, 1));
+    assertThat(two.checksums().work().nextRangeToCompute(0, 1)).contains(blocks(0, 1));
   }
 }

@@ -111,7 +111,7 @@ class CorruptionSimulationTest {
       for (int block = 0; block < BLOCKS; block++) {
         bench.assertEverywhere(block, expected[block]);
       }
-      assertThat(bench.findings().damaged().with(bench.findings().differing()).ranges())
+      assertThat(bench.findings().damaged().union(bench.findings().differing()).ranges())
           .as("stale findings")
           .isEmpty();
     }

@@ -68,7 +68,7 @@ class LostChecksumsTest {
     try (LocalMirror mirror = assemble(disks)) {
       ArrayInternals.of(mirror.array())
           .checksums()
-          .whileShrinking(() -> {
+          .shrinkArray(() -> {
             for (int i = 0; i < disks.size(); i++) {
               crashed.get(i).corrupt(0, disks.get(i).peek(0, (int) DISK_BYTES));
             }
@@ -89,7 +89,7 @@ class LostChecksumsTest {
           catchThrowable(() ->
               ArrayInternals.of(array)
                   .checksums()
-                  .whileShrinking(() -> {
+                  .shrinkArray(() -> {
                     array.close();
                     throw failure;
                   }));
@@ -100,7 +100,7 @@ class LostChecksumsTest {
   }
 
   @Test
-  void disablingThemIsNotReported() throws IOException {
+  void disablingChecksumsIsNotReported() throws IOException {
     List<SimDisk> disks = ChecksumRig.covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().checksums().turnOff();

@@ -53,28 +53,29 @@ class PartialBlocksTest {
   }
 
   @Test
-  void aPartlyWrittenBlockIsUncoveredUntilItIsFilled() throws IOException {
+  void aPartlyWrittenBlockHasNoChecksumUntilItIsRecomputed() throws IOException {
     write(array, 0, 1);
     writeOneSector();
     array.clearIdleBits();
     store(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS - 1);
-    assertThat(array.checksums().work().unfilled(0, 1)).contains(blocks(1, 1));
+    assertThat(array.checksums().work().nextRangeToCompute(0, 1)).contains(blocks(1, 1));
     fill(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS);
     assertCovered();
   }
 
   @Test
-  void aStopFillsIt() throws IOException {
+  void aStopComputesTheChecksumOfAPartlyWrittenBlock() throws IOException {
     writeOneSector();
     array.close();
     assertCovered();
   }
 
   @Test
-  void aBlockThatAnEarlierReleaseLeftWithoutAValueIsFound() throws IOException {
-    ChecksumStorage storage = ArrayInternals.of(array).checksums().kept().orElseThrow().storage();
+  void aBlockThatAnEarlierReleaseLeftWithoutAChecksumIsFound() throws IOException {
+    ChecksumStorage storage =
+        ArrayInternals.of(array).checksums().subsystem().orElseThrow().storage();
     Page page = storage.readPages(0, 1).getFirst().newest();
     storage.writePages(
         0,
@@ -87,9 +88,9 @@ class PartialBlocksTest {
   }
 
   @Test
-  void aBufferThatChangesDuringItsWriteIsNotCalledDamaged() throws IOException {
+  void aBufferThatChangesDuringItsWriteIsNotReportedAsCorrupt() throws IOException {
     ByteBuffer buffer = ByteBuffer.allocate(BLOCK_BYTES);
-    disks.forEach(disk -> disk.hook(_ -> buffer.putInt(0, buffer.getInt(0) + 1)));
+    disks.forEach(disk -> disk.setHook(_ -> buffer.putInt(0, buffer.getInt(0) + 1)));
     array.device().write(0, buffer.duplicate(), WriteOption.NONE);
     assertThat(check(array, new Correction.Off())).isEmpty();
     array.close();

@@ -42,34 +42,34 @@ class PlantedChecksumBugsTest {
                 "C1",
                 "checksum marks are written after the flush instead of before it",
                 "array/internal/metadata/BitmapSlotStorage",
-                "beforeFlush.run(); writes.flushReceivers();",
-                "writes.flushReceivers(); beforeFlush.run();"),
-            "internal.integrity.ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
+                "preFlushTask.run(); writes.flushWritableMembers();",
+                "writes.flushWritableMembers(); preFlushTask.run();"),
+            "internal.integrity.ChecksumCrashTest#sweepingAndStoringAPageAreCrashSafe",
             UNTRUE),
         new Sought(
             bug(
                 "C2",
                 "a resync does not invalidate the checksums of a dirty chunk",
                 "array/internal/sync/FullResyncPass",
-                "checksums.forget(geometry.chunkRange(chunk));",
+                "checksums.discardChecksums(geometry.chunkRange(chunk));",
                 ""),
-            "internal.integrity.ChecksumSchedulesTest#aWriteThatFailsOnAllMembersLeavesNoOldValue",
+            "internal.integrity.ChecksumSchedulesTest#aWriteThatFailsOnAllMembersLeavesNoStaleChecksum",
             UNTRUE),
         new Sought(
             bug(
                 "C3",
                 "a write is marked complete in the bitmap before its checksum is recorded",
                 "array/internal/io/BitmapTrackedWrite",
-                "note.run();",
-                "end(true); note.run();"),
-            "internal.integrity.ChecksumSchedulesTest#sweepsThatComeBeforeTheNoteOfAWriteLeaveItsBit",
+                "recordChecksums.run();",
+                "end(true); recordChecksums.run();"),
+            "internal.integrity.ChecksumSchedulesTest#aSweepKeepsTheBitOfAWriteWhoseChecksumIsNotYetRecorded",
             UNTRUE),
         new Sought(
             bug(
                 "C4",
                 "a checksum mark is cleared although its page has changed again",
                 "checksum/ChecksumTable",
-                "&& draft.from.changes() == draft.changes",
+                "&& draft.source.changeCount() == draft.changes",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aWriteWhileItsPageIsFlushedKeepsTheMark",
             UNTRUE),
@@ -78,9 +78,9 @@ class PlantedChecksumBugsTest {
                 "C5",
                 "a checksum mark is cleared before its page is flushed",
                 "array/internal/integrity/ChecksumWriter",
-                "writes.flushReceivers(); if (mayStore()",
+                "writes.flushWritableMembers(); if (mayStore()",
                 "if (mayStore()"),
-            "internal.integrity.ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
+            "internal.integrity.ChecksumCrashTest#sweepingAndStoringAPageAreCrashSafe",
             UNTRUE),
         new Sought(
             bug(
@@ -89,7 +89,7 @@ class PlantedChecksumBugsTest {
                 "array/internal/integrity/ChecksumWriter",
                 "&& slotStorage.clearableAtEvents().isPresent()",
                 ""),
-            "internal.integrity.ChecksumSchedulesTest#noValueIsMadeWhileAMemberIsAway",
+            "internal.integrity.ChecksumSchedulesTest#noChecksumIsComputedWhileTheArrayIsDegraded",
             "disk1"),
         new Sought(
             bug(
@@ -98,38 +98,38 @@ class PlantedChecksumBugsTest {
                 "array/internal/integrity/ChecksumStorage",
                 ".limit(areEqual ? 1 : copies.size())",
                 ".limit(1)"),
-            "internal.integrity.ChecksumSchedulesTest#aPageIsNotPutTogetherFromADiskThatDroppedWrites",
+            "internal.integrity.ChecksumSchedulesTest#aPageIsNotBuiltFromADiskThatDroppedWrites",
             "expected"),
         new Sought(
             bug(
                 "C8",
                 "a partial write to a block keeps the old checksum",
                 "checksum/ChecksumTable",
-                "own.invalidate(index, index + 1);",
+                "updates.invalidate(index, index + 1);",
                 ""),
-            "internal.integrity.ChecksumCrashTest#afterPartsOfBlocksAndTrims",
+            "internal.integrity.ChecksumCrashTest#partialWritesAndTrimsAreCrashSafe",
             "I1"),
         new Sought(
             bug(
                 "C11",
                 "checksums are re-enabled without invalidating the old pages",
                 "array/internal/integrity/ArrayChecksumManager",
-                "on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));",
-                "on.keeper().load(cluster.slot());"),
-            "internal.integrity.ChecksumsTest#offStaysOffAndOnAgainTrustsNoOldPage",
+                "active.table().markUnknown(SectorRange.coveringBytes(0, area.arrayBytes()));",
+                "active.writer().loadMarks(cluster.slot());"),
+            "internal.integrity.ChecksumsTest#checksumsStayDisabledAndReEnablingTrustsNoOldPage",
             "Mismatch"),
         new Sought(
             bug(
                     "C12",
                     "a mismatch is evaluated without holding the range lock",
                     "array/internal/integrity/ChecksumIoInterceptor",
-                    "rangeHeld ? null : ranges.acquire(blocks)",
-                    "offset >= 0 ? null : ranges.acquire(blocks)")
+                    "rangeHeld ? null : rangeLock.acquire(blocks)",
+                    "offset >= 0 ? null : rangeLock.acquire(blocks)")
                 .with(
                     "core/array/internal/integrity/UnsyncedBlockGuard",
-                    "!ranges.isFree(range)",
+                    "!rangeLock.isFree(range)",
                     "false"),
-            "internal.integrity.ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
+            "internal.integrity.ChecksumSchedulesTest#aReadWaitsUntilAConcurrentWriteHasRecordedItsChecksum",
             ACCUSED),
         new Sought(
             bug(
@@ -138,8 +138,8 @@ class PlantedChecksumBugsTest {
                     "checksum/ChecksumTable",
                     "before.get(block) == NONE &&",
                     "")
-                .with("core/array/Scrubbing", ".forEach(common::drop)", ""),
-            "internal.integrity.ChecksumSchedulesTest#aDiskThatIsFilledFromAWrongHalfDoesNotMakeItRight",
+                .with("core/array/Scrubbing", ".forEach(common::clear)", ""),
+            "internal.integrity.ChecksumSchedulesTest#aRebuildFromACorruptCopyDoesNotHideTheCorruption",
             "size"),
         new Sought(
             bug(
@@ -155,17 +155,17 @@ class PlantedChecksumBugsTest {
                 "C19",
                 "the source of a copy is not verified",
                 "array/internal/sync/ResyncRangeCopier",
-                "kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);",
+                "subsystem.isEmpty() ? BlockChecksums.EMPTY : subsystem.get().lookup().expected(range);",
                 "BlockChecksums.EMPTY;"),
-            "internal.integrity.ChecksumMismatchTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",
+            "internal.integrity.ChecksumMismatchTest#aNewDiskIsRebuiltFromTheCorrectCopyAndGetsTheChecksums",
             "expected"),
         new Sought(
             bug(
                 "C20",
                 "checksums are trusted although only one superblock has them enabled",
                 "array/internal/assembly/AssemblyPlan",
-                ".allMatch(place -> place.candidate().superblock().keepsChecksums());",
-                ".anyMatch(place -> place.candidate().superblock().keepsChecksums());"),
+                ".allMatch(placement -> placement.candidate().superblock().keepsChecksums());",
+                ".anyMatch(placement -> placement.candidate().superblock().keepsChecksums());"),
             "internal.integrity.ChecksumsTest#writesByAnotherProgramInvalidateChecksumsWithoutMismatches",
             "size"));
   }
@@ -177,8 +177,8 @@ class PlantedChecksumBugsTest {
                 "C9",
                 "a dead node's checksum marks are cleared instead of adopted",
                 "array/internal/integrity/ArrayChecksumManager",
-                "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
-                "on.keeper().replace(List.of(slot));"),
+                "active.writer().loadMarks(slot); active.writer().clearAdoptedMarks(List.of(slot));",
+                "active.writer().clearAdoptedMarks(List.of(slot));"),
             "internal.integrity.SharedChecksumsTest#theMarksOfADeadNodeAreTakenOver",
             UNTRUE),
         new Sought(
@@ -186,8 +186,8 @@ class PlantedChecksumBugsTest {
                 "C10",
                 "another node's checksum marks are read before its bitmap",
                 "array/internal/integrity/PeerWrittenBlockFinder",
-                "bound.addAll(dirtyIn(slot, range)); bound.addAll(markedIn(slot, range));",
-                "bound.addAll(markedIn(slot, range)); bound.addAll(dirtyIn(slot, range));"),
+                "possiblyWritten.addAll(dirtyIn(slot, range)); possiblyWritten.addAll(markedIn(slot, range));",
+                "possiblyWritten.addAll(markedIn(slot, range)); possiblyWritten.addAll(dirtyIn(slot, range));"),
             "internal.integrity.SharedChecksumsTest#aSweepBetweenTheReadsOfASlotHidesNoWrite",
             ACCUSED),
         new Sought(
@@ -195,9 +195,9 @@ class PlantedChecksumBugsTest {
                 "C14",
                 "a node keeps its pending checksums after its maintenance turn ends",
                 "array/internal/integrity/BackgroundChecksumUpdater",
-                "kept.table().forgetNotes();",
+                "subsystem.table().invalidateUnstored();",
                 ""),
-            "internal.integrity.SharedChecksumsTest#aNodeKeepsNoPartOfAPageForItsNextTurn",
+            "internal.integrity.SharedChecksumsTest#aNodeDiscardsAPartlyComputedPageAfterItsTurn",
             UNTRUE),
         new Sought(
             bug(
@@ -215,14 +215,14 @@ class PlantedChecksumBugsTest {
                 "array/internal/integrity/ChecksumWriter",
                 "storage.writeMarks(table.area(), slot, marks, MirrorLeg::isRecovering, false);",
                 ""),
-            "internal.integrity.SharedChecksumsTest#aMemberThatIsFilledGetsTheMarksOfAllSlots",
+            "internal.integrity.SharedChecksumsTest#aRebuiltMemberGetsTheMarksOfAllSlots",
             UNTRUE),
         new Sought(
             bug(
                 "C18",
                 "checksum marks are not all rewritten after a member change",
                 "array/internal/integrity/ChecksumWriter",
-                "durable || !now.equals(marksWritten);",
+                "durable || !now.equals(marksEpoch);",
                 "durable;"),
             "internal.integrity.SharedChecksumsTest#aNodeWritesAllItsMarksAgainAfterAChangeOfMembers",
             UNTRUE));
@@ -230,7 +230,7 @@ class PlantedChecksumBugsTest {
 
   @ParameterizedTest
   @MethodSource({"ofOneNode", "ofSeveralNodes"})
-  void itsTestFindsTheBug(Sought sought) throws Exception {
+  void eachBugIsDetectedByItsTest(Sought sought) throws Exception {
     sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
   }
 }

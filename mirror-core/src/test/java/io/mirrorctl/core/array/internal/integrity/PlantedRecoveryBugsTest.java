@@ -24,7 +24,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source1: a resync ignores the last known checksum",
                 "core/array/internal/integrity/RepairSourceSelector",
-                ".or(() -> matching(copies, lastKnown))",
+                ".or(() -> findMatching(copies, lastKnown))",
                 ""),
             SIMULATION,
             "I15"),
@@ -32,8 +32,8 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source2: a re-add invalidates checksums",
                 "core/bitmap/WriteIntentBitmap",
-                "needDirtyChunks(true);",
-                "needDirtyChunks(false);"),
+                "markDirtyChunksNeeded(true);",
+                "markDirtyChunksNeeded(false);"),
             SIMULATION,
             "I15"),
         new Sought(
@@ -48,7 +48,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source4: a read repair is not verified",
                 "core/array/internal/io/ReadRepair",
-                "&& isVerified(offset, into, unreadable)",
+                "&& verifyRepairData(offset, into, unreadable)",
                 ""),
             SIMULATION,
             "I15"),
@@ -56,7 +56,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source5: a read is served before the resync has chosen the correct copy",
                 "core/array/internal/io/ArrayIoPath",
-                "guard.reconcile(offset, all);",
+                "resyncHook.reconcile(offset, all);",
                 ""),
             SIMULATION,
             "I15"),
@@ -64,7 +64,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source6: checksums beyond a dirty chunk are discarded unused",
                 "core/array/internal/sync/FullResyncPass",
-                "copy.reconcile(kept, rest);",
+                "copier.reconcile(subsystem, rest);",
                 ""),
             SIMULATION,
             "I15"),
@@ -72,7 +72,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
                 "core/array/internal/integrity/UnsyncedBlockGuard",
-                "if (kept.isPresent()) {",
+                "if (subsystem.isPresent()) {",
                 "if (false) {"),
             SIMULATION,
             "I15"),
@@ -104,7 +104,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
                 "core/array/internal/integrity/UnsyncedBlockGuard",
-                "!ranges.isFree(range)",
+                "!rangeLock.isFree(range)",
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",
             "I10"),
@@ -112,7 +112,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source12: uncertain sectors are not listed",
                 "core/array/internal/integrity/DamageLog",
-                "r.uncertain().with(sectors)",
+                "r.uncertain().union(sectors)",
                 "r.uncertain()"),
             "internal.integrity.RecoverySourceTest#aResyncKeepsTheMatchingCopyAndArchivesTheOther",
             "uncertain sectors"),
@@ -120,7 +120,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source13: damaged blocks get new checksums",
                 "core/array/Scrubbing",
-                ".forEach(common::drop)",
+                ".forEach(common::clear)",
                 ""),
             "internal.integrity.RecoverySourceTest#damageSurvivesCrashesAndNewDisksUntilItIsRewritten",
             "damaged sectors"),
@@ -144,7 +144,7 @@ class PlantedRecoveryBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void itsTestFindsTheBug(Sought sought) throws Exception {
+  void eachBugIsDetectedByItsTest(Sought sought) throws Exception {
     sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
   }
 }

@@ -30,15 +30,15 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR2: a block becomes stale only after its write",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
-                "kept.table().invalidate(range); return () -> {};",
-                "return () -> kept.table().invalidate(range);"),
+                "subsystem.table().invalidate(range); return () -> {};",
+                "return () -> subsystem.table().invalidate(range);"),
             "internal.integrity.ClusteredReadVerifierTest#aWriteInFlightIsReportedAsWritten",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR3: a dead node is assumed to have written nothing",
                 "core/array/internal/integrity/PeerWrittenBlockFinder",
-                ".orElse(bound);",
+                ".orElse(possiblyWritten);",
                 ".orElse(List.of());"),
             "internal.integrity.ClusteredReadVerifierTest#aDeadWriterDoesNotCountAsHavingWrittenNothing",
             "the acknowledged write"),
@@ -46,31 +46,31 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR4: a takeover does not invalidate the dead node's marked checksum pages",
                 "core/array/internal/integrity/ChecksumWriter",
-                "table.forget(storage.readMarks(slot));",
-                "storage.readMarks(slot).stream().forEach(page -> table.rewrite(page, true));"),
+                "table.markUnknown(storage.readMarks(slot));",
+                "storage.readMarks(slot).stream().forEach(page -> table.scheduleRewrite(page, true));"),
             "internal.integrity.ClusteredReadVerifierTest#adoptedPagesAreUnknown",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR5: computing checksums keeps the old value for a block whose copies differ",
                 "core/checksum/ChecksumTable",
-                "values.add(valueOf(block, own, newest));",
-                "values.add(valueOf(block, own, newest) == NONE ? newest.value(block) : valueOf(block, own, newest));"),
-            "internal.integrity.ClusteredReadVerifierTest#fillingGivesDifferingCopiesNoValue",
+                "values.add(valueOf(block, updates, newest));",
+                "values.add(valueOf(block, updates, newest) == NONE ? newest.value(block) : valueOf(block, updates, newest));"),
+            "internal.integrity.ClusteredReadVerifierTest#noChecksumIsComputedForDifferingCopies",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR6: the writer's own checksum is stored",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
-                "marking(kept, SectorRange.coveringBytes(offset, data.remaining()))",
-                "noting(kept, BlockChecksums.of(offset, data))"),
+                "invalidateBeforeWrite(subsystem, SectorRange.coveringBytes(offset, data.remaining()))",
+                "recordAfterWrite(subsystem, BlockChecksums.of(offset, data))"),
             "internal.integrity.ClusteredReadVerifierTest#theChecksumOfAnEarlierWriterDoesNotDecide",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR7: storing a checksum page loses track of a concurrent write",
                 "core/checksum/ChecksumTable",
-                "own.nextStale(0) < 0 && draft.from.changes() == draft.changes",
+                "updates.nextStale(0) < 0 && draft.source.changeCount() == draft.changes",
                 "true"),
             "internal.integrity.ClusteredReadVerifierTest#aWriteWhileItsPageIsStoredStaysStale",
             "the acknowledged write"),
@@ -78,7 +78,7 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR8: a write that is in flight when checksums start is not reported",
                 "core/array/internal/integrity/ArrayChecksumManager",
-                "ranges.inUse().forEach(on.table()::invalidate);",
+                "rangeLock.rangesInUse().forEach(active.table()::invalidate);",
                 ""),
             "internal.integrity.SharedChecksumChangesTest#aWriteThatBeganBeforeTheSwitchIsMarked",
             "I13"),
@@ -86,8 +86,8 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR9: a comparison repairs without a window",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
-                "resolveDisputed(kept, disputed.get(), offset, data);",
-                "kept.verifier().correct(disputed.get(), offset, data);"),
+                "resolveDisputed(subsystem, disputed.get(), offset, data);",
+                "subsystem.verifier().correct(disputed.get(), offset, data);"),
             "internal.integrity.ClusteredReadVerifierTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
             "writes were suspended"),
         new Sought(
@@ -95,23 +95,23 @@ class PlantedSharedReadBugsTest {
                 "SR10: copies that were read before the resync window opened are used for a repair",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
                 "permit.announce(List.of(ClusterPort.Window.of(disputed)));",
-                "var early = kept.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); kept.verifier().repair(early, kept.verifier().evaluate(early));"),
+                "var early = subsystem.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); subsystem.verifier().repair(early, subsystem.verifier().evaluate(early));"),
             "internal.integrity.ClusteredReadVerifierTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",
             "I14"),
         new Sought(
             PlantedBug.of(
                 "SR11: a node resumes I/O before it enables checksum marks for its writes",
                 "core/array/internal/integrity/ArrayChecksumManager",
-                "on.coverage().markedByPeer(0); kept = Optional.of(on);",
+                "active.coverage().recordPeerMarksFrom(0); subsystem = Optional.of(active);",
                 ""),
-            "internal.integrity.SharedChecksumChangesTest#allNodesFollowOffAndOn",
+            "internal.integrity.SharedChecksumChangesTest#disablingAndEnablingChecksumsAppliesToAllNodes",
             "I13"),
         new Sought(
             PlantedBug.of(
                 "SR12: a grow copies the checksum marks before I/O is suspended",
                 "core/array/internal/integrity/ArrayChecksumManager",
                 "move.copyPages();",
-                "move.copyPages(); move.resizing(members.current());"),
+                "move.copyPages(); move.beforeResize(members.current());"),
             "internal.integrity.SharedChecksumChangesTest#marksThatAreSetJustBeforeTheHoldAreMoved",
             "I13"),
         new Sought(
@@ -120,14 +120,14 @@ class PlantedSharedReadBugsTest {
                 "core/array/internal/integrity/ChecksumStorage",
                 "!closed && into.equals(area());",
                 "!closed;"),
-            "internal.integrity.SharedChecksumChangesTest#delayedMarksDoNotLandInWhatHasBecomeData",
+            "internal.integrity.SharedChecksumChangesTest#delayedMarksDoNotOverwriteTheNewDataArea",
             "client data"),
         new Sought(
             PlantedBug.of(
                 "SR14: an outdated hint takes a cluster lock",
                 "core/array/internal/integrity/ClusteredReadVerifier",
-                "COMPARISONS = 2;",
-                "COMPARISONS = 0;"),
+                "MAX_COMPARISONS = 2;",
+                "MAX_COMPARISONS = 0;"),
             "internal.integrity.ClusteredReadVerifierTest#anOutdatedHintCausesOneComparisonAndNoLock",
             "locks taken"),
         new Sought(
@@ -142,7 +142,7 @@ class PlantedSharedReadBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void itsScheduleDetectsTheBug(Sought sought) throws Exception {
+  void eachBugIsDetectedByItsSchedule(Sought sought) throws Exception {
     sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
   }
 }

@@ -85,7 +85,7 @@ final class RecoveryBench {
   /** Kills the process and assembles the array again, without starting the resync. */
   void crash() throws IOException {
     List<SimDisk> members = members();
-    members.forEach(disk -> disk.crashProgram(new SplittableRandom(1)));
+    members.forEach(disk -> disk.crashProcess(new SplittableRandom(1)));
     start(members);
   }
 

@@ -144,7 +144,7 @@ class RecoverySourceTest {
     var returnedEarly = new AtomicBoolean();
     AtomicBoolean overlapped =
         once(
-            bench.disks.get(1)::hook,
+            bench.disks.get(1)::setHook,
             operation -> operation.changes(RecoveryBench.onDisk(0)),
             () -> {
               Thread.ofPlatform().start(reading);
@@ -281,7 +281,7 @@ class RecoverySourceTest {
   void aTransientMismatchIsCounted() throws IOException {
     var reads = new AtomicInteger();
     for (SimDisk disk : bench.disks) {
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.offset() == DATA) {
           disk.corrupt(DATA, content(reads.getAndIncrement() == 0 ? 9 : 0));
         }

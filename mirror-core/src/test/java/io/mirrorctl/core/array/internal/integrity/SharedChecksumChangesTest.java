@@ -111,7 +111,7 @@ class SharedChecksumChangesTest {
   }
 
   @Test
-  void allNodesFollowOffAndOn() throws IOException {
+  void disablingAndEnablingChecksumsAppliesToAllNodes() throws IOException {
     one.checksums().turnOff();
     assertThat(two.checksums().status()).isEmpty();
     write(two, 0, 1);
@@ -135,7 +135,7 @@ class SharedChecksumChangesTest {
 
   @ParameterizedTest
   @ValueSource(ints = {OVERLAPPING, APART})
-  void growingPreservesTheValues(int blocks) throws IOException {
+  void growingPreservesTheChecksums(int blocks) throws IOException {
     write(two, 0, 1);
     two.clearIdleBits();
     for (long block = 1; block < BLOCKS; block++) {
@@ -164,9 +164,9 @@ class SharedChecksumChangesTest {
   }
 
   @Test
-  void delayedMarksDoNotLandInWhatHasBecomeData() throws Exception {
+  void delayedMarksDoNotOverwriteTheNewDataArea() throws Exception {
     write(two, 0, 1);
-    ArrayInternals.of(two).gate().hold();
+    ArrayInternals.of(two).gate().pause();
     CompletableFuture<Void> delayed = start(ArrayInternals.of(two).checksums()::writeMarks);
     await()
         .until(() ->

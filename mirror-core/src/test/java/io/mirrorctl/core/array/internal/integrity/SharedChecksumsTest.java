@@ -106,7 +106,7 @@ class SharedChecksumsTest {
 
   /** C14. */
   @Test
-  void aNodeKeepsNoPartOfAPageForItsNextTurn() throws IOException {
+  void aNodeDiscardsAPartlyComputedPageAfterItsTurn() throws IOException {
     for (int block = 0; block < VALUES_PER_PAGE; block++) {
       writeAndSweep(one, block, 1);
     }
@@ -165,11 +165,11 @@ class SharedChecksumsTest {
 
   /** C17: the member missed the writes that set the marks. */
   @Test
-  void aMemberThatIsFilledGetsTheMarksOfAllSlots() throws IOException {
-    byte[] unmarked = disks.get(1).peek(DATA + AREA.marksAt(second.slot(), 0), BLOCK_BYTES);
+  void aRebuiltMemberGetsTheMarksOfAllSlots() throws IOException {
+    byte[] unmarked = disks.get(1).peek(DATA + AREA.markBlockOffset(second.slot(), 0), BLOCK_BYTES);
     writeAndSweep(two, 0, 1);
     first.fail(1);
-    disks.get(1).corrupt(DATA + AREA.marksAt(second.slot(), 0), unmarked);
+    disks.get(1).corrupt(DATA + AREA.markBlockOffset(second.slot(), 0), unmarked);
     first.reAdd(1);
     CrashBench.copyAll(one);
     assertTrueOnDisks(disks);
@@ -181,7 +181,7 @@ class SharedChecksumsTest {
     first.fail(1);
     first.reAdd(1);
     SectorRange marks =
-        SectorRange.coveringBytes(DATA + AREA.marksAt(second.slot(), 0), BLOCK_BYTES);
+        SectorRange.coveringBytes(DATA + AREA.markBlockOffset(second.slot(), 0), BLOCK_BYTES);
     AtomicBoolean overtaken =
         once(
             first.disk(1)::hook,
@@ -199,7 +199,7 @@ class SharedChecksumsTest {
   }
 
   @Test
-  void oneNodeMendsByTheValuesThatAnotherHasMade() throws IOException {
+  void aNodeRepairsWithChecksumsThatAnotherNodeComputed() throws IOException {
     assertNoneIsCalledWrong(one); // This node has the old page in its cache.
     writeAndSweep(two, 0, 1);
     fill(two);

@@ -70,13 +70,13 @@ class AccessInterleavingsTest {
   }
 
   @Test
-  void nobodyWritesWhereAnotherNodeCopies() {
+  void noNodeWritesIntoAnotherNodesResyncWindow() {
     assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(3)).isGreaterThan(1000);
   }
 
   @Test
   @Tag("nightly")
-  void andWithMorePreemptions() {
+  void windowsAndRangeLocksStayExclusiveWithMorePreemptions() {
     assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(6)).isGreaterThan(20_000);
     assertThat(ScheduleExplorer.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
   }
@@ -173,7 +173,7 @@ class AccessInterleavingsTest {
               ClusterPort.singleNode(),
               false,
               env(_ -> {})); // The write must wait for the other node's change.
-      members.commits().writeBy(new MemberSetManagerTest.Superblocks());
+      members.committer().setApplier(new MemberSetManagerTest.Superblocks());
       var suspended = new SuspendedWriteRanges(true, Ticker.systemTicker());
       var writes =
           new MemberWriteDispatcher(
@@ -183,9 +183,9 @@ class AccessInterleavingsTest {
           "write",
           () -> {
             writes
-                .write(
+                .newWrite(
                     LEFT,
-                    MirroredWriteOperation.Durable.NOTHING,
+                    MirroredWriteOperation.Durability.NONE,
                     () -> {},
                     leg -> written.add(leg.member()))
                 .runUntilAcknowledgeable();
@@ -194,9 +194,9 @@ class AccessInterleavingsTest {
       threads.start(
           "change",
           () -> {
-            members.condemnNumbers(Set.of(1));
-            gate.hold();
-            var _ = members.commits().adopt(set.withEvents(set.events() + 1));
+            members.markFailingOnPeer(Set.of(1));
+            gate.pause();
+            var _ = members.committer().adopt(set.withEvents(set.events() + 1));
             members.resume();
           });
     }
@@ -208,7 +208,7 @@ class AccessInterleavingsTest {
   }
 
   @Test
-  void aWriteIsOnEveryMemberThatStaysWhenItIsAcknowledged() {
+  void anAcknowledgedWriteIsOnEveryRemainingMember() {
     // Other threads may also run between the write's last request and its acknowledgement.
     var late =
         Patch.of(

@@ -112,7 +112,7 @@ class AsyncArrayIoPathTest {
     try (LocalMirror other = ArrayRig.assemble(ArrayOptions.DEFAULT, plain)) {
       var answer = new CountDownLatch(1);
       for (SimDisk disk : plain) {
-        disk.hook(operation -> {
+        disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.READ) {
             ClusteredArrayRig.awaitUninterruptibly(answer);
           }
@@ -210,7 +210,7 @@ class AsyncArrayIoPathTest {
   }
 
   @Test
-  void aMemberThatFailsTheBitOfAFirstWriteIsExcluded() throws Exception {
+  void aMemberThatFailsTheBitmapUpdateOfAFirstWriteIsExcluded() throws Exception {
     disks.get(1).inject(SimFault.writes(bits(disks.get(1)), IoFailure.MEDIUM));
     assertThat(startWrite(FRESH, 5)).isTrue();
     batch.submit();
@@ -303,7 +303,7 @@ class AsyncArrayIoPathTest {
 
   /** The write's range is released, and its bitmap bits cause it to be resynced. */
   @Test
-  void aWriteThatNoMemberCanDoFailsAndIsCopiedOver() throws Exception {
+  void aWriteThatFailsOnAllMembersReturnsAnErrorAndIsResynced() throws Exception {
     for (SimDisk disk : disks) {
       disk.inject(SimFault.writes(onDisk(disk, 0, BLOCK), IoFailure.MEDIUM).once());
     }
@@ -316,7 +316,7 @@ class AsyncArrayIoPathTest {
   }
 
   @Test
-  void aReadThatAMemberFailsComesFromTheOther() throws Exception {
+  void aFailedReadIsRetriedOnTheOtherMember() throws Exception {
     SimDisk reader = ArrayRig.readerOf(mirror, disks, 0);
     reader.inject(SimFault.reads(onDisk(reader, 0, BLOCK), IoFailure.MEDIUM));
     ByteBuffer into = ByteBuffer.allocate(BLOCK);
@@ -350,7 +350,7 @@ class AsyncArrayIoPathTest {
 
   /** Otherwise the array could stop, or change its members, while a write is in flight. */
   @Test
-  void aStopWaitsForWhatWasStarted() throws Exception {
+  void aStopWaitsForRequestsInFlight() throws Exception {
     assertThat(startWrite(0, 7)).isTrue();
     var stopped =
         threads.submit(() -> {

@@ -18,7 +18,7 @@ class BadBlocksTest {
 
   /** Otherwise lost sectors would be treated as valid data after a restart. */
   @Test
-  void whatHasNoRoomAfterAWriteStaysInTheLogOnDisk() throws IOException {
+  void aRangeThatCannotBeSplitInAFullLogStaysBadOnDisk() throws IOException {
     SimDisk disk = ArrayRig.newDisks(1).getFirst();
     Superblock own = ArrayRig.superblock(disk);
     var blocks = new BadBlocks(BadBlockLog.EMPTY);
@@ -28,16 +28,16 @@ class BadBlocksTest {
     }
     assertThat(added).isEqualTo(512);
     assertThat(blocks.log().overlaps(place(added))).isFalse();
-    blocks.stored(blocks.toStore(own));
+    blocks.recordStored(blocks.storableLog(own));
 
-    blocks.written(SectorRange.ofLength(place(3).start() + 2, 1));
+    blocks.recordWrite(SectorRange.ofLength(place(3).start() + 2, 1));
 
-    assertThat(blocks.overlap(SectorRange.ofLength(place(3).start() + 2, 1))).isFalse();
-    BadBlockLog stored = blocks.toStore(own);
+    assertThat(blocks.overlaps(SectorRange.ofLength(place(3).start() + 2, 1))).isFalse();
+    BadBlockLog stored = blocks.storableLog(own);
     for (int number = 0; number < added; number++) {
       assertThat(BadBlockLog.of(place(number)).without(stored).isEmpty()).isTrue();
     }
-    blocks.written(place(7));
-    assertThat(blocks.toStore(own)).isEqualTo(blocks.log());
+    blocks.recordWrite(place(7));
+    assertThat(blocks.storableLog(own)).isEqualTo(blocks.log());
   }
 }

@@ -95,7 +95,7 @@ class ClientLeaseTest {
     var go = new CountDownLatch(1);
     disks
         .getFirst()
-        .hook(operation -> {
+        .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE && inside.getCount() > 0) {
             inside.countDown();
             Uninterruptibles.awaitUninterruptibly(go);

@@ -83,7 +83,7 @@ class DivergentMemberReadsTest {
       SimDisk stays = disks.get(1);
       SectorRange block = onDisk(stays, 0, 4096);
       lost.inject(SimFault.writes(onDisk(lost, 0, 4096), IoFailure.MEDIUM).once());
-      stays.hook(operation -> {
+      stays.setHook(operation -> {
         if (operation.changes(BITMAP)) {
           recording.countDown();
           await(go);

@@ -42,7 +42,7 @@ class FailedFlushTest {
 
   private static void failNextFlush(SimDisk disk, IoFailure failure) {
     AtomicBoolean failed = new AtomicBoolean();
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       if (operation.kind() == SimOperation.Kind.FLUSH && !failed.getAndSet(true)) {
         throw new DeviceException(failure, "planted");
       }

@@ -16,7 +16,7 @@ class ReadMemberSelectorTest {
       ArrayInternals parts = ArrayInternals.of(cluster.joinIdle().array());
       MemberSet members = parts.members().current();
       var choice = parts.readers();
-      ReadMemberSelector.Part read = choice.parts(members, 0, 4096, 1, false).getFirst();
+      ReadMemberSelector.Part read = choice.splitByMember(members, 0, 4096, 1, false).getFirst();
 
       assertThat(members.inSync()).hasSize(2);
       assertThat(choice.hasAlternative(members, read)).as("may be redirected").isFalse();

@@ -76,7 +76,7 @@ class ReadPolicyTest {
 
     Gate(SimDisk disk, Predicate<SimOperation> which) {
       gates.add(this);
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (which.test(operation)) {
           held.incrementAndGet();
           try {
@@ -155,8 +155,7 @@ class ReadPolicyTest {
 
   @ParameterizedTest
   @EnumSource(names = {"LOCAL", "BALANCED"})
-  void whatIsBeingWrittenIsReadFromTheMemberThatAResyncCopiesFrom(ReadPolicy policy)
-      throws Exception {
+  void aRangeWithAWriteInFlightIsReadFromTheResyncSource(ReadPolicy policy) throws Exception {
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withReadPolicy(policy), disks);
         AutoCloseable _ = this::open) {
       long place = policy == ReadPolicy.LOCAL ? placeOfSecond(mirror) : 0;
@@ -176,7 +175,7 @@ class ReadPolicyTest {
 
   @ParameterizedTest(name = "started without a thread: {0}")
   @ValueSource(booleans = {false, true})
-  void whatWasReadWhileAWriteBeganIsReadAgain(boolean starts) throws Exception {
+  void aReadIsRepeatedIfAnOverlappingWriteStartsDuringIt(boolean starts) throws Exception {
     List<AsyncBatchDisk> starting =
         disks.stream().map(disk -> new AsyncBatchDisk(disk, THREADS)).toList();
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT, starting);

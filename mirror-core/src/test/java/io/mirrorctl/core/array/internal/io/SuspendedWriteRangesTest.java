@@ -40,7 +40,7 @@ class SuspendedWriteRangesTest {
 
   /** T6: a writer checks for windows, sleeps, and then writes into one. */
   @Test
-  void nobodyIsInsideAWindowThatIsOpen() {
+  void noWriteIsInFlightInASuspendedRange() {
     AtomicInteger inside = new AtomicInteger();
     AtomicBoolean stop = new AtomicBoolean();
     List<CompletableFuture<Void>> writers = new ArrayList<>();

@@ -34,7 +34,7 @@ class ThreadExhaustionTest {
 
   @Test
   void aRequestThatWouldBlockInTheKernelWaitsForAThread() throws Exception {
-    HostPrerequisites.require(AioEngine.ofThread().isPresent(), "Linux AIO");
+    HostPrerequisites.require(AioEngine.threadBatch().isPresent(), "Linux AIO");
     Env system = Env.system();
     var asked = new AtomicInteger();
     Executor io =

@@ -171,7 +171,7 @@ class VolatileLossTest {
       disks
           .get(1)
           .disk()
-          .hook(operation -> {
+          .setHook(operation -> {
             if (operation.kind() == SimOperation.Kind.FLUSH && !begun.getAndSet(true)) {
               another.set(ClusteredArrayRig.start(mirror::flush));
               ClusteredArrayRig.end(another.get());
@@ -286,7 +286,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aMemberThatLostWritesWhileItWasReplacedIsTheOneReplacedAfterARestartToo() throws Exception {
+  void aMemberThatLostWritesDuringItsReplacementIsStillReplacedAfterARestart() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     RestartingDisk fresh = new RestartingDisk(new SimDisk("fresh", ArrayRig.DISK_BYTES));
     try (LocalMirror mirror = assemble(disks)) {

@@ -121,14 +121,14 @@ class DiskManagementTest {
       mirror.array().members().fail("disk1");
       mirror.sync().pause();
       for (SimDisk disk : disks) {
-        disk.hook(operation -> {
+        disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE) {
             left.add(copies(disks));
           }
         });
       }
       mirror.array().members().reAdd("disk1");
-      disks.forEach(disk -> disk.hook(_ -> {}));
+      disks.forEach(disk -> disk.setHook(_ -> {}));
     }
     assertThat(left).hasSizeGreaterThan(3);
     for (List<SimDisk> copies : left) {
@@ -218,7 +218,7 @@ class DiskManagementTest {
       mirror.sync().pause();
       mirror.array().members().replace("disk1", fresh, false);
       List<Long> offsets = Collections.synchronizedList(new ArrayList<>());
-      fresh.hook(operation -> {
+      fresh.setHook(operation -> {
         if (operation.kind() == SimOperation.Kind.FLUSH) {
           Superblock superblock = superblock(fresh);
           if (superblock.has(SuperblockFeature.RECOVERY_OFFSET)) {
@@ -234,7 +234,7 @@ class DiskManagementTest {
   }
 
   @Test
-  void aReplacementTakesTheRoleOverWhenItHoldsEverything() throws Exception {
+  void aReplacementTakesOverTheRoleOnceItIsRebuilt() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = disk("fresh");
     try (LocalMirror mirror = assemble(disks)) {

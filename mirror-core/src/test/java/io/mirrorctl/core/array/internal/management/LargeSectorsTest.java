@@ -49,7 +49,7 @@ class LargeSectorsTest {
   @EnumSource(
       value = BitmapKind.class,
       names = {"INTERNAL", "NONE"})
-  void clientsKeepTheirBlocks(BitmapKind kind) throws Exception {
+  void theBlockSizeThatClientsSeeIsUnchanged(BitmapKind kind) throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), kind);
     List<SimDisk> all = List.of(disks.get(0), disks.get(1), large);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {

@@ -54,7 +54,7 @@ class AbandonedDiskTest {
   private void submitWrite(MemberDevice device) {
     var bytes = new SharedWriteBuffer(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
     device
-        .writing(0, bytes, WriteOption.NONE, () -> {})
+        .newWriteRequest(0, bytes, WriteOption.NONE, () -> {})
         .submit(batch, false, failure -> outcomes.add(Optional.ofNullable(failure)));
   }
 

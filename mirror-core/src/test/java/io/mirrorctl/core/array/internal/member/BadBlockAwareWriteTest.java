@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectorsException;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -32,16 +32,17 @@ class BadBlockAwareWriteTest {
   private BadBlockLog refused(BadBlockLog bad, long seconds) {
     var disk = new SimDisk("disk", 16 << 20);
     var superblock = Superblock.builder().size(16_384).build();
-    var member = new Member(DiskWatchdog.withoutLimit().guard(disk), superblock, BadBlockLog.EMPTY);
+    var member =
+        new Member(DiskWatchdog.withoutTimeout().wrap(disk), superblock, BadBlockLog.EMPTY);
     var now = new AtomicLong();
-    BadBlockAwareWrite.Change change =
+    BadBlockAwareWrite.RangeWriter change =
         part -> {
           if (bad.overlaps(part)) {
             failures++;
             now.addAndGet(TimeUnit.SECONDS.toNanos(seconds));
             throw new DeviceException(IoFailure.MEDIUM, "bad sector");
           }
-          written = written.with(BadBlockLog.of(part));
+          written = written.union(BadBlockLog.of(part));
         };
     var ticker =
         new Ticker() {
@@ -52,8 +53,8 @@ class BadBlockAwareWriteTest {
         };
     var thrown =
         catchThrowableOfType(
-            BadSectors.class, () -> BadBlockAwareWrite.run(member, WRITE, change, ticker));
-    return BadSectors.of(
+            BadSectorsException.class, () -> BadBlockAwareWrite.run(member, WRITE, change, ticker));
+    return BadSectorsException.sectorsOf(
         new ParallelMemberIo.Failure(new MirrorLeg(member, 0, new MemberState.InSync()), thrown));
   }
 
@@ -63,8 +64,8 @@ class BadBlockAwareWriteTest {
         BadBlockLog.of(
             List.of(new SectorRange(3, 4), new SectorRange(100, 101), new SectorRange(8000, 8030)));
 
-    assertThat(refused(bad, 0)).isEqualTo(bad.inUnitsOf(8));
-    assertThat(written.with(bad.inUnitsOf(8)).sectors()).isEqualTo(8192);
+    assertThat(refused(bad, 0)).isEqualTo(bad.alignedTo(8));
+    assertThat(written.union(bad.alignedTo(8)).sectors()).isEqualTo(8192);
   }
 
   /** The sectors that were never sent to the disk also count as bad. */
@@ -73,8 +74,8 @@ class BadBlockAwareWriteTest {
   void aDiskThatFailsSlowlyIsNotRetriedManyTimes(long seconds) {
     BadBlockLog refused = refused(BadBlockLog.of(new SectorRange(4000, 8192)), seconds);
 
-    assertThat(BadBlockLog.of(WRITE).without(refused.with(written)).ranges()).isEmpty();
-    assertThat(refused.and(written).sectors()).isLessThan(8);
+    assertThat(BadBlockLog.of(WRITE).without(refused.union(written)).ranges()).isEmpty();
+    assertThat(refused.intersection(written).sectors()).isLessThan(8);
     assertThat(failures).isLessThanOrEqualTo(seconds == 1 ? 4 : 2);
   }
 }

@@ -12,40 +12,40 @@ class HangDetectorTest {
 
   private HangDetector.TrackedRequest send(boolean change) {
     var request = new HangDetector.TrackedRequest(change, Long.MAX_VALUE);
-    detector.sent(request);
+    detector.recordSent(request);
     return request;
   }
 
   @Test
-  void aDiskIsSilentWhenARequestHasWaitedForTheLimit() {
+  void aDiskIsUnresponsiveWhenARequestReachesTheTimeout() {
     send(true);
     detector.advanceTime(1000); // Most of this time passed before the request.
-    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
     detector.advanceTime(29);
-    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
     detector.advanceTime(1);
-    assertThat(detector.isSilentFor(LIMIT)).isTrue();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isTrue();
   }
 
   @Test
-  void anIdleDiskIsNotSilent() {
-    boolean _ = detector.answered(send(true));
+  void anIdleDiskIsNotUnresponsive() {
+    boolean _ = detector.recordCompletion(send(true));
     detector.advanceTime(1000);
-    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
     send(true);
-    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
   }
 
   /** A disk on a frozen file system behaves this way. */
   @Test
-  void aDiskThatOnlyReadsIsSilentForWrites() {
+  void aDiskThatCompletesOnlyReadsIsUnresponsiveForWrites() {
     send(true);
     for (int i = 0; i < 31; i++) {
       HangDetector.TrackedRequest read = send(false);
       detector.advanceTime(1);
-      boolean _ = detector.answered(read);
+      boolean _ = detector.recordCompletion(read);
     }
-    assertThat(detector.isSilentFor(LIMIT)).isTrue();
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isTrue();
   }
 
   @Test
@@ -56,8 +56,8 @@ class HangDetectorTest {
     }
     while (!queue.isEmpty()) {
       detector.advanceTime(1);
-      assertThat(detector.isSilentFor(LIMIT)).isFalse();
-      boolean _ = detector.answered(queue.remove());
+      assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
+      boolean _ = detector.recordCompletion(queue.remove());
     }
   }
 
@@ -65,10 +65,10 @@ class HangDetectorTest {
   void aRequestThatAllOthersOvertakeIsEventuallyDetected() {
     send(true);
     int passed = 0;
-    while (!detector.isSilentFor(LIMIT)) {
+    while (!detector.isUnresponsiveFor(LIMIT)) {
       HangDetector.TrackedRequest other = send(true);
       detector.advanceTime(1);
-      boolean _ = detector.answered(other);
+      boolean _ = detector.recordCompletion(other);
       passed++;
     }
     assertThat(passed).isEqualTo(LIMIT * HangDetector.OVERTAKEN_TIMEOUT_FACTOR + 1);
@@ -77,11 +77,11 @@ class HangDetectorTest {
   @Test
   void anAbandonedRequestIsIgnoredButRemainsInFlight() {
     HangDetector.TrackedRequest request = send(true);
-    boolean _ = detector.abandoned(request);
+    boolean _ = detector.markAbandoned(request);
     detector.advanceTime(1000);
-    assertThat(detector.isSilentFor(LIMIT)).isFalse();
-    assertThat(detector.changes()).isEqualTo(1);
-    boolean _ = detector.answered(request);
+    assertThat(detector.isUnresponsiveFor(LIMIT)).isFalse();
+    assertThat(detector.mutationsInFlight()).isEqualTo(1);
+    boolean _ = detector.recordCompletion(request);
     assertThat(detector.inFlight()).isZero();
   }
 
@@ -97,7 +97,7 @@ class HangDetectorTest {
                 while (turn.get() != 2 * i + 1) {
                   Thread.onSpinWait();
                 }
-                boolean _ = detector.answered(send(true));
+                boolean _ = detector.recordCompletion(send(true));
                 turn.incrementAndGet();
               }
             });
@@ -107,7 +107,7 @@ class HangDetectorTest {
       detector.advanceTime(1000);
       turn.incrementAndGet();
       while (turn.get() != 2 * i + 2) {
-        falseAlarms += detector.isSilentFor(LIMIT) ? 1 : 0;
+        falseAlarms += detector.isUnresponsiveFor(LIMIT) ? 1 : 0;
       }
     }
     writer.join();

@@ -109,7 +109,7 @@ class HungDiskTest {
                   .getLast()
                   .member()
                   .device()
-                  .isSilent());
+                  .isStalled());
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
           .hasMessageContaining("disk1 does not respond")
@@ -164,7 +164,7 @@ class HungDiskTest {
             return null;
           });
       await(stuck);
-      ArrayInternals.of(mirror.array()).silent().evaluate(device, "no answer");
+      ArrayInternals.of(mirror.array()).silent().onTimeout(device, "no answer");
       assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
@@ -241,7 +241,7 @@ class HungDiskTest {
     var looks = new AtomicInteger();
     try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
-      BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
+      BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().wrap(late);
       MemberSetManager.Step step =
           set -> {
             if (looks.incrementAndGet() > 1) { // I/O is not held during the first probe.

@@ -33,7 +33,7 @@ class ParallelMemberIoTest {
   }
 
   private static MirrorLeg leg(BlockDevice disk) {
-    MemberDevice device = DiskWatchdog.withoutLimit().guard(disk);
+    MemberDevice device = DiskWatchdog.withoutTimeout().wrap(disk);
     var member = new Member(device, Superblock.builder().build(), BadBlockLog.EMPTY);
     return new MirrorLeg(member, 0, new MemberState.InSync());
   }
@@ -120,21 +120,21 @@ class ParallelMemberIoTest {
    */
   @Test
   void startedRequestsAreSubmittedEvenIfAnotherMemberCannotStart() {
-    HostPrerequisites.require(AioEngine.ofThread().isPresent(), "Linux AIO");
+    HostPrerequisites.require(AioEngine.threadBatch().isPresent(), "Linux AIO");
     List<String> served = Collections.synchronizedList(new ArrayList<>());
     var operation =
         new ParallelMemberIo.LegOperation() {
           @Override
-          public void on(MirrorLeg leg) {
+          public void apply(MirrorLeg leg) {
             served.add(leg.member().disk());
           }
 
           @Override
-          public DiskRequest request(Member member) {
+          public DiskRequest asSingleRequest(Member member) {
             if (member.disk().equals("b")) {
               throw new IllegalStateException("planted");
             }
-            return member.device().flushing();
+            return member.device().newFlushRequest();
           }
         };
     List<MirrorLeg> legs =
@@ -157,7 +157,7 @@ class ParallelMemberIoTest {
         };
     var env = new Env(system.ticker(), system.wallClock(), system.random(), none, system.timer());
     var disk = new SimDisk("a", 4096);
-    List<MirrorLeg> legs = List.of(leg(new DiskWatchdog(Duration.ZERO, false, env).guard(disk)));
+    List<MirrorLeg> legs = List.of(leg(new DiskWatchdog(Duration.ZERO, false, env).wrap(disk)));
     Thread.currentThread().interrupt();
     List<ParallelMemberIo.Failure> failures =
         ParallelMemberIo.run(legs, new ParallelMemberIo.Flush(), none);

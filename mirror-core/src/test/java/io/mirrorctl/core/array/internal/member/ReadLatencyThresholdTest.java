@@ -2,19 +2,19 @@ package io.mirrorctl.core.array.internal.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.array.internal.member.DiskWatchdog.ReadTimes;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog.ReadLatencyEstimator;
 import java.util.SplittableRandom;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
 class ReadLatencyThresholdTest {
   private static final long MILLI = TimeUnit.MILLISECONDS.toNanos(1);
-  private final ReadTimes times = new ReadTimes();
+  private final ReadLatencyEstimator times = new ReadLatencyEstimator();
 
   private void reads(long shortest, long longest) {
     var random = new SplittableRandom(1);
     for (int i = 0; i < 20_000; i++) {
-      times.took(random.nextLong(shortest, longest));
+      times.addSample(random.nextLong(shortest, longest));
     }
   }
 

@@ -86,7 +86,7 @@ class ClusteredUnresponsiveDiskTest {
     });
     ArrayInternals.of(one.array())
         .silent()
-        .evaluate(
+        .onTimeout(
             ArrayInternals.of(one.array()).members().current().inSync().getLast().member().device(),
             "test");
     return write;
@@ -162,11 +162,11 @@ class ClusteredUnresponsiveDiskTest {
 
     // This runs after the change that failed the other disk.
     ArrayInternals.of(one.array()).members().change(set -> set);
-    ArrayInternals.of(one.array()).silent().evaluate(last, "test");
+    ArrayInternals.of(one.array()).silent().onTimeout(last, "test");
     assertThat(one.disk(0).wasHurried()).isFalse();
 
     one.control().hold(Set.of(), false);
-    ArrayInternals.of(one.array()).silent().evaluate(last, "test");
+    ArrayInternals.of(one.array()).silent().onTimeout(last, "test");
     one.control().resume();
     assertThat(one.disk(0).wasHurried()).isTrue();
   }

@@ -168,7 +168,7 @@ class DisconnectedMembersTest {
     first.away = true;
     second.away = true;
     for (MirrorLeg leg : ArrayInternals.of(mirror.array()).members().current().inSync()) {
-      ArrayInternals.of(mirror.array()).silent().evaluate(leg.member().device(), "test");
+      ArrayInternals.of(mirror.array()).silent().onTimeout(leg.member().device(), "test");
     }
     assertBothStay();
   }

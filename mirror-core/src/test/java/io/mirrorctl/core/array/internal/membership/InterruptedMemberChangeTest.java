@@ -55,14 +55,14 @@ class InterruptedMemberChangeTest {
       throws Exception {
     List<List<DiskImage>> cuts = new ArrayList<>();
     for (SimDisk disk : disks) {
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         if (operation.kind() == SimOperation.Kind.WRITE) {
           cuts.add(disks.stream().map(DiskImage::of).toList());
         }
       });
     }
     work.run();
-    disks.forEach(disk -> disk.hook(_ -> {}));
+    disks.forEach(disk -> disk.setHook(_ -> {}));
     return cuts;
   }
 
@@ -111,7 +111,7 @@ class InterruptedMemberChangeTest {
   }
 
   @Test
-  void aDiskBeingReAddedCannotBeWritten() throws Exception {
+  void aCrashDuringAFailedReAddLeavesTheOtherMembersInSync() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.INTERNAL, 3);
     MirrorArray array = start(disks);
     array.members().fail("disk2");
@@ -119,7 +119,7 @@ class InterruptedMemberChangeTest {
   }
 
   @Test
-  void aDiskBeingReAddedOnAllNodesCannotBeWritten() throws Exception {
+  void aCrashDuringAFailedClusteredReAddLeavesTheOtherMembersInSync() throws Exception {
     for (SectorRange unwritable : List.of(SUPERBLOCK, SLOT)) {
       List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
       TestNode node = shared(disks).joinIdle();
@@ -132,7 +132,7 @@ class InterruptedMemberChangeTest {
    * No node has continued without the member, regardless of what the disk being rebuilt records.
    */
   @Test
-  void aMemberFailsWhileAnotherOneIsRebuilt() throws Exception {
+  void aMemberStaysInSyncIfItsFailureDuringARebuildIsInterrupted() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
     TestNode node = shared(disks).joinIdle();
     node.fail(2);
@@ -151,7 +151,7 @@ class InterruptedMemberChangeTest {
 
   @Tag("slow")
   @Test
-  void twoStartsAreInterrupted() throws Exception {
+  void twoInterruptedStartsFailNoMember() throws Exception {
     for (BitmapKind kind : List.of(BitmapKind.INTERNAL, BitmapKind.CLUSTERED)) {
       List<SimDisk> disks = CrashBench.create(kind, 3);
       for (List<DiskImage> left : cuts(disks, () -> start(disks))) {
@@ -196,7 +196,7 @@ class InterruptedMemberChangeTest {
   }
 
   @Test
-  void twoNodesDieOneAfterTheOtherAsAMemberFails() throws Exception {
+  void allMembersStayInSyncIfTwoNodesDieInTurnWhileFailingAMember() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
     TestNode node = shared(disks).joinIdle();
     int unfinished = 0;

@@ -28,14 +28,14 @@ class MemberIoQuiesceGateTest {
           });
 
   private boolean isHeld(int requests, int inFlight, long millis) {
-    return gate.held().equals(Optional.of(new ArrayWait.Held(requests, inFlight, millis)));
+    return gate.currentPause().equals(Optional.of(new ArrayWait.Held(requests, inFlight, millis)));
   }
 
   @Test
   void aHoldReportsItsWaitersAndWhatItWaitsFor() throws IOException {
-    assertThat(gate.held()).isEmpty();
+    assertThat(gate.currentPause()).isEmpty();
     gate.enter();
-    var hold = start(gate::hold);
+    var hold = start(gate::pause);
     awaitThat("the hold waits for the pass", () -> isHeld(0, 1, 0));
     nanos.addAndGet(TimeUnit.SECONDS.toNanos(2));
     var late =
@@ -47,12 +47,12 @@ class MemberIoQuiesceGateTest {
 
     gate.exit();
     finish(hold);
-    gate.hold();
-    assertThat(isHeld(1, 0, 2000)).as("since the first hold: %s", gate.held()).isTrue();
+    gate.pause();
+    assertThat(isHeld(1, 0, 2000)).as("since the first hold: %s", gate.currentPause()).isTrue();
     gate.resume();
     gate.resume();
     finish(late);
 
-    assertThat(gate.held()).isEmpty();
+    assertThat(gate.currentPause()).isEmpty();
   }
 }

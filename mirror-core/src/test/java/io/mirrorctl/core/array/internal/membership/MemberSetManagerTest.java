@@ -52,7 +52,7 @@ public class MemberSetManagerTest {
             ClusterPort.singleNode(),
             true,
             env);
-    changes.commits().writeBy(superblocks);
+    changes.committer().setApplier(superblocks);
     return changes;
   }
 
@@ -75,7 +75,7 @@ public class MemberSetManagerTest {
     Superblock superblock =
         Superblock.builder().devNumber(number).deviceUuid(new UUID(0, number)).build();
     return new Member(
-        DiskWatchdog.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
+        DiskWatchdog.withoutTimeout().wrap(new SimDisk("disk" + number, 1 << 20)),
         superblock,
         BadBlockLog.EMPTY);
   }
@@ -84,13 +84,13 @@ public class MemberSetManagerTest {
    * A fake that writes nothing. It fails for selected members and can run an action during the
    * write.
    */
-  public static final class Superblocks implements MemberSetCommitter.Durability {
+  public static final class Superblocks implements MemberSetCommitter.ChangeApplier {
     private final List<MemberSet> written = new ArrayList<>();
     private final Set<Member> failing = new HashSet<>();
     private Consumer<MemberSet> meanwhile = _ -> {};
 
     @Override
-    public BitmapGeometry bitmap(long sectors) {
+    public BitmapGeometry bitmapGeometry(long sectors) {
       return new BitmapGeometry(sectors, 4096);
     }
 
@@ -98,7 +98,7 @@ public class MemberSetManagerTest {
     public void prepare(long events) {}
 
     @Override
-    public List<ParallelMemberIo.Failure> introduce(
+    public List<ParallelMemberIo.Failure> writeBeforeSuperblocks(
         MemberSet before, MemberSet next, Set<Member> incomplete) {
       return List.of();
     }
@@ -125,7 +125,7 @@ public class MemberSetManagerTest {
     }
 
     @Override
-    public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {}
+    public void onActivated(MemberSet before, MemberSet after, Set<Member> incomplete) {}
   }
 
   private static MemberSetManager.Step failing(Member member) {
@@ -136,30 +136,30 @@ public class MemberSetManagerTest {
   void anErrorDoesNotFailTheMemberThatAPendingChangeLeavesAsTheLast() throws Exception {
     List<Boolean> condemned = new ArrayList<>();
     superblocks.meanwhile =
-        _ -> condemned.add(members.condemn(b, new MemberState.Faulty("an error")));
+        _ -> condemned.add(members.markFailing(b, new MemberState.Faulty("an error")));
     members.change(failing(a));
     assertThat(condemned).containsExactly(false);
     assertThat(members.current().inSync()).extracting(MirrorLeg::member).containsExactly(b);
-    assertThat(members.isUnsettled()).isFalse();
+    assertThat(members.hasPendingFailures()).isFalse();
   }
 
   @Test
-  void theLastInSyncMemberIsNotCondemned() throws Exception {
-    assertThat(members.condemn(a, new MemberState.Faulty("an error"))).isTrue();
-    assertThat(members.isCondemned(a) || members.current().find(a).orElseThrow().isFaulty())
+  void theLastInSyncMemberIsNotMarkedAsFailed() throws Exception {
+    assertThat(members.markFailing(a, new MemberState.Faulty("an error"))).isTrue();
+    assertThat(members.isFailing(a) || members.current().find(a).orElseThrow().isFaulty())
         .as("condemned, or its loss recorded already by the thread that makes changes")
         .isTrue();
-    assertThat(members.condemn(b, new MemberState.Faulty("an error"))).isFalse();
-    members.awaitSettled();
+    assertThat(members.markFailing(b, new MemberState.Faulty("an error"))).isFalse();
+    members.awaitFailuresRecorded();
     assertThat(members.current().inSync()).extracting(MirrorLeg::member).containsExactly(b);
-    assertThat(members.condemn(b, new MemberState.Faulty("an error"))).isFalse();
+    assertThat(members.markFailing(b, new MemberState.Faulty("an error"))).isFalse();
   }
 
   @Test
   void aMemberToBeRebuiltThatCannotBeWrittenIsFaulty() throws Exception {
     superblocks.failing.add(a);
-    members.condemn(a, new MemberState.Recovering(0, true, false));
-    members.awaitSettled();
+    members.markFailing(a, new MemberState.Recovering(0, true, false));
+    members.awaitFailuresRecorded();
     assertThat(members.current().find(a).orElseThrow().isFaulty()).isTrue();
     assertThat(superblocks.written).hasSize(2);
   }
@@ -170,8 +170,8 @@ public class MemberSetManagerTest {
     members.change(
         set -> set.with(a, leg -> leg.with(new MemberState.Recovering(100, false, false))));
     var late = new DeviceException(IoFailure.VOLATILE_LOSS, "of a read while it was in sync");
-    members.condemn(new ParallelMemberIo.Failure(before, late));
-    members.awaitSettled();
+    members.markFailing(new ParallelMemberIo.Failure(before, late));
+    members.awaitFailuresRecorded();
     assertThat(members.current().find(a).orElseThrow().state())
         .isEqualTo(new MemberState.Recovering(0, false, false));
   }
@@ -201,18 +201,18 @@ public class MemberSetManagerTest {
   @Test
   void lostWritesAreCountedBeforeTheSetIsChanged() throws Exception {
     List<Long> seen = new ArrayList<>();
-    members.condemn(a, new MemberState.Recovering(0, true, false));
+    members.markFailing(a, new MemberState.Recovering(0, true, false));
     members.change(set -> {
       seen.add(members.losses());
       return set;
     });
-    members.awaitSettled();
+    members.awaitFailuresRecorded();
     assertThat(seen).doesNotContain(0L);
   }
 
   @Test
   @Timeout(TestTimeout.SECONDS)
-  void aLossForWhichThereWasNoThreadIsRecordedWhenThereIsOne() throws Exception {
+  void aFailureIsRecordedOnceAThreadIsAvailable() throws Exception {
     AtomicBoolean full = new AtomicBoolean(true);
     Env system = Env.system();
     Executor io =
@@ -224,13 +224,13 @@ public class MemberSetManagerTest {
         };
     MemberSetManager starved =
         members(new Env(system.ticker(), system.wallClock(), system.random(), io, system.timer()));
-    assertThatCode(() -> starved.condemn(a, new MemberState.Faulty("an error")))
+    assertThatCode(() -> starved.markFailing(a, new MemberState.Faulty("an error")))
         .doesNotThrowAnyException();
-    assertThatThrownBy(starved::awaitSettled)
+    assertThatThrownBy(starved::awaitFailuresRecorded)
         .isInstanceOf(IOException.class)
         .hasMessageContaining("cannot start a thread");
     full.set(false);
-    starved.awaitSettled();
+    starved.awaitFailuresRecorded();
     assertThat(starved.current().find(a).orElseThrow().isFaulty()).isTrue();
   }
 
@@ -248,10 +248,10 @@ public class MemberSetManagerTest {
         members(
             set(a, b).plus(new MirrorLeg(spare, 2, new MemberState.InSync())),
             new Env(system.ticker(), system.wallClock(), system.random(), io, system.timer()));
-    three.condemnNumbers(Set.of(0));
-    afterwards.set(() -> three.condemnNumbers(Set.of(1)));
-    three.awaitSettled();
-    assertThat(three.isUnsettled()).isFalse();
+    three.markFailingOnPeer(Set.of(0));
+    afterwards.set(() -> three.markFailingOnPeer(Set.of(1)));
+    three.awaitFailuresRecorded();
+    assertThat(three.hasPendingFailures()).isFalse();
     assertThat(three.current().inSync()).extracting(MirrorLeg::member).containsExactly(spare);
   }
 }

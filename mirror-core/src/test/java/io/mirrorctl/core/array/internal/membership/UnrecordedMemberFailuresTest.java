@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.FailureBatch;
 import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
@@ -36,41 +36,41 @@ class UnrecordedMemberFailuresTest {
 
   private static Member member(int number) {
     return new Member(
-        DiskWatchdog.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
+        DiskWatchdog.withoutTimeout().wrap(new SimDisk("disk" + number, 1 << 20)),
         Superblock.builder().devNumber(number).deviceUuid(new UUID(0, number)).build(),
         BadBlockLog.EMPTY);
   }
 
   private static Verdict bad(BadBlockLog sectors) {
-    return new Verdict(FAULTY, sectors, false, Verdict.Doubt.NONE);
+    return new Verdict(FAULTY, sectors, false, Verdict.PathSuspicion.NONE);
   }
 
   @Test
   void faultsFoundWhileAChangeRecordsEarlierOnesAreKept() {
     condemned.add(a, bad(SOME));
-    Losses recorded = condemned.losses();
+    FailureBatch recorded = condemned.snapshot();
     condemned.add(a, bad(MORE));
     condemned.remove(recorded);
-    assertThat(condemned.losses().verdicts()).containsOnlyKeys(a);
-    assertThat(condemned.losses().verdicts().get(a).bad()).isEqualTo(SOME.with(MORE));
+    assertThat(condemned.snapshot().verdicts()).containsOnlyKeys(a);
+    assertThat(condemned.snapshot().verdicts().get(a).badSectors()).isEqualTo(SOME.union(MORE));
   }
 
   @Test
   void aMemberWithoutALogFailsForItsBadBlocksUnlessItIsTheLast() {
     condemned.add(a, bad(SOME));
-    assertThat(condemned.isOut(a)).isFalse();
-    condemned.evaluate(both);
-    assertThat(condemned.isOut(a)).isTrue();
+    assertThat(condemned.isOutOfUse(a)).isFalse();
+    condemned.failMembersWithFullLog(both);
+    assertThat(condemned.isOutOfUse(a)).isTrue();
     condemned.add(b, bad(SOME));
-    condemned.evaluate(both);
-    assertThat(condemned.isOut(b)).isFalse();
+    condemned.failMembersWithFullLog(both);
+    assertThat(condemned.isOutOfUse(b)).isFalse();
   }
 
   @Test
   void theLastMemberIsNotFailedBecauseAnotherNodeFailsIt() {
-    condemned.addElsewhere(both, Set.of(0, 1));
-    assertThat(condemned.isOut(a)).isTrue();
-    assertThat(condemned.isOut(b)).isFalse();
+    condemned.addFromPeer(both, Set.of(0, 1));
+    assertThat(condemned.isOutOfUse(a)).isTrue();
+    assertThat(condemned.isOutOfUse(b)).isFalse();
   }
 
   /**
@@ -78,9 +78,10 @@ class UnrecordedMemberFailuresTest {
    * this node's reply.
    */
   @Test
-  void aSuspectThatAnotherNodeFailsHasFailedForAll() {
-    condemned.add(a, new Verdict(FAULTY, BadBlockLog.EMPTY, false, Verdict.Doubt.UNKNOWN));
-    condemned.addElsewhere(both, Set.of(0));
+  void aSuspectedFailureBecomesFinalWhenAnotherNodeFailsTheMember() {
+    condemned.add(
+        a, new Verdict(FAULTY, BadBlockLog.EMPTY, false, Verdict.PathSuspicion.UNCHECKED));
+    condemned.addFromPeer(both, Set.of(0));
     assertThat(condemned.numbers(Verdict::isFinal)).containsExactly(0);
   }
 
@@ -88,7 +89,7 @@ class UnrecordedMemberFailuresTest {
   void anotherNodesSetRecordsOnlyTheFailuresThatItLists() {
     condemned.add(a, Verdict.of(new MemberState.Recovering(0, true, false)));
     condemned.removeRecorded(both); // That node has not seen the failure.
-    assertThat(condemned.isOut(a)).isTrue();
+    assertThat(condemned.isOutOfUse(a)).isTrue();
     condemned.removeRecorded(both.with(a, leg -> leg.with(FAULTY)));
     assertThat(condemned.isEmpty()).isTrue();
   }

@@ -84,7 +84,7 @@ class BitmapReplacementTest {
   }
 
   @Test
-  void oneBitmapDoesNotFollowAnotherAndNothingChangesWhileDataIsCopied() throws IOException {
+  void aBitmapCannotBeReplacedDirectlyOrRemovedDuringAResync() throws IOException {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     try (LocalMirror mirror = assemble(disks)) {
@@ -106,8 +106,7 @@ class BitmapReplacementTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
-  void aCrashAtAnyOperationOfTheStopLeavesOneOfBothKindsAndEveryBit(BitmapKind kind)
-      throws IOException {
+  void aCrashDuringTheStopLeavesTheOldOrNewBitmapAndLosesNoBit(BitmapKind kind) throws IOException {
     BitmapKind before = kind == BitmapKind.NONE ? BitmapKind.CLUSTERED : BitmapKind.NONE;
     boolean died = true;
     for (int operations = 1; died; operations++) {
@@ -120,7 +119,7 @@ class BitmapReplacementTest {
       List<SimDisk> hooked = disks;
       var random = new SplittableRandom(operations);
       for (SimDisk disk : disks) {
-        disk.hook(operation -> {
+        disk.setHook(operation -> {
           if (operation.kind() != SimOperation.Kind.READ && left.decrementAndGet() == 0) {
             hooked.forEach(one -> one.powerCut(random));
           }
@@ -132,7 +131,7 @@ class BitmapReplacementTest {
         // The power has failed.
       }
       died = left.get() <= 0;
-      disks.forEach(disk -> disk.hook(_ -> {}));
+      disks.forEach(disk -> disk.setHook(_ -> {}));
       disks = reopen(disks);
       try (LocalMirror after = assemble(FORCED, disks)) {
         assertThat(after.array().status().bitmapKind()).isIn(before, kind);

@@ -199,7 +199,7 @@ class ReplacedMemberFileTest {
   }
 
   @Test
-  void theLastDiskIsNotKeptForBeingTheLast() throws IOException {
+  void aReplacedFileIsNotUsedEvenIfItIsTheLastMember() throws IOException {
     mirror.array().members().fail(second.toString());
     Path empty = directory.resolve("empty");
     try (var file = new RandomAccessFile(empty.toFile(), "rw")) {

@@ -173,7 +173,7 @@ class SnapshotRollbackTest {
       SimDisk back = disks.getFirst().reopen();
       failBehindSlots(back);
       assertThatThrownBy(() -> mirror.array().members().reAdd(back)).hasMessageContaining("cable");
-      back.hook(_ -> {});
+      back.setHook(_ -> {});
       mirror.array().members().reAdd(back);
       awaitInSync(mirror);
       assertEqualData(back, disks.getLast());
@@ -186,7 +186,7 @@ class SnapshotRollbackTest {
    */
   private static void failBehindSlots(SimDisk disk) {
     var slots = new AtomicBoolean();
-    disk.hook(operation -> {
+    disk.setHook(operation -> {
       boolean isWrite = operation.kind() == SimOperation.Kind.WRITE;
       if (isWrite && operation.touches(new SectorRange(16, 17))) {
         slots.set(true);

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.ownership;
 
-import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.LIVING;
-import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.NOTHING;
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.LIVE;
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.NONE;
 import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.SILENT;
 import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.UNKNOWN;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -40,7 +40,7 @@ class OwnerLivenessMonitorTest {
     now += 1500;
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 1000;
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   @Test
@@ -52,7 +52,7 @@ class OwnerLivenessMonitorTest {
     }
     now += 1;
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(SILENT);
-    assertThat(look(held(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVING);
+    assertThat(look(held(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVE);
   }
 
   /** The disk may have been just as slow to respond to the owner. */
@@ -63,7 +63,7 @@ class OwnerLivenessMonitorTest {
     now += 60_000;
     assertThat(watch.observe(MEMBER, asked, List.of(held(ARRAY, OTHER, 1))))
         .containsExactly(UNKNOWN);
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   /** The storage stalled for both hosts and resumes this host's I/O first. */
@@ -74,16 +74,16 @@ class OwnerLivenessMonitorTest {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 2000;
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   @Test
   void claimsOfTheSameEnsembleAreAccepted() {
     ArrayOwnerIdentity neighbour = ArrayOwnerIdentity.ofCluster(OWN.ensemble(), "c", "n2", 7);
-    assertThat(look(held(ARRAY, neighbour, 1))).isEqualTo(NOTHING);
-    assertThat(look(held(ARRAY, neighbour, 2))).isEqualTo(NOTHING);
-    assertThat(watch.isHeldByOwn(held(ARRAY, neighbour, 1))).isTrue();
-    assertThat(watch.isHeldByOwn(held(ARRAY, OTHER, 1))).isFalse();
+    assertThat(look(held(ARRAY, neighbour, 1))).isEqualTo(NONE);
+    assertThat(look(held(ARRAY, neighbour, 2))).isEqualTo(NONE);
+    assertThat(watch.isHeldByOwnEnsemble(held(ARRAY, neighbour, 1))).isTrue();
+    assertThat(watch.isHeldByOwnEnsemble(held(ARRAY, OTHER, 1))).isFalse();
   }
 
   @Test
@@ -91,17 +91,17 @@ class OwnerLivenessMonitorTest {
     var released =
         new OwnershipClaimReadResult.Valid(
             new OwnershipRecord(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
-    assertThat(look(released)).isEqualTo(NOTHING);
+    assertThat(look(released)).isEqualTo(NONE);
     assertThat(watch.isForeign(released)).as("but they show who was here last").isTrue();
-    assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NOTHING);
-    assertThat(look(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NOTHING);
-    assertThat(look(new OwnershipClaimReadResult.Absent())).isEqualTo(NOTHING);
+    assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NONE);
+    assertThat(look(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NONE);
+    assertThat(look(new OwnershipClaimReadResult.Absent())).isEqualTo(NONE);
   }
 
   @Test
   void aClaimWrittenByALaterReleaseIsForeign() {
     assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 77))).isEqualTo(UNKNOWN);
-    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVING);
+    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVE);
     for (int looks = 0; looks < 3; looks++) {
       now += 10_000;
       assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(UNKNOWN);

@@ -130,7 +130,7 @@ class OwnershipClaimManagerTest {
     var early = new AtomicBoolean();
     for (SimDisk disk : disks) {
       OwnershipClaimArea area = area(disk);
-      disk.hook(operation -> {
+      disk.setHook(operation -> {
         boolean other =
             operation.kind() == SimOperation.Kind.WRITE && !operation.touches(area.range());
         if (other && disks.stream().anyMatch(d -> !isHeldDurably(d))) {
@@ -155,7 +155,7 @@ class OwnershipClaimManagerTest {
   }
 
   @Test
-  void aSecondHostIsRefusedBeforeItsFirstWriteWhileTheFirstLives() throws IOException {
+  void aSecondHostIsRefusedBeforeItsFirstWriteWhileTheFirstIsAlive() throws IOException {
     try (LocalMirror first = new Host(disks).assemble("one")) {
       write(first, 0, 1, 4096);
       var second = new Host(disks);
@@ -172,7 +172,7 @@ class OwnershipClaimManagerTest {
   }
 
   @Test
-  void disksOfALivingHostAreNotMadeMembersOfANewArray() throws IOException {
+  void disksInUseByALiveHostCannotJoinANewArray() throws IOException {
     var host = new Host(disks);
     try (LocalMirror _ = host.assemble("one")) {
       assertThatThrownBy(() -> plan())

@@ -93,18 +93,18 @@ public class SharedDisksTest {
       SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
       other.disk(1).leadsTo(copy);
       MirrorLeg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
-      ArrayInternals.of(other.array()).expected().check(leg, DiskIdentityMonitor.CheckLevel.CLOSE);
+      ArrayInternals.of(other.array()).expected().check(leg, DiskIdentityMonitor.CheckLevel.FULL);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
       // The writer may be losing its path.
       ArrayInternals.of(other.array())
           .expected()
-          .check(leg, DiskIdentityMonitor.CheckLevel.PATIENT);
+          .check(leg, DiskIdentityMonitor.CheckLevel.FULL_WITH_GRACE);
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
               ArrayInternals.of(other.array())
                   .expected()
-                  .check(leg, DiskIdentityMonitor.CheckLevel.CLOSE))
+                  .check(leg, DiskIdentityMonitor.CheckLevel.FULL))
           .hasMessageContaining("older state");
       awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
       assertThat(other.read(0, CHUNK)).isEqualTo(filled(2));
@@ -136,7 +136,7 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aDiskBeyondTheRolesIsASpareOnAllNodesAndTakesTheNextThatIsVacant() throws Exception {
+  void anExtraDiskIsASpareOnAllNodesAndTakesTheNextVacantRole() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -194,7 +194,7 @@ public class SharedDisksTest {
 
   /** Linux refuses to create such an array, but can read it. */
   @Test
-  void aWriteMostlyMemberIsReadByNoNodeWhileAnotherCanBe() throws Exception {
+  void noNodeReadsAWriteMostlyMemberWhileAnotherIsReadable() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, true, disks, List.of(disks.get(0)));
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
@@ -246,7 +246,7 @@ public class SharedDisksTest {
 
   /** Trap T9: the bits of all slots count, not only those of the node that re-adds the disk. */
   @Test
-  void aDiskThatWasRemovedComesBackWithWhatAnyNodeWroteMeanwhile() throws Exception {
+  void aRemovedDiskGetsTheWritesOfAllNodesWhenItIsReAdded() throws Exception {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
@@ -260,7 +260,7 @@ public class SharedDisksTest {
       var data = dataArea(disks.get(0));
       disks
           .get(1)
-          .hook(operation -> {
+          .setHook(operation -> {
             if (operation.changes(data)) {
               copied.addAndGet((int) operation.length());
             }
@@ -466,7 +466,7 @@ public class SharedDisksTest {
       var data = dataArea(disks.get(1));
       var filling = new CountDownLatch(1);
       var goOn = new CountDownLatch(1);
-      first.hook(operation -> {
+      first.setHook(operation -> {
         if (operation.changes(data)) {
           filling.countDown();
           ClusteredArrayRig.awaitUninterruptibly(goOn);

@@ -372,7 +372,7 @@ class ClusteredResyncTest {
       int reader =
           parts
               .readers()
-              .parts(parts.members().current(), 0, 4096, 1, false)
+              .splitByMember(parts.members().current(), 0, 4096, 1, false)
               .getFirst()
               .leg()
               .role();

@@ -77,7 +77,7 @@ class PostLeaseWriteSourceTest {
 
   private String copied(boolean takenOver) throws IOException {
     List<PostLeaseWriteRange> late = List.of(late(0, 0), late(1, 1), late(0, 2), late(1, 2));
-    ClusterPort port = port(PostLeaseWriteAnalyzer.effectsOf(late, disks, takenOver));
+    ClusterPort port = port(PostLeaseWriteAnalyzer.analyze(late, disks, takenOver));
     try (MirrorArray array =
             MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, port, Env.system());
         var sync = new SyncThread(array, port, Env.system())) {

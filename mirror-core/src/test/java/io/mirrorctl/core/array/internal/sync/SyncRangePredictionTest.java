@@ -104,7 +104,7 @@ class SyncRangePredictionTest {
       assertThat(ahead(pass, range.start()))
           .as("seed %d: at %s", seed, range)
           .isEqualTo(from(expected, range.start()));
-      SectorRange first = pass.ahead(range.start(), 1).orElseThrow();
+      SectorRange first = pass.lookAhead(range.start(), 1).orElseThrow();
       assertThat(first).as("seed %d: ends where the range does", seed).isEqualTo(range);
       next = pass.next(range.end());
     }
@@ -123,12 +123,12 @@ class SyncRangePredictionTest {
   private BitSet ahead(FullResyncPass pass, long from) {
     BitSet ahead = new BitSet();
     long at = from;
-    Optional<SectorRange> next = pass.ahead(at, 1 + random.nextInt(3000));
+    Optional<SectorRange> next = pass.lookAhead(at, 1 + random.nextInt(3000));
     while (next.isPresent()) {
       assertThat(next.get().start()).as("seed %d", seed).isGreaterThanOrEqualTo(at);
       ahead.set((int) next.get().start(), (int) next.get().end());
       at = next.get().end();
-      next = pass.ahead(at, 1 + random.nextInt(3000));
+      next = pass.lookAhead(at, 1 + random.nextInt(3000));
     }
     return ahead;
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -25,7 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests resizing an array that several nodes use, with real ZooKeeper servers. */
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-class SizeOverZooKeeperTest {
+class ResizeOverZooKeeperTest {
   private static final int LARGER_BYTES = 32 << 20;
 
   @TempDir Path directory;
@@ -53,7 +53,7 @@ class SizeOverZooKeeperTest {
       ClusterRig.Node two = rig.node(2);
       long before = size(one);
       enlarge(rig);
-      two.member(1).staysSmall();
+      two.member(1).hideGrowth();
       long larger = one.array().array().members().largestSize();
       assertThat(larger).isGreaterThan(before);
       assertThatThrownBy(() -> resize(one, larger))
@@ -72,15 +72,15 @@ class SizeOverZooKeeperTest {
       one.write((before - 128) * SectorRange.SECTOR_BYTES, 6, CHUNK);
       assertThat(two.read((before - 128) * SectorRange.SECTOR_BYTES, CHUNK))
           .isEqualTo(bytes(6, CHUNK));
-      one.awaitQuiet();
-      two.awaitQuiet();
+      one.awaitRecovered();
+      two.awaitRecovered();
       assertThat(size(rig.node(3))).isEqualTo(before);
     }
   }
 
   @Tag("slow")
   @Test
-  void aSizeThatItsNodeDidNotLiveToSetIsTheSameForAllOthers() throws Exception {
+  void survivorsAgreeOnTheSizeIfANodeDiesDuringAResize() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
@@ -108,14 +108,14 @@ class SizeOverZooKeeperTest {
       assertThat(died.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       two.write(0, 2, CHUNK); // The write waits until the change is settled.
       two.awaitFree(0);
-      two.awaitQuiet();
-      three.awaitQuiet();
+      two.awaitRecovered();
+      three.awaitRecovered();
       assertThat(size(two)).isEqualTo(size(three)).isIn(before, larger);
-      await().atMost(PATIENCE).until(growing::isDone);
+      await().atMost(AWAIT_TIMEOUT).until(growing::isDone);
       resize(three, larger);
       assertThat(size(two)).isEqualTo(larger);
-      two.awaitQuiet();
-      three.awaitQuiet();
+      two.awaitRecovered();
+      three.awaitRecovered();
       var _ = rig.onMembers((larger - 128) * SectorRange.SECTOR_BYTES, CHUNK);
     }
   }

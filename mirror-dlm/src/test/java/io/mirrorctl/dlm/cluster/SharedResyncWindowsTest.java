@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests that only the copied parts of a resync window are suspended for other nodes. */
-class SharedWindowsTest {
+class SharedResyncWindowsTest {
   private static final Window EARLIER = window(0, 2);
   private static final Window LATER = window(4, 6);
 
@@ -50,11 +50,11 @@ class SharedWindowsTest {
   }
 
   private static void finish(CompletableFuture<?> write) throws Exception {
-    write.get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
+    write.get(AWAIT_TIMEOUT.toSeconds(), TimeUnit.SECONDS);
   }
 
   /** Blocks the first copy of chunk 0 to member 1, whichever node performs it. */
-  private static final class Copying {
+  private static final class PausedCopy {
     private final CountDownLatch reached = new CountDownLatch(1);
     private final CountDownLatch go = new CountDownLatch(1);
     private final AtomicReference<ClusterRig.Node> copier = new AtomicReference<>();
@@ -80,13 +80,13 @@ class SharedWindowsTest {
   }
 
   /** Re-adds member 1, which lacks chunks 0 and 2, and returns while chunk 0 is being copied. */
-  private static Copying copying(ClusterRig rig, ClusterRig.Node one, ClusterRig.Node two)
-      throws Exception {
+  private static PausedCopy startPausedCopy(
+      ClusterRig rig, ClusterRig.Node one, ClusterRig.Node two) throws Exception {
     String disk = one.member(1).name();
     one.array().array().members().fail(disk);
     one.write(0, 1, 4096);
     two.write(2 * CHUNK, 2, 4096);
-    var copying = new Copying();
+    var copying = new PausedCopy();
     copying.watch(rig, one);
     copying.watch(rig, two);
     one.array().array().members().reAdd(disk);
@@ -95,11 +95,11 @@ class SharedWindowsTest {
   }
 
   @Test
-  void onlyWhatIsCopiedIsClosedToWritesOfOthers() throws Exception {
+  void onlyRangesBeingCopiedBlockTheWritesOfOtherNodes() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      Copying copying = copying(rig, first, second);
+      PausedCopy copying = startPausedCopy(rig, first, second);
       ClusterRig.Node other = copying.copier.get() == first ? second : first;
       finish(writing(other, 1, 3));
       var here = writing(other, 0, 4);
@@ -110,9 +110,9 @@ class SharedWindowsTest {
       finish(here);
       finish(there);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(first.states()).containsExactly("in-sync", "in-sync"));
-      first.awaitQuiet();
+      first.awaitRecovered();
       for (int chunk = 0; chunk < 3; chunk++) {
         int fill = chunk == 1 ? 3 : 4 + chunk / 2;
         assertThat(rig.onMembers((long) chunk * CHUNK, CHUNK)).startsWith(bytes(fill, 4096));
@@ -121,11 +121,11 @@ class SharedWindowsTest {
   }
 
   @Test
-  void aNodeThatDiesInTheMiddleOfACopyIsFollowedByAnother() throws Exception {
+  void anotherNodeContinuesTheCopyOfADeadNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      Copying copying = copying(rig, first, second);
+      PausedCopy copying = startPausedCopy(rig, first, second);
       ClusterRig.Node dead = copying.copier.get();
       ClusterRig.Node other = dead == first ? second : first;
       var here = writing(other, 0, 4);
@@ -138,9 +138,9 @@ class SharedWindowsTest {
       finish(here);
       other.awaitFree(slot);
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() -> assertThat(other.states()).containsExactly("in-sync", "in-sync"));
-      other.awaitQuiet();
+      other.awaitRecovered();
       assertThat(rig.onMembers(0, CHUNK)).startsWith(bytes(4, 4096));
       assertThat(rig.onMembers(CHUNK, CHUNK)).startsWith(bytes(3, 4096));
       assertThat(rig.onMembers(2 * CHUNK, CHUNK)).startsWith(bytes(2, 4096));
@@ -149,7 +149,7 @@ class SharedWindowsTest {
 
   /** R15: a joining node knows all windows, but no mask until a window is announced to it. */
   @Test
-  void whoComesInBetweenTwoAnnouncementsWaitsForTheWholeOfBothWindows() throws Exception {
+  void aNodeThatJoinsBetweenAnnouncementsSuspendsBothWindowsEntirely() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -183,7 +183,7 @@ class SharedWindowsTest {
   }
 
   @Test
-  void bothWindowsOfANodeThatDiesBetweenThemStayClosedUntilItIsTakenOver() throws Exception {
+  void bothWindowsOfADeadNodeBlockWritesUntilTheTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -205,7 +205,7 @@ class SharedWindowsTest {
       finish(inEarlier);
       finish(inLater);
       first.awaitFree(1);
-      first.awaitQuiet();
+      first.awaitRecovered();
       assertThat(first.read(0, 4096)).isEqualTo(rig.onMembers(0, 4096));
       assertThat(first.read(4 * CHUNK, 4096)).isEqualTo(rig.onMembers(4 * CHUNK, 4096));
     }

@@ -14,16 +14,16 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * A training run that lets the JVM record which classes mirrorctl loads. It starts a cluster node and executes common commands against it, all in this process. The command {@code
- * mirrorctl archive-classes} starts the run. During the run, the servers listen only on the
- * loopback address.
+ * A training run that lets the JVM record which classes mirrorctl loads. It starts a cluster node
+ * and executes common commands against it, all in this process. The command {@code mirrorctl
+ * archive-classes} starts the run. During the run, the servers listen only on the loopback address.
  */
-final class Rehearsal {
+final class ClassArchiveTrainingRun {
   private static final long DISK_BYTES = 16 << 20;
 
   private final Path scratch;
 
-  private Rehearsal(Path scratch) {
+  private ClassArchiveTrainingRun(Path scratch) {
     this.scratch = scratch;
   }
 
@@ -32,10 +32,10 @@ final class Rehearsal {
    * Exits with status 0 on success.
    */
   public static void main(String[] args) {
-    OutOfMemoryExitHandler.prepare();
-    LogSetup.takeOver();
+    OutOfMemoryExitHandler.install();
+    LogSetup.enable();
     try {
-      new Rehearsal(Path.of(args[0])).run();
+      new ClassArchiveTrainingRun(Path.of(args[0])).run();
     } catch (IOException | StoreException | RuntimeException e) {
       e.printStackTrace();
       Runtime.getRuntime().halt(1);
@@ -45,13 +45,13 @@ final class Rehearsal {
   }
 
   private void run() throws IOException, StoreException {
-    String a = disk("a");
-    String b = disk("b");
+    String a = createDisk("a");
+    String b = createDisk("b");
     String socket = path("node.sock");
-    command("create", "vol", a, b, "--cluster", "rehearsal", "--assume-clean");
+    runCommand("create", "vol", a, b, "--cluster", "rehearsal", "--assume-clean");
     var zookeeper =
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(scratch.resolve("zookeeper")));
-    start(
+    startNode(
         "node",
         "--name=n",
         "--socket=" + socket,
@@ -61,17 +61,17 @@ final class Rehearsal {
         "--cluster=rehearsal",
         "--zookeeper=" + zookeeper.connectString(),
         "--assemble=vol=%s,%s".formatted(a, b));
-    for (String asked :
+    for (String query :
         List.of("status", "nodes", "members", "detail vol", "why vol", "locks", "target list")) {
-      command((asked + " --socket=" + socket).split(" "));
-      command((asked + " --json --socket=" + socket).split(" "));
+      runCommand((query + " --socket=" + socket).split(" "));
+      runCommand((query + " --json --socket=" + socket).split(" "));
     }
-    command("examine", a, b);
-    command("examine-bitmap", a);
-    command("--version");
-    command("--help");
-    command("help", "status");
-    command("completion", "bash");
+    runCommand("examine", a, b);
+    runCommand("examine-bitmap", a);
+    runCommand("--version");
+    runCommand("--help");
+    runCommand("help", "status");
+    runCommand("completion", "bash");
     var _ = execute(new PrintWriter(new StringWriter()), "status", "--socket=" + path("nobody"));
   }
 
@@ -79,7 +79,7 @@ final class Rehearsal {
     return scratch.resolve(name).toString();
   }
 
-  private String disk(String name) throws IOException {
+  private String createDisk(String name) throws IOException {
     try (var file = new RandomAccessFile(path(name), "rw")) {
       file.setLength(DISK_BYTES);
     }
@@ -87,9 +87,9 @@ final class Rehearsal {
   }
 
   /** Starts the node, and returns when it is serving. */
-  private static void start(String... arguments) throws IOException {
-    var said = new PipedReader();
-    var out = new PrintWriter(new PipedWriter(said), true);
+  private static void startNode(String... arguments) throws IOException {
+    var output = new PipedReader();
+    var out = new PrintWriter(new PipedWriter(output), true);
     Thread.ofPlatform()
         .name("node")
         .daemon(true)
@@ -98,12 +98,12 @@ final class Rehearsal {
             var _ = execute(out, arguments);
           }
         });
-    if (new BufferedReader(said).readLine() == null) {
+    if (new BufferedReader(output).readLine() == null) {
       throw new IOException("the node did not start serving");
     }
   }
 
-  private static void command(String... arguments) throws IOException {
+  private static void runCommand(String... arguments) throws IOException {
     int status = execute(new PrintWriter(new StringWriter()), arguments);
     if (status != 0) {
       throw new IOException(

@@ -49,7 +49,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests which bitmap bits an assembly trusts. */
-class AssembledBitsTest {
+class BitmapAssemblyTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = RUN.withForce(true);
   private static final int MIB = 1 << 20;
@@ -79,7 +79,7 @@ class AssembledBitsTest {
   }
 
   @Test
-  void aClusteredArrayIsTakenByOneNodeOnlyWithForce() throws Exception {
+  void aStandaloneNodeAssemblesAClusteredArrayOnlyWithForce() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.CLUSTERED, 2);
     refused(ArrayException.Reason.PROTECTED, "--force", () -> assemble(RUN, disks));
   }
@@ -112,7 +112,7 @@ class AssembledBitsTest {
   private static AtomicInteger dieAt(int operation, List<SimDisk> disks) {
     AtomicInteger left = new AtomicInteger(operation);
     disks.forEach(disk ->
-        disk.hook(_ -> {
+        disk.setHook(_ -> {
           if (left.decrementAndGet() <= 0) {
             throw new DeviceException(IoFailure.GONE, "the program has died");
           }
@@ -141,7 +141,7 @@ class AssembledBitsTest {
   /** Cuts the power first, so that no thread of the dead array can use its disks again. */
   private static void cut(List<SimDisk> disks) {
     disks.forEach(disk -> disk.powerCut(new Random(disks.size())));
-    disks.forEach(disk -> disk.hook(_ -> {}));
+    disks.forEach(disk -> disk.setHook(_ -> {}));
   }
 
   /** T8. */
@@ -196,7 +196,7 @@ class AssembledBitsTest {
   }
 
   @Test
-  void whatAnyNodeClearedIsClearedForAReAdd() throws Exception {
+  void aReAddHonorsEventsClearedOfEverySlot() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.CLUSTERED, 3);
     try (LocalMirror mirror = assemble(FORCE, disks)) {
       mirror.array().members().fail("disk2");
@@ -282,7 +282,7 @@ class AssembledBitsTest {
 
   /** R20. */
   @Test
-  void setBitsCountWhateverResyncOffsetSays() throws Exception {
+  void setBitsAreHonoredRegardlessOfResyncOffset() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
     assertThat(superblock(disks.get(0)).isClean()).isTrue();
     for (SimDisk disk : disks) {

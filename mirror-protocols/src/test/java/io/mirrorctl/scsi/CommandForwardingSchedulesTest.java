@@ -35,7 +35,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * master, and holds the range lock for block 5.
  */
 @ExtendWith(SuppressLogging.class)
-class CommandsBetweenHeadsTest {
+class CommandForwardingSchedulesTest {
   private static final int BLOCK = MemoryDisk.BLOCK;
   private static final String WRITE = "2a 00 00000005 00 0001 00";
 
@@ -57,7 +57,7 @@ class CommandsBetweenHeadsTest {
   private final SimulatedLink link = new SimulatedLink(simulation, a.end(), b.end());
   private int hosts;
 
-  CommandsBetweenHeadsTest() {
+  CommandForwardingSchedulesTest() {
     simulation.run(Duration.ofSeconds(2)); // Run until the heads have received each other's pings.
   }
 
@@ -69,10 +69,10 @@ class CommandsBetweenHeadsTest {
     private final ScsiCommandForwarder proxy;
 
     /** The blocks whose range locks this head holds. */
-    private final Set<Long> has = new HashSet<>();
+    private final Set<Long> lockedBlocks = new HashSet<>();
 
     /** A write waits for this future before it starts. */
-    private CompletableFuture<Void> way = CompletableFuture.completedFuture(null);
+    private CompletableFuture<Void> writeGate = CompletableFuture.completedFuture(null);
 
     private boolean adopts = true;
     private int adopted;
@@ -83,20 +83,20 @@ class CommandsBetweenHeadsTest {
       this.number = number;
       this.target = new ScsiTarget("iqn.2026-01.test:disks", number);
       this.proxy = new ScsiCommandForwarder(_ -> Optional.of(target), env);
-      has.add(block);
+      lockedBlocks.add(block);
       var groups =
           new TwoHeads(AccessState.NON_OPTIMIZED, number) {
             @Override
-            public @Nullable LunMasterCommandForwarder proxy() {
+            public @Nullable LunMasterCommandForwarder masterForwarder() {
               return isProxyMode ? proxy : null;
             }
 
             @Override
-            public @Nullable LunMasterCommandForwarder neighbour() {
+            public @Nullable LunMasterCommandForwarder peerForwarder() {
               return isProxyMode ? null : proxy;
             }
           };
-      target.map(0, new LogicalUnit(this, Initiator.shape(BLOCK), state, groups, env));
+      target.map(0, new LogicalUnit(this, Initiator.properties(BLOCK), state, groups, env));
     }
 
     SimulatedLink.End end() {
@@ -114,7 +114,7 @@ class CommandsBetweenHeadsTest {
 
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      way.join();
+      writeGate.join();
       super.write(offset, from, options);
       writers.add(name);
     }
@@ -126,7 +126,7 @@ class CommandsBetweenHeadsTest {
 
     @Override
     public boolean areElsewhere(long offset, long length) {
-      return !has.contains(offset / BLOCK);
+      return !lockedBlocks.contains(offset / BLOCK);
     }
 
     @Override
@@ -171,7 +171,7 @@ class CommandsBetweenHeadsTest {
     return begin(() -> {
       ScsiCommand command = host.take(cdb);
       ByteBuffer data = ByteBuffer.allocate(BLOCK).put(0, (byte) value);
-      var caller = new Waiting();
+      var caller = new WaitingCaller();
       Batch batch = Batch.withoutFiles();
       ScsiResult result = null;
       if (command.start(batch, data, caller)) {
@@ -185,7 +185,7 @@ class CommandsBetweenHeadsTest {
     });
   }
 
-  private static final class Waiting implements ScsiCommand.Caller {
+  private static final class WaitingCaller implements ScsiCommand.Caller {
     private final CompletableFuture<@Nullable ScsiResult> end = new CompletableFuture<>();
 
     @Override
@@ -194,17 +194,17 @@ class CommandsBetweenHeadsTest {
     }
 
     @Override
-    public long countsFor() {
+    public long remainingValidityNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public long mayWaitFor() {
+    public long maxWaitNanos() {
       return Long.MAX_VALUE;
     }
 
     @Override
-    public void ended(@Nullable ScsiResult result) {
+    public void onEnded(@Nullable ScsiResult result) {
       end.complete(result);
     }
   }
@@ -214,7 +214,7 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void theHeadThatGetsTheFlushKnowsOfTheWrite() {
+  void theForwardingHeadTracksAForwardedWriteAsUnflushed() {
     Initiator host = a.host();
 
     assertThat(outcome(write(host, "2a 08 00000005 00 0001 00", 1))).isEqualTo("GOOD");
@@ -229,8 +229,8 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void whereAThirdNodeHasTheRangeAHeadTakesItItself() {
-    b.has.clear();
+  void aHeadExecutesLocallyIfAThirdNodeHoldsTheRange() {
+    b.lockedBlocks.clear();
 
     assertThat(outcome(write(a.host(), WRITE, 1))).isEqualTo("GOOD");
 
@@ -239,10 +239,10 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void aReservationDoesNotWaitForAVisitAndStopsIt() {
+  void aReservationRejectsAForwardedCommandWithoutWaitingForIt() {
     Initiator host = a.host();
     Initiator other = b.host();
-    link.fallSilent(DELAY);
+    link.stall(DELAY);
     CompletableFuture<String> write = write(host, WRITE, 1);
 
     assertThat(send(other, "16 00000000 00", new byte[0]))
@@ -254,9 +254,9 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void aVisitDoesNotBeginAfterAReset() {
+  void aForwardedCommandDoesNotStartAfterAReset() {
     Initiator other = b.host();
-    isOvertaken(
+    assertAbortedBy(
         a.host(),
         () -> {
           other.nexus().reset(0).orElseThrow().await();
@@ -273,15 +273,16 @@ class CommandsBetweenHeadsTest {
     assertThat(outcome(send(host, register, keys(0, 1)))).isEqualTo("GOOD");
     assertThat(outcome(send(other, register, keys(0, 2)))).isEqualTo("GOOD");
 
-    isOvertaken(host, () -> Initiator.outcome(other.run("5f 05 01 0000 00000018 00", keys(2, 1))));
+    assertAbortedBy(
+        host, () -> Initiator.outcome(other.run("5f 05 01 0000 00000018 00", keys(2, 1))));
   }
 
   private static byte[] keys(long own, long other) {
     return ByteBuffer.allocate(24).putLong(own).putLong(other).array();
   }
 
-  private void isOvertaken(Initiator host, Callable<String> abort) {
-    link.fallSilent(DELAY);
+  private void assertAbortedBy(Initiator host, Callable<String> abort) {
+    link.stall(DELAY);
     CompletableFuture<String> write = write(host, WRITE, 1);
 
     assertThat(begin(abort)).isCompletedWithValue("GOOD");
@@ -295,13 +296,13 @@ class CommandsBetweenHeadsTest {
 
   /** B has not yet noticed that the link is down, and starts the write late. */
   @Test
-  void aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore() {
+  void aLostForwardedCommandIsRetriedOnlyWhenItCanNoLongerStart() {
     Initiator host = a.host();
-    b.way = new CompletableFuture<>();
-    simulation.after(Duration.ofMillis(500), () -> b.way.complete(null));
+    b.writeGate = new CompletableFuture<>();
+    simulation.after(Duration.ofMillis(500), () -> b.writeGate.complete(null));
     CompletableFuture<String> old = write(host, WRITE, 1);
-    link.fallSilent(Duration.ofSeconds(10));
-    link.breakOff();
+    link.stall(Duration.ofSeconds(10));
+    link.disconnect();
 
     assertThat(outcome(old)).isEqualTo("GOOD");
     assertThat(outcome(write(host, WRITE, 2))).isEqualTo("GOOD");
@@ -311,14 +312,14 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void aLostVisitDoesNotBeginAfterItWasRepeated() {
+  void aLostForwardedCommandDoesNotStartAfterItsRetry() {
     Initiator host = a.host();
-    b.way = new CompletableFuture<>();
+    b.writeGate = new CompletableFuture<>();
     CompletableFuture<String> old = write(host, WRITE, 1);
-    link.breakOff();
+    link.disconnect();
     assertThat(outcome(old)).isEqualTo("GOOD");
 
-    b.way.complete(null);
+    b.writeGate.complete(null);
 
     simulation.run(Duration.ofSeconds(1));
     assertThat(writers).as("writers").containsExactly("A");
@@ -327,15 +328,15 @@ class CommandsBetweenHeadsTest {
   @Test
   void aHeadWithAStalledDiskGetsNoMoreForwardedCommands() {
     Initiator host = a.host();
-    b.has.add(7L);
+    b.lockedBlocks.add(7L);
     String elsewhere = "2a 00 00000007 00 0001 00";
-    b.way = new CompletableFuture<>();
+    b.writeGate = new CompletableFuture<>();
     CompletableFuture<String> held = write(host, WRITE, 1);
     simulation.run(Duration.ofSeconds(2));
 
     assertThat(outcome(write(host, elsewhere, 1))).isEqualTo("GOOD");
 
-    b.way.complete(null);
+    b.writeGate.complete(null);
     assertThat(outcome(held)).isEqualTo("GOOD");
     simulation.run(Duration.ofSeconds(1));
     assertThat(outcome(write(host, elsewhere, 2))).isEqualTo("GOOD");
@@ -344,11 +345,11 @@ class CommandsBetweenHeadsTest {
 
   /** Each long write waits for the command that its head has forwarded. */
   @Test
-  void visitsThatCrossWaitForNoLongWrite() {
+  void commandsForwardedInBothDirectionsDoNotWaitForLongWrites() {
     List<Initiator> all = List.of(a.host(), b.host(), a.host(), b.host());
     String longWrite = "8a 00 0000000000000000 00008800 00 00";
     byte[] data = new byte[17 << 20];
-    link.fallSilent(DELAY);
+    link.stall(DELAY);
 
     List<CompletableFuture<String>> writes =
         List.of(
@@ -363,9 +364,9 @@ class CommandsBetweenHeadsTest {
   @Test
   void aForwardedCommandThatLosesItsTurnIsReturned() {
     ScsiCommand visit = writeOfGuest(b, a.host());
-    assertThat(visit.visit()).isEqualTo(SharedRanges.Visit.SERVED);
+    assertThat(visit.admitAsRangeOwner()).isEqualTo(SharedRanges.Visit.SERVED);
 
-    goesBackDuringALongWrite(visit, b.host());
+    assertReturnedDuringLongWrite(visit, b.host());
   }
 
   /** After a change of the master, forwarded writes can be in flight in both directions. */
@@ -374,23 +375,25 @@ class CommandsBetweenHeadsTest {
     ScsiCommand write = writeOfGuest(a, b.host());
     isProxyMode = true; // From now on, only B uses the disk.
 
-    goesBackDuringALongWrite(write, a.host());
+    assertReturnedDuringLongWrite(write, a.host());
   }
 
   private static ScsiCommand writeOfGuest(Head at, Initiator of) {
     ForwardedInitiatorSession guest =
-        at.target.acceptGuest(((DefaultNexus) of.nexus()).session(), false);
+        at.target.acceptForwardedSession(((DefaultNexus) of.nexus()).session(), false);
     byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
-    return guest.take(Initiator.shape(BLOCK).identity(), cdb, 0);
+    return guest.accept(Initiator.properties(BLOCK).identity(), cdb, 0);
   }
 
-  private void goesBackDuringALongWrite(ScsiCommand write, Initiator host) {
+  private void assertReturnedDuringLongWrite(ScsiCommand write, Initiator host) {
     ScsiCommand longer = host.take("8a 00 0000000000000000 00008800 00 00");
     ByteBuffer piece = ByteBuffer.allocate(OversizedCommandSplitter.PIECE_BYTES);
-    assertThat(outcome(begin(() -> longer.execute(piece, Initiator.PATIENT))))
+    assertThat(outcome(begin(() -> longer.execute(piece, Initiator.UNTIMED_CALLER))))
         .isEqualTo(ScsiResult.GOOD);
 
-    assertThat(outcome(begin(() -> write.execute(ByteBuffer.allocate(BLOCK), Initiator.PATIENT))))
+    assertThat(
+            outcome(
+                begin(() -> write.execute(ByteBuffer.allocate(BLOCK), Initiator.UNTIMED_CALLER))))
         .isNull();
   }
 

@@ -43,7 +43,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * announcements.
  */
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-class SharedIncomingDisksTest {
+class SharedDiskAdditionTest {
   private static final int SUPERBLOCK = 4096;
 
   @Test

@@ -19,36 +19,37 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: {@link #run} runs on a dedicated thread. Any thread may call the other methods.
  */
-final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServerHandshake.Gate {
-  private static final System.Logger LOG = System.getLogger(Connection.class.getName());
+final class NbdServerConnection
+    implements Runnable, ConnectionWatchdog.Watched, NbdServerHandshake.AdmissionControl {
+  private static final System.Logger LOG = System.getLogger(NbdServerConnection.class.getName());
 
   /** The maximum time that a client may pause between two options. */
   private static final long MAX_PAUSE_NANOS = TimeUnit.MINUTES.toNanos(15);
 
   private final String peer;
-  private final PeerSocket line;
+  private final PeerSocket socket;
   private final ServerTls tls;
   private final NbdServerContext server;
   private final Optional<String> refusal;
-  private final Runnable whenOver;
-  private final long arrival;
+  private final Runnable onClosed;
+  private final long arrivalNanos;
 
   /**
    * The buffer for received data that has not been parsed yet; null until the first thread starts.
    */
-  private @Nullable ByteBuffer inputMemory;
+  private @Nullable ByteBuffer inputBuffer;
 
   /**
    * The export that this connection's client may write to, or null if the client only reads. If
    * this field is set, the connection has acquired the export's writer lock. Only one thread uses
    * this field.
    */
-  private @Nullable Export written;
+  private @Nullable Export writeLockedExport;
 
   /** The deadline of the handshake, in ticker time. */
   private volatile long deadline;
 
-  private volatile boolean late;
+  private volatile boolean handshakeTimedOut;
   private volatile boolean closed;
   private volatile @Nullable NbdTransmissionSession session;
 
@@ -57,23 +58,23 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
    *
    * @param peer a human-readable name of the client
    * @param refusal if present, the reason why the client is refused every export
-   * @param whenOver runs once, when the socket is closed and all threads have finished
+   * @param onClosed runs once, when the socket is closed and all threads have finished
    */
-  Connection(
-      PeerSocket line,
+  NbdServerConnection(
+      PeerSocket socket,
       String peer,
       ServerTls tls,
       NbdServerContext server,
       Optional<String> refusal,
-      Runnable whenOver) {
+      Runnable onClosed) {
     this.peer = peer;
-    this.line = line;
+    this.socket = socket;
     this.tls = tls;
     this.server = server;
     this.refusal = refusal;
-    this.whenOver = whenOver;
-    this.arrival = server.env().ticker().read();
-    this.deadline = arrival + server.config().handshakeLimit().toNanos();
+    this.onClosed = onClosed;
+    this.arrivalNanos = server.env().ticker().read();
+    this.deadline = arrivalNanos + server.config().handshakeTimeout().toNanos();
   }
 
   /** Returns this connection's session, or null during the handshake. */
@@ -87,18 +88,18 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
    */
   void abort() {
     closed = true;
-    line.abort();
+    socket.abort();
   }
 
   /** Closes a connection that no thread is serving. */
   void refuse() {
-    line.abort();
-    end();
+    socket.abort();
+    cleanUp();
   }
 
   @Override
   public void run() {
-    server.watch().add(this);
+    server.watchdog().add(this);
     if (negotiate()) {
       session.serve();
     }
@@ -106,17 +107,17 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
 
   /** Negotiates options, and returns whether there is a session to serve. */
   private boolean negotiate() {
-    boolean agreed = false;
+    boolean negotiated = false;
     try {
-      BlockingByteStream plain = BlockingByteStream.plain(line);
-      ByteBuffer memory = server.memory().acquire(ConnectionInputBuffer.BUFFER_BYTES);
-      inputMemory = memory;
+      BlockingByteStream plain = BlockingByteStream.plain(socket);
+      ByteBuffer memory = server.buffers().acquire(ConnectionInputBuffer.BUFFER_BYTES);
+      inputBuffer = memory;
       var input = new ConnectionInputBuffer(plain, memory);
-      agreed = new NbdServerHandshake(server, tls, this, plain, input).run();
+      negotiated = new NbdServerHandshake(server, tls, this, plain, input).run();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "nbd {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
-      if (late) {
+      if (handshakeTimedOut) {
         LOG.log(
             Level.WARNING, "nbd {0}: connection closed because the handshake took too long", peer);
       } else if (!closed) {
@@ -128,14 +129,14 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, "nbd " + peer, e);
     }
-    server.watch().remove(this);
-    NbdTransmissionSession begun = session;
-    if (agreed) {
+    server.watchdog().remove(this);
+    NbdTransmissionSession admitted = session;
+    if (negotiated) {
       return true;
     }
-    if (begun != null) {
+    if (admitted != null) {
       // The client was admitted, but disconnected before it received the reply.
-      begun.cut("connection lost during the handshake", Level.DEBUG);
+      admitted.abort("connection lost during the handshake", Level.DEBUG);
       return true;
     }
     refuse();
@@ -151,101 +152,105 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
   }
 
   @Override
-  public void pause(boolean over) {
-    long longest = over ? server.config().handshakeLimit().toNanos() : MAX_PAUSE_NANOS;
-    deadline = server.env().ticker().read() + longest;
+  public void resetDeadline(boolean pauseEnded) {
+    long timeoutNanos = pauseEnded ? server.config().handshakeTimeout().toNanos() : MAX_PAUSE_NANOS;
+    deadline = server.env().ticker().read() + timeoutNanos;
   }
 
   @Override
-  public boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean going)
+  public boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean opening)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return false;
     }
     if (server.fences().isPresent()) {
-      return server.fences().get().isReadOnlyFor(client, arrival, going ? maxWaitNanos() : 0);
+      return server
+          .fences()
+          .get()
+          .isReadOnlyFor(client, arrivalNanos, opening ? maxWaitNanos() : 0);
     }
-    if (!going || export.isReadOnly()) {
+    if (!opening || export.isReadOnly()) {
       return false;
     }
-    ExportWriteAccessLock.Answer answer =
-        export.writerLock().enter(Duration.ofNanos(maxWaitNanos()));
-    if (answer == ExportWriteAccessLock.Answer.YES) {
-      written = export;
+    ExportWriteAccessLock.Decision answer =
+        export.writerLock().acquire(Duration.ofNanos(maxWaitNanos()));
+    if (answer == ExportWriteAccessLock.Decision.GRANTED) {
+      writeLockedExport = export;
     }
-    return answer == ExportWriteAccessLock.Answer.NO;
+    return answer == ExportWriteAccessLock.Decision.DENIED;
   }
 
   private void releaseWriterLock() {
-    Export left = written;
-    if (left != null) {
-      written = null;
-      left.writerLock().leave();
+    Export locked = writeLockedExport;
+    if (locked != null) {
+      writeLockedExport = null;
+      locked.writerLock().leave();
     }
   }
 
   @Override
   public @Nullable String admit(
-      HandshakeResult agreed, BlockingByteStream transport, ConnectionInputBuffer input)
+      HandshakeResult handshake, BlockingByteStream transport, ConnectionInputBuffer input)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return refusal.get();
     }
-    boolean writes = !agreed.rules().isReadOnly();
+    boolean writes = !handshake.validator().isReadOnly();
     if (!writes) {
       releaseWriterLock();
-    } else if (written == null && server.fences().isEmpty()) {
+    } else if (writeLockedExport == null && server.fences().isEmpty()) {
       return "the cluster cannot currently confirm that the export may be written to; connect again";
     }
-    Export export = agreed.export();
+    Export export = handshake.export();
     var candidate =
-        new NbdTransmissionSession(peer, transport, input, agreed, server, () -> end(export));
-    String obstacle = export.admit(candidate, arrival, maxWaitNanos());
-    if (obstacle == null && agreed.client() instanceof DiskClientIdentity.Attached client) {
-      obstacle = export.attached().admit(candidate, client, maxWaitNanos(), server.env());
-      if (obstacle != null) {
-        export.ended(candidate);
+        new NbdTransmissionSession(
+            peer, transport, input, handshake, server, () -> cleanUp(export));
+    String rejection = export.admit(candidate, arrivalNanos, maxWaitNanos());
+    if (rejection == null && handshake.client() instanceof DiskClientIdentity.Attached client) {
+      rejection = export.attachedClient().admit(candidate, client, maxWaitNanos(), server.env());
+      if (rejection != null) {
+        export.onSessionEnded(candidate);
       }
     }
-    if (obstacle == null && server.fences().isPresent()) {
+    if (rejection == null && server.fences().isPresent()) {
       DiskFencingEnforcer fences = server.fences().get();
-      obstacle = fences.admit(candidate, agreed.client(), writes, arrival, maxWaitNanos());
-      if (obstacle != null) {
-        export.ended(candidate);
+      rejection = fences.admit(candidate, handshake.client(), writes, arrivalNanos, maxWaitNanos());
+      if (rejection != null) {
+        export.onSessionEnded(candidate);
       }
     }
-    if (obstacle == null) {
+    if (rejection == null) {
       session = candidate;
     } else {
       candidate.abandon();
       releaseWriterLock();
     }
-    return obstacle;
+    return rejection;
   }
 
-  private void end(Export export) {
+  private void cleanUp(Export export) {
     NbdTransmissionSession ended = session;
     if (ended != null) {
-      export.attached().ended(ended);
-      export.ended(ended);
-      server.fences().ifPresent(fences -> fences.ended(ended));
+      export.attachedClient().onSessionEnded(ended);
+      export.onSessionEnded(ended);
+      server.fences().ifPresent(fences -> fences.onSessionEnded(ended));
     }
-    end();
+    cleanUp();
   }
 
-  private void end() {
+  private void cleanUp() {
     releaseWriterLock();
-    if (inputMemory != null) {
-      server.memory().release(inputMemory);
+    if (inputBuffer != null) {
+      server.buffers().release(inputBuffer);
     }
-    whenOver.run();
+    onClosed.run();
   }
 
   @Override
   public void check(long now) {
-    if (now - deadline > 0 && !late) {
-      late = true;
-      line.abort();
+    if (now - deadline > 0 && !handshakeTimedOut) {
+      handshakeTimedOut = true;
+      socket.abort();
     }
   }
 }

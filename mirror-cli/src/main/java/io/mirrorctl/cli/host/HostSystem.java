@@ -18,13 +18,13 @@ import java.util.stream.Stream;
  * @param root the root directory of the host's files
  * @param programs runs programs on the host
  */
-public record HostFilesAndPrograms(Path root, Programs programs) {
+public record HostSystem(Path root, ProgramRunner programs) {
   /** The path of the file that records what {@code mirrorctl setup} has installed. */
   public static final String SETUP_STATE = "/etc/mirrorctl/setup.json";
 
   /** A runner for external programs. */
   @FunctionalInterface
-  public interface Programs {
+  public interface ProgramRunner {
     /**
      * Runs a program to completion.
      *
@@ -34,8 +34,8 @@ public record HostFilesAndPrograms(Path root, Programs programs) {
   }
 
   /** Returns the running system. */
-  public static HostFilesAndPrograms local() {
-    return new HostFilesAndPrograms(Path.of("/"), HostFilesAndPrograms::execute);
+  public static HostSystem local() {
+    return new HostSystem(Path.of("/"), HostSystem::execute);
   }
 
   /** Resolves an absolute path of the host against the root directory. */

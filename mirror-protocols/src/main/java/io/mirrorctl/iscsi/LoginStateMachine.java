@@ -1,17 +1,17 @@
 package io.mirrorctl.iscsi;
 
-import static io.mirrorctl.iscsi.Login.LoginRequest.CONTINUE;
-import static io.mirrorctl.iscsi.Login.LoginRequest.TRANSIT;
-import static io.mirrorctl.iscsi.Login.LoginStatus.FORBIDDEN;
-import static io.mirrorctl.iscsi.Login.LoginStatus.INITIATOR_ERROR;
-import static io.mirrorctl.iscsi.Login.LoginStatus.INVALID_DURING_LOGIN;
-import static io.mirrorctl.iscsi.Login.LoginStatus.MISSING_PARAMETER;
-import static io.mirrorctl.iscsi.Login.LoginStatus.NOT_FOUND;
-import static io.mirrorctl.iscsi.Login.LoginStatus.NO_SUCH_SESSION;
-import static io.mirrorctl.iscsi.Login.LoginStatus.SERVICE_UNAVAILABLE;
-import static io.mirrorctl.iscsi.Login.LoginStatus.SESSION_TYPE_NOT_SUPPORTED;
-import static io.mirrorctl.iscsi.Login.LoginStatus.SUCCESS;
-import static io.mirrorctl.iscsi.Login.LoginStatus.UNSUPPORTED_VERSION;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginRequest.CONTINUE;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginRequest.TRANSIT;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.FORBIDDEN;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.INITIATOR_ERROR;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.INVALID_DURING_LOGIN;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.MISSING_PARAMETER;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.NOT_FOUND;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.NO_SUCH_SESSION;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.SERVICE_UNAVAILABLE;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.SESSION_TYPE_NOT_SUPPORTED;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.SUCCESS;
+import static io.mirrorctl.iscsi.LoginStateMachine.LoginStatus.UNSUPPORTED_VERSION;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.base.Ascii;
@@ -32,8 +32,9 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state machine for the login phase of one connection. It performs no I/O. Each request gets one response. The login ends with a response that either refuses the
- * login or carries the {@link LoginParameters}.
+ * The state machine for the login phase of one connection. It performs no I/O. Each request gets
+ * one response. The login ends with a response that either refuses the login or carries the {@link
+ * LoginParameters}.
  *
  * <p>Contract: an initiator can log in only to a target that is offered to it, and must first
  * authenticate if the offer requires authentication. Memory use is bounded by {@link
@@ -44,19 +45,20 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: not thread-safe.
  */
-final class Login {
+final class LoginStateMachine {
   private static final int SECURITY = 0;
   private static final int OPERATIONAL = 1;
   private static final int FULL_FEATURE = 3;
 
   /** Keys that identify the session; some initiators repeat them in the next stage. */
-  private static final Set<String> NAMES =
+  private static final Set<String> IDENTITY_KEYS =
       Set.of("InitiatorName", "InitiatorAlias", "TargetName", "SessionType");
 
   /** Values that are valid only in responses, never in offers. */
-  private static final Set<String> ANSWERS = Set.of("Irrelevant", "NotUnderstood", "Reject");
+  private static final Set<String> RESPONSE_ONLY_VALUES =
+      Set.of("Irrelevant", "NotUnderstood", "Reject");
 
-  private static final CharMatcher FOREIGN = CharMatcher.inRange('!', '~').negate();
+  private static final CharMatcher UNPRINTABLE = CharMatcher.inRange('!', '~').negate();
 
   private final IscsiTargetLookup targets;
   private final RandomGenerator random;
@@ -69,9 +71,9 @@ final class Login {
    * The keys that were received in this login stage, plus the keys that identify the session. The
    * login remembers the keys of the current stage so that it can detect duplicates.
    */
-  private final Map<String, String> given = new HashMap<>();
+  private final Map<String, String> receivedKeys = new HashMap<>();
 
-  private @Nullable LoginRequest first;
+  private @Nullable LoginRequest firstRequest;
   private int stage;
   private @Nullable Peer peer;
 
@@ -83,7 +85,7 @@ final class Login {
   private record Peer(
       InitiatorPort initiator, Optional<Offer> offer, ChapAuthenticator authentication) {}
 
-  Login(IscsiTargetLookup targets, RandomGenerator random) {
+  LoginStateMachine(IscsiTargetLookup targets, RandomGenerator random) {
     this.targets = targets;
     this.random = random;
   }
@@ -92,23 +94,23 @@ final class Login {
    * Returns the response to a request. No further request may follow a refusal or a response that
    * completes the login.
    */
-  LoginAnswer answer(LoginRequest request) {
+  LoginResponse handle(LoginRequest request) {
     try {
       checkHeader(request);
       if (output.isEmpty()) {
         Optional<Map<String, String>> keys = input.add(request.text(), request.continues());
         if (keys.isPresent()) {
-          take(keys.get(), request);
+          processKeys(keys.get(), request);
         }
       } else if (request.text().hasRemaining() || request.continues()) {
         throw new LoginRefusal(
             INITIATOR_ERROR, "the initiator sent text before the response was complete");
       }
       return respond(request);
-    } catch (TextInput.Malformed e) {
-      return LoginAnswer.refused(INITIATOR_ERROR, e.getMessage());
+    } catch (TextInput.MalformedException e) {
+      return LoginResponse.refused(INITIATOR_ERROR, e.getMessage());
     } catch (LoginRefusal e) {
-      return LoginAnswer.refused(e.status(), e.getMessage());
+      return LoginResponse.refused(e.status(), e.getMessage());
     }
   }
 
@@ -118,26 +120,28 @@ final class Login {
    * each space and each character that is not printable ASCII.
    */
   String initiator() {
-    String name = given.getOrDefault("InitiatorName", "");
+    String name = receivedKeys.getOrDefault("InitiatorName", "");
     try {
       return IscsiName.ofInitiator(name);
     } catch (IllegalArgumentException e) {
-      return FOREIGN.replaceFrom(Ascii.truncate(name, IscsiName.MAX_BYTES, "..."), '?');
+      return UNPRINTABLE.replaceFrom(Ascii.truncate(name, IscsiName.MAX_BYTES, "..."), '?');
     }
   }
 
   private void checkHeader(LoginRequest request) throws LoginRefusal {
     if (request.versionMin() > 0) {
-      throw new LoginRefusal(UNSUPPORTED_VERSION, "unsupported iSCSI version " + request.versionMin());
+      throw new LoginRefusal(
+          UNSUPPORTED_VERSION, "unsupported iSCSI version " + request.versionMin());
     }
-    if (first == null) {
+    if (firstRequest == null) {
       if (request.tsih() != 0) {
-        throw new LoginRefusal(NO_SUCH_SESSION, "there is no session " + request.tsih() + " to join");
+        throw new LoginRefusal(
+            NO_SUCH_SESSION, "there is no session " + request.tsih() + " to join");
       }
-      first = request;
+      firstRequest = request;
       stage = request.stage();
-    } else if (request.isid() != first.isid()
-        || request.cid() != first.cid()
+    } else if (request.isid() != firstRequest.isid()
+        || request.cid() != firstRequest.cid()
         || request.tsih() != 0) {
       throw new LoginRefusal(
           INVALID_DURING_LOGIN, "the session or connection ID changed in the middle of a login");
@@ -154,16 +158,16 @@ final class Login {
     }
   }
 
-  private void take(Map<String, String> all, LoginRequest request)
-      throws LoginRefusal, TextInput.Malformed {
+  private void processKeys(Map<String, String> all, LoginRequest request)
+      throws LoginRefusal, TextInput.MalformedException {
     Map<String, String> keys = new LinkedHashMap<>();
     for (var pair : all.entrySet()) {
-      String before = given.putIfAbsent(pair.getKey(), pair.getValue());
-      boolean again = before != null;
-      if (again && !(NAMES.contains(pair.getKey()) && before.equals(pair.getValue()))) {
+      String before = receivedKeys.putIfAbsent(pair.getKey(), pair.getValue());
+      boolean duplicate = before != null;
+      if (duplicate && !(IDENTITY_KEYS.contains(pair.getKey()) && before.equals(pair.getValue()))) {
         throw new LoginRefusal(INITIATOR_ERROR, pair.getKey() + " was sent twice");
       }
-      if (!again && !ANSWERS.contains(pair.getValue())) {
+      if (!duplicate && !RESPONSE_ONLY_VALUES.contains(pair.getValue())) {
         keys.put(pair.getKey(), pair.getValue());
       }
     }
@@ -173,20 +177,21 @@ final class Login {
         output.put("TargetPortalGroupTag", Integer.toString(peer.offer().get().group()));
       }
       if (stage == OPERATIONAL) {
-        boolean _ = peer.authentication().suffices();
+        boolean _ = peer.authentication().mayProceed();
       }
     }
-    keys.keySet().removeAll(NAMES);
+    keys.keySet().removeAll(IDENTITY_KEYS);
     if (stage == SECURITY) {
-      peer.authentication().take(keys, output);
-      keys.forEach((key, value) -> output.put(key, IscsiOperationalParameters.early(key, value)));
+      peer.authentication().processKeys(keys, output);
+      keys.forEach((key, value) ->
+          output.put(key, IscsiOperationalParameters.outOfStageResponse(key, value)));
     } else {
-      operational.take(keys, output);
+      operational.negotiate(keys, output);
     }
   }
 
   private Peer identify(Map<String, String> keys, LoginRequest request) throws LoginRefusal {
-    String initiator = checked(required(keys, "InitiatorName"));
+    String initiator = validateInitiatorName(required(keys, "InitiatorName"));
     var port = new InitiatorPort(initiator, request.isid());
     List<Offer> offers = targets.offersFor(initiator);
     String type = keys.getOrDefault("SessionType", "Normal");
@@ -226,7 +231,7 @@ final class Login {
     return value;
   }
 
-  private static String checked(String name) throws LoginRefusal {
+  private static String validateInitiatorName(String name) throws LoginRefusal {
     try {
       return IscsiName.ofInitiator(name);
     } catch (IllegalArgumentException e) {
@@ -237,31 +242,32 @@ final class Login {
     }
   }
 
-  private LoginAnswer respond(LoginRequest request) throws LoginRefusal {
-    ByteBuffer text = output.next(IscsiOperationalParameters.DEFAULT_SEGMENT);
+  private LoginResponse respond(LoginRequest request) throws LoginRefusal {
+    ByteBuffer text = output.next(IscsiOperationalParameters.DEFAULT_SEGMENT_BYTES);
     int flags = stage << 2;
     if (!output.isEmpty()) {
       return accepted(flags | CONTINUE, text, Optional.empty());
     }
-    if (!request.transit() || !requireNonNull(peer).authentication().suffices()) {
+    if (!request.transit() || !requireNonNull(peer).authentication().mayProceed()) {
       return accepted(flags, text, Optional.empty());
     }
     stage = request.nextStage();
-    given.keySet().retainAll(NAMES);
+    receivedKeys.keySet().retainAll(IDENTITY_KEYS);
     return accepted(
         flags | TRANSIT | stage,
         text,
-        stage == FULL_FEATURE ? Optional.of(agreed()) : Optional.empty());
+        stage == FULL_FEATURE ? Optional.of(negotiatedParameters()) : Optional.empty());
   }
 
-  private LoginParameters agreed() {
-    Peer who = requireNonNull(peer);
-    return operational.agreed(who.initiator(), requireNonNull(first).cid(), who.offer());
+  private LoginParameters negotiatedParameters() {
+    Peer identified = requireNonNull(peer);
+    return operational.toLoginParameters(
+        identified.initiator(), requireNonNull(firstRequest).cid(), identified.offer());
   }
 
-  private static LoginAnswer accepted(
-      int flags, ByteBuffer text, Optional<LoginParameters> agreed) {
-    return new LoginAnswer(flags, SUCCESS, text, agreed, "");
+  private static LoginResponse accepted(
+      int flags, ByteBuffer text, Optional<LoginParameters> parameters) {
+    return new LoginResponse(flags, SUCCESS, text, parameters, "");
   }
 
   /**
@@ -299,21 +305,21 @@ final class Login {
    *
    * @param flags byte 1 of the header
    * @param text the data segment without padding
-   * @param agreed the parameters that apply from the next request on, if this response completes
-   *     the login
+   * @param parameters the parameters that apply from the next request on, if this response
+   *     completes the login
    * @param reason the human-readable reason for a refusal, for the node's operators; empty if the
    *     login is not refused
    */
-  record LoginAnswer(
+  record LoginResponse(
       int flags,
       LoginStatus status,
       ByteBuffer text,
-      Optional<LoginParameters> agreed,
+      Optional<LoginParameters> parameters,
       String reason) {
 
     /** Returns a response that refuses the login. The connection closes after this response. */
-    static LoginAnswer refused(LoginStatus status, String reason) {
-      return new LoginAnswer(0, status, ByteBuffer.allocate(0), Optional.empty(), reason);
+    static LoginResponse refused(LoginStatus status, String reason) {
+      return new LoginResponse(0, status, ByteBuffer.allocate(0), Optional.empty(), reason);
     }
 
     boolean isRefused() {

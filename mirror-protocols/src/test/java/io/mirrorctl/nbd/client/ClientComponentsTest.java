@@ -19,24 +19,24 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
 
 /** Unit tests of the client's small components. */
-class ClientPartsTest {
+class ClientComponentsTest {
   @Test
   void writesAreUnflushedUntilAFlushThatStartedLaterHasSucceeded() {
     var writes = new UnflushedWrites();
     assertThat(writes.exist()).isFalse();
     long early = writes.beforeFlush();
-    writes.answered();
+    writes.onWriteAcknowledged();
     long middle = writes.beforeFlush();
-    writes.flushed(early);
+    writes.onFlushed(early);
     assertThat(writes.exist()).isTrue();
-    writes.answered();
-    writes.flushed(middle);
+    writes.onWriteAcknowledged();
+    writes.onFlushed(middle);
     assertThat(writes.exist()).isTrue();
-    writes.flushed(writes.beforeFlush());
+    writes.onFlushed(writes.beforeFlush());
     assertThat(writes.exist()).isFalse();
-    writes.flushed(middle);
+    writes.onFlushed(middle);
     assertThat(writes.exist()).isFalse();
-    writes.answered();
+    writes.onWriteAcknowledged();
     writes.forget();
     assertThat(writes.exist()).isFalse();
   }
@@ -67,13 +67,13 @@ class ClientPartsTest {
           seen[at] = true;
         }
         missing -= size;
-        assertThat(coverage.complete()).as("seed %s", seed).isEqualTo(missing == 0);
+        assertThat(coverage.isComplete()).as("seed %s", seed).isEqualTo(missing == 0);
       }
     }
   }
 
   @Test
-  void extentsAreRoundedToBlocksWithoutPromisingTooMuch() {
+  void extentsAreRoundedToBlocksConservatively() {
     for (int seed = 0; seed < 2000; seed++) {
       Random random = new Random(seed);
       List<Extent> extents = new ArrayList<>();
@@ -144,21 +144,21 @@ class ClientPartsTest {
   @Test
   void theBackoffGrowsAndIsResetByAGoodConnection() {
     var backoff = new ReconnectDelay(new Random(1));
-    assertThat(backoff.pauseNanos()).isZero();
+    assertThat(backoff.nextDelayNanos()).isZero();
     long most = 0;
     for (int i = 0; i < 100; i++) {
-      backoff.failed();
-      long pause = backoff.pauseNanos();
+      backoff.onAttemptFailed();
+      long pause = backoff.nextDelayNanos();
       assertThat(pause).isBetween(10_000_000L, 2_000_000_000L);
       most = Math.max(most, pause);
     }
     assertThat(most).isGreaterThan(1_000_000_000L);
-    backoff.ended(Duration.ofMillis(5).toNanos(), true);
-    assertThat(backoff.pauseNanos()).isBetween(10_000_000L, 20_000_000L);
-    backoff.ended(Duration.ofMillis(5).toNanos(), false);
-    assertThat(backoff.pauseNanos()).isBetween(20_000_000L, 40_000_000L);
-    backoff.ended(Duration.ofSeconds(5).toNanos(), false);
-    assertThat(backoff.pauseNanos()).isZero();
+    backoff.onConnectionEnded(Duration.ofMillis(5).toNanos(), true);
+    assertThat(backoff.nextDelayNanos()).isBetween(10_000_000L, 20_000_000L);
+    backoff.onConnectionEnded(Duration.ofMillis(5).toNanos(), false);
+    assertThat(backoff.nextDelayNanos()).isBetween(20_000_000L, 40_000_000L);
+    backoff.onConnectionEnded(Duration.ofSeconds(5).toNanos(), false);
+    assertThat(backoff.nextDelayNanos()).isZero();
   }
 
   private final AtomicLong now = new AtomicLong();
@@ -175,7 +175,7 @@ class ClientPartsTest {
     return new ServerOutageState(ticker, Duration.ofSeconds(10));
   }
 
-  private void pass(int seconds) {
+  private void advanceSeconds(int seconds) {
     now.addAndGet(Duration.ofSeconds(seconds).toNanos());
   }
 
@@ -185,23 +185,23 @@ class ClientPartsTest {
   @Test
   void anOutageContinuesAcrossUnusableSessions() {
     ServerOutageState outage = outage();
-    outage.sessionEnded(true, List.of(), lost);
-    pass(6);
+    outage.onSessionEnded(true, List.of(), lost);
+    advanceSeconds(6);
     assertThat(outage.expireIfDue()).isFalse();
-    outage.connected();
-    pass(3);
-    outage.sessionEnded(false, List.of(), silent);
+    outage.onConnected();
+    advanceSeconds(3);
+    outage.onSessionEnded(false, List.of(), silent);
     assertThat(outage.expireIfDue()).isFalse();
-    pass(1);
+    advanceSeconds(1);
     assertThat(outage.expireIfDue()).isTrue();
     assertThat(outage.expireIfDue()).as("twice").isFalse();
     assertThat(outage.failure().kind()).isEqualTo(IoFailure.TIMEOUT);
     assertThat(outage.failure().text()).isEqualTo("no working connection for 10.0 s: silent");
-    outage.connected();
+    outage.onConnected();
     assertThat(outage.failure()).isNull();
-    outage.sessionEnded(true, List.of(), lost);
+    outage.onSessionEnded(true, List.of(), lost);
     assertThat(outage.expireIfDue()).isFalse();
-    pass(10);
+    advanceSeconds(10);
     assertThat(outage.expireIfDue()).isTrue();
     assertThat(outage.failure().kind()).isEqualTo(IoFailure.GONE);
   }
@@ -209,16 +209,16 @@ class ClientPartsTest {
   @Test
   void anOutageThatWasNoticedEarlyLastsThatMuchLonger() {
     ServerOutageState outage = outage();
-    outage.sessionEnded(true, List.of(), silent);
+    outage.onSessionEnded(true, List.of(), silent);
     outage.extend(Duration.ofSeconds(28));
-    pass(37);
+    advanceSeconds(37);
     assertThat(outage.expireIfDue()).isFalse();
-    pass(1);
+    advanceSeconds(1);
     assertThat(outage.expireIfDue()).isTrue();
     assertThat(outage.failure().text()).isEqualTo("no working connection for 38.0 s: silent");
-    outage.connected();
-    outage.sessionEnded(true, List.of(), lost);
-    pass(10);
+    outage.onConnected();
+    outage.onSessionEnded(true, List.of(), lost);
+    advanceSeconds(10);
     assertThat(outage.expireIfDue()).as("the next outage").isTrue();
   }
 
@@ -227,42 +227,42 @@ class ClientPartsTest {
     ServerOutageState outage = outage();
     NbdRequest poison = NbdRequest.flush();
     for (int i = 0; i < 5; i++) {
-      outage.sessionEnded(true, List.of(poison, NbdRequest.flush()), lost);
+      outage.onSessionEnded(true, List.of(poison, NbdRequest.flush()), lost);
       assertThat(outage.expireIfDue()).isFalse();
-      outage.connected();
-      pass(2);
+      outage.onConnected();
+      advanceSeconds(2);
     }
-    outage.sessionEnded(true, List.of(poison), lost);
+    outage.onSessionEnded(true, List.of(poison), lost);
     assertThat(outage.expireIfDue()).isTrue();
   }
 
   @Test
-  void anAttemptCutShortDoesNotHideWhatIsWrong() {
+  void anAbortedAttemptDoesNotHideTheActualError() {
     ServerOutageState outage = outage();
-    outage.sessionEnded(true, List.of(), lost);
+    outage.onSessionEnded(true, List.of(), lost);
     var refused = new IOException("refused");
-    assertThat(outage.attemptFailed(refused, true)).isTrue();
-    assertThat(outage.attemptFailed(refused, true)).isFalse();
-    outage.attemptFailed(silent, false);
+    assertThat(outage.onAttemptFailed(refused, true)).isTrue();
+    assertThat(outage.onAttemptFailed(refused, true)).isFalse();
+    outage.onAttemptFailed(silent, false);
     assertThat(outage.describe()).isEqualTo("refused");
-    outage.attemptFailed(silent, true);
+    outage.onAttemptFailed(silent, true);
     assertThat(outage.describe()).isEqualTo("silent");
   }
 
   @Test
-  void settingsThatMakeNoSenseAreRefused() {
-    NbdClientConfig sound = NbdClientConfig.DEFAULT;
+  void invalidSettingsAreRejected() {
+    NbdClientConfig valid = NbdClientConfig.DEFAULT;
     Duration second = Duration.ofSeconds(1);
-    assertThatIllegalArgumentException().isThrownBy(() -> sound.withConnections(0));
-    assertThatIllegalArgumentException().isThrownBy(() -> sound.withConnections(17));
+    assertThatIllegalArgumentException().isThrownBy(() -> valid.withConnections(0));
+    assertThatIllegalArgumentException().isThrownBy(() -> valid.withConnections(17));
     assertThatIllegalArgumentException()
-        .isThrownBy(() -> sound.withTimeouts(Duration.ZERO, second));
+        .isThrownBy(() -> valid.withTimeouts(Duration.ZERO, second));
     assertThatIllegalArgumentException()
-        .isThrownBy(() -> sound.withTimeouts(second, Duration.ofNanos(1)));
+        .isThrownBy(() -> valid.withTimeouts(second, Duration.ofNanos(1)));
     assertThatIllegalArgumentException()
-        .isThrownBy(() -> sound.withTimeouts(second, Duration.ofDays(400_000)));
+        .isThrownBy(() -> valid.withTimeouts(second, Duration.ofDays(400_000)));
     assertThatIllegalArgumentException()
-        .isThrownBy(() -> sound.withRetryLimit(Duration.ofSeconds(-1)));
-    assertThat(sound.withRetryLimit(Duration.ZERO).retryLimit()).isZero();
+        .isThrownBy(() -> valid.withRetryLimit(Duration.ofSeconds(-1)));
+    assertThat(valid.withRetryLimit(Duration.ZERO).retryLimit()).isZero();
   }
 }

@@ -10,7 +10,7 @@ import java.util.concurrent.Callable;
  * A set of operations that are measured in turn, so that variations in the machine's load affect
  * all of them equally.
  */
-final class Turns {
+final class InterleavedMeasurements {
   private final Map<String, Callable<?>> operations = new LinkedHashMap<>();
   private final Map<String, List<Long>> nanos = new LinkedHashMap<>();
 
@@ -24,10 +24,11 @@ final class Turns {
     for (int round = -warmUp; round < rounds; round++) {
       for (var operation : operations.entrySet()) {
         long begin = System.nanoTime();
-        Object own = operation.getValue().call();
-        long took = own instanceof Long told ? told : System.nanoTime() - begin;
+        Object result = operation.getValue().call();
+        long elapsed =
+            result instanceof Long reportedNanos ? reportedNanos : System.nanoTime() - begin;
         if (round >= 0) {
-          nanos.get(operation.getKey()).add(took);
+          nanos.get(operation.getKey()).add(elapsed);
         }
       }
     }
@@ -38,10 +39,10 @@ final class Turns {
     nanos.values().forEach(List::clear);
   }
 
-  /** Returns the {@code part} quantile in microseconds. */
-  double micros(String name, double part) {
+  /** Returns the {@code quantile} quantile in microseconds. */
+  double micros(String name, double quantile) {
     List<Long> sorted = nanos.get(name).stream().sorted().toList();
-    return sorted.get((int) Math.min(sorted.size() - 1, part * sorted.size())) / 1000.0;
+    return sorted.get((int) Math.min(sorted.size() - 1, quantile * sorted.size())) / 1000.0;
   }
 
   double median(String name) {

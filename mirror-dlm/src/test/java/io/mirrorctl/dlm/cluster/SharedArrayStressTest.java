@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
  * leave and rejoin and a member is failed and re-added. Every node must read the acknowledged data
  * or newer data, and the members must be identical at the end.
  */
-class SharedArrayStormTest {
+class SharedArrayStressTest {
   private static final int NODES = 3;
   private static final int BLOCK = 4096;
   private static final int BLOCKS = 64;
@@ -42,7 +42,7 @@ class SharedArrayStormTest {
 
   @Tag("nightly")
   @Test
-  void nothingAcknowledgedIsLostForLong() throws Exception {
+  void nothingAcknowledgedIsLostInALongRun() throws Exception {
     run(Duration.ofSeconds(Long.getLong("mirrorctl.storm.seconds", 600)));
   }
 
@@ -63,7 +63,7 @@ class SharedArrayStormTest {
       }
       int rounds = 0;
       while (System.nanoTime() < end) {
-        disturb(rig, random, writers);
+        injectFault(rig, random, writers);
         rounds++;
       }
       for (CompletableFuture<Void> writer : running) {
@@ -75,11 +75,11 @@ class SharedArrayStormTest {
         last.array().array().members().reAdd(disk);
       }
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() ->
               assertThat(last.states()).as("seed %d", seed).containsExactly("in-sync", "in-sync"));
       for (Writer writer : writers) {
-        writer.node.awaitQuiet();
+        writer.node.awaitRecovered();
       }
       for (Writer writer : writers) {
         writer.verify(last);
@@ -94,7 +94,7 @@ class SharedArrayStormTest {
     }
   }
 
-  private static void disturb(ClusterRig rig, SplittableRandom random, List<Writer> writers)
+  private static void injectFault(ClusterRig rig, SplittableRandom random, List<Writer> writers)
       throws Exception {
     TimeUnit.MILLISECONDS.sleep(random.nextInt(50, 1000));
     int number = random.nextInt(NODES);

@@ -34,7 +34,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests resizing an array while several nodes use it. */
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-class SharedSizeTest {
+class SharedResizeTest {
   private static final long CHUNK_SECTORS = CHUNK / SectorRange.SECTOR_BYTES;
   private static final int SMALL_CHUNKS = 40;
   private static final long SMALL = SMALL_CHUNKS * CHUNK_SECTORS - 8;
@@ -174,7 +174,7 @@ class SharedSizeTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aNodeThatDiesAtAnyOperationLeavesOneOfBothSizesAndEveryBit(boolean grows) throws Exception {
+  void aNodeDeathAtAnyOperationLeavesTheOldOrNewSizeAndLosesNoBit(boolean grows) throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = clustered(2);

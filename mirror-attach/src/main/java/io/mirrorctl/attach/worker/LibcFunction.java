@@ -17,7 +17,7 @@ import java.util.Locale;
  * calls require 64-bit Linux.
  */
 @SuppressWarnings({"restricted", "ImmutableEnumChecker"})
-enum SystemCall {
+enum LibcFunction {
   CLOSE,
   DUP2,
   EVENTFD,

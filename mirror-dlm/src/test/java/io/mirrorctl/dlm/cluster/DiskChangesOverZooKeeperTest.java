@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static io.mirrorctl.dlm.cluster.ClusterRig.AWAIT_TIMEOUT;
 import static io.mirrorctl.dlm.cluster.ClusterRig.CHUNK;
-import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static io.mirrorctl.dlm.cluster.ClusterRig.bytes;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -26,7 +26,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests adding and removing disks, with real ZooKeeper servers. */
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-class DisksOverZooKeeperTest {
+class DiskChangesOverZooKeeperTest {
   private static final SearchTime NONE =
       unseen -> {
         throw unseen;
@@ -46,7 +46,7 @@ class DisksOverZooKeeperTest {
   private static void awaitInSync(Path disk, ClusterRig.Node... nodes) {
     for (ClusterRig.Node node : nodes) {
       await()
-          .atMost(PATIENCE)
+          .atMost(AWAIT_TIMEOUT)
           .untilAsserted(() ->
               assertThat(node.status().members())
                   .anyMatch(member ->
@@ -57,7 +57,7 @@ class DisksOverZooKeeperTest {
 
   @Tag("slow")
   @Test
-  void aDiskTakesThePlaceOfOneThatWasRemovedWhileBothNodesWrite() throws Exception {
+  void aNewDiskReplacesARemovedOneWhileBothNodesWrite() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
@@ -86,7 +86,7 @@ class DisksOverZooKeeperTest {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
-      two.finds(false);
+      two.setFindsDisks(false);
       Path fresh = rig.newDisk("fresh");
       CompletableFuture<Void> adding =
           CompletableFuture.runAsync(() -> {
@@ -96,22 +96,22 @@ class DisksOverZooKeeperTest {
               throw new CompletionException(e);
             }
           });
-      await().atMost(PATIENCE).until(() -> two.announced().size() >= 2);
+      await().atMost(AWAIT_TIMEOUT).until(() -> two.announced().size() >= 2);
       assertThat(two.announced().getFirst().disk()).isEqualTo(fresh.toString());
       two.write(0, 5, CHUNK); // No I/O is held meanwhile.
       assertThat(adding).isNotDone();
-      two.finds(true);
+      two.setFindsDisks(true);
       adding.orTimeout(TestTimeout.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join();
       assertThat(disks(one)).isEqualTo(disks(two)).hasSize(3);
     }
   }
 
   @Test
-  void whereANodeNeverFindsTheDiskNothingIsChanged() throws Exception {
+  void anAddChangesNothingIfANodeNeverFindsTheDisk() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
-      two.finds(false);
+      two.setFindsDisks(false);
       Path fresh = rig.newDisk("fresh");
       long events = one.status().events();
       MemberFile device = one.open(fresh);
@@ -135,9 +135,9 @@ class DisksOverZooKeeperTest {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
       ClusterRig.Node three = rig.node(3);
-      three.finds(false);
+      three.setFindsDisks(false);
       Path fresh = rig.newDisk("fresh");
-      var asked = new CountDownLatch(1);
+      var searching = new CountDownLatch(1);
       CompletableFuture<Void> adding =
           CompletableFuture.runAsync(() -> {
             try {
@@ -146,22 +146,22 @@ class DisksOverZooKeeperTest {
                       one.open(fresh),
                       false,
                       _ -> {
-                        asked.countDown();
+                        searching.countDown();
                         SearchTime.rest(Env.system());
                       });
             } catch (IOException e) {
               throw new CompletionException(e);
             }
           });
-      asked.await();
+      searching.await();
       one.die();
       assertThatThrownBy(() ->
               adding.orTimeout(TestTimeout.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join())
           .hasCauseInstanceOf(IOException.class);
       two.awaitMembers(two, three);
-      two.awaitQuiet();
+      two.awaitRecovered();
       assertThat(disks(two)).isEqualTo(disks(three)).containsExactly("member0", "member1");
-      three.finds(true);
+      three.setFindsDisks(true);
       // What the dead node wrote there does not count as data.
       two.array().add(two.open(fresh), false, NONE);
       assertThat(disks(two)).isEqualTo(disks(three)).hasSize(3);
@@ -169,7 +169,7 @@ class DisksOverZooKeeperTest {
   }
 
   @Test
-  void aNodeThatComesLaterHasTheDiskToo() throws Exception {
+  void aNodeThatJoinsLaterAlsoUsesTheDisk() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       Path fresh = rig.newDisk("fresh");
@@ -185,17 +185,17 @@ class DisksOverZooKeeperTest {
   }
 
   @Test
-  void aDiskThatWasRemovedComesBackWithWhatBothNodesWrote() throws Exception {
+  void aRemovedDiskGetsTheWritesOfBothNodesWhenItIsReAdded() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node one = rig.node(1);
       ClusterRig.Node two = rig.node(2);
-      Path away = rig.files().get(1);
-      one.array().array().members().fail(away.toString());
-      one.array().array().members().remove(away.toString());
+      Path removed = rig.files().get(1);
+      one.array().array().members().fail(removed.toString());
+      one.array().array().members().remove(removed.toString());
       one.write(0, 1, CHUNK);
       two.write(2L * CHUNK, 2, CHUNK);
-      two.array().reAdd(two.open(away), NONE);
-      awaitInSync(away, one, two);
+      two.array().reAdd(two.open(removed), NONE);
+      awaitInSync(removed, one, two);
       assertThat(rig.onMembers(0, CHUNK)).isEqualTo(bytes(1, CHUNK));
       assertThat(rig.onMembers(2L * CHUNK, CHUNK)).isEqualTo(bytes(2, CHUNK));
     }
@@ -217,7 +217,7 @@ class DisksOverZooKeeperTest {
       int slot = two.array().slot();
       two.die();
       one.awaitFree(slot);
-      one.awaitQuiet();
+      one.awaitRecovered();
       assertThat(one.read(0, CHUNK)).isEqualTo(bytes(7, CHUNK));
       assertThat(disks(one)).containsExactly("member0", "member1");
     }

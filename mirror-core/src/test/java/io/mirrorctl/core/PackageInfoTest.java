@@ -13,14 +13,14 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** The large packages list their classes or subpackages in {@code package-info.java}. */
-class PackageMapsTest {
+class PackageInfoTest {
   private static final Pattern NAME = Pattern.compile("\\{@code[\\s*]+([A-Z]\\w+)}");
 
   private static final Pattern PACKAGE = Pattern.compile("\\{@code[\\s*]+([a-z]+)}");
 
   @ParameterizedTest
   @ValueSource(strings = "block")
-  void theMapNamesEveryClassAndNoOther(String name) throws IOException {
+  void packageInfoListsExactlyTheClassesOfItsPackage(String name) throws IOException {
     Path directory = Path.of("src/main/java/io/mirrorctl/core", name);
     String map = Files.readString(directory.resolve("package-info.java"));
     List<String> named = NAME.matcher(map).results().map(found -> found.group(1)).toList();

@@ -11,7 +11,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-class BlocksTest {
+class ReadWriteCommandsTest {
   private static final int BLOCKS = 2048;
 
   private final MemoryDisk disk = new MemoryDisk(BLOCKS * 512);
@@ -40,7 +40,7 @@ class BlocksTest {
     assertThat(Initiator.outcome(initiator.run(write, data))).isEqualTo("GOOD");
 
     assertThat(part(3, 200)).isEqualTo(data);
-    assertThat(initiator.take(read).gives()).isEqualTo(data.length);
+    assertThat(initiator.take(read).dataInLength()).isEqualTo(data.length);
     assertThat(Initiator.bytes(initiator.run(read))).isEqualTo(data);
   }
 
@@ -71,13 +71,13 @@ class BlocksTest {
     initiator.run("0a 080000 01 00", new byte[512]);
     initiator.run("0a 000008 01 00", new byte[512]);
 
- assertThat(disk.takeCalls()).containsExactly("write 0+512", "write 4096+512");
+    assertThat(disk.takeCalls()).containsExactly("write 0+512", "write 4096+512");
   }
 
   @Test
   void aZeroLengthMeans256BlocksOnlyInSixByteCommands() {
-    assertThat(initiator.take("08 000000 00 00").gives()).isEqualTo(256 * 512);
-    assertThat(initiator.take("0a 000000 00 00").takes()).isEqualTo(256 * 512);
+    assertThat(initiator.take("08 000000 00 00").dataInLength()).isEqualTo(256 * 512);
+    assertThat(initiator.take("0a 000000 00 00").dataOutLength()).isEqualTo(256 * 512);
 
     assertThat(initiator.outcome("28 00 00000000 00 0000 00")).isEqualTo("GOOD");
     assertThat(initiator.outcome("2a 00 00000800 00 0000 00")).isEqualTo("GOOD");
@@ -98,7 +98,7 @@ class BlocksTest {
         "8a 00 ffffffffffffffff 00000000 00 00"
       })
   void aRangeBeyondTheLastBlockIsRefused(String cdb) {
-    assertThat(initiator.take(cdb).takes()).isZero();
+    assertThat(initiator.take(cdb).dataOutLength()).isZero();
     assertThat(initiator.outcome(cdb)).isEqualTo("5/2100");
     assertThat(disk.takeCalls()).isEmpty();
   }

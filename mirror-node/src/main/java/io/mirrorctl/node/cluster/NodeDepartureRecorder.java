@@ -22,33 +22,34 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder that stores when each node left the cluster and whether it died. Operators need
- * the departure times and causes. The record also keeps the node's number reserved, because the
- * node may just be restarting. The methods block. A failure to record a departure is harmless.
- * Without a record, the node's number is merely reassigned sooner, and the node is not reported as
- * missing.
+ * A recorder that stores when each node left the cluster and whether it died. Operators need the
+ * departure times and causes. The record also keeps the node's number reserved, because the node
+ * may just be restarting. The methods block. A failure to record a departure is harmless. Without a
+ * record, the node's number is merely reassigned sooner, and the node is not reported as missing.
  *
- * @param own the number of this node
+ * @param ownNumber the number of this node
  */
-record DepartureRecorder(Store store, int own, InstantSource clock) {
-  private static final System.Logger LOG = System.getLogger(DepartureRecorder.class.getName());
+record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
+  private static final System.Logger LOG = System.getLogger(NodeDepartureRecorder.class.getName());
   private static final Duration TIMEOUT = Duration.ofSeconds(5);
-  private static final String WHAT = "the last-seen times of the nodes";
+  private static final String QUERY_DESCRIPTION = "the last-seen times of the nodes";
 
   /**
    * Records the death of another node. Only one of the surviving nodes records the death. Nodes
    * that run earlier releases never record deaths.
    */
-  void died(Incarnation dead) {
+  void recordDeath(Incarnation dead) {
     int number = dead.node();
     try {
-      ClusterRoster roll = Await.answer(ClusterRoster.read(store), TIMEOUT, WHAT);
-      Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
-      if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
-        update(seen -> seen.withLost(number, clock.millis()));
-        // Recording a death and recording an ejection both write and then read, so at least one of the two sees the
+      ClusterRoster roster = Await.response(ClusterRoster.read(store), TIMEOUT, QUERY_DESCRIPTION);
+      Set<Integer> recorders = Sets.difference(roster.nodes(), roster.legacyNodes());
+      if (recorders.stream().min(Integer::compare).equals(Optional.of(ownNumber))) {
+        update(lastSeen -> lastSeen.withLost(number, clock.millis()));
+        // Recording a death and recording an ejection both write and then read, so at least one of
+        // the two sees the
         // other's write.
-        if (Await.answer(store.read(ejection(dead)), TIMEOUT, WHAT).isPresent()) {
+        if (Await.response(store.read(ejectionPath(dead)), TIMEOUT, QUERY_DESCRIPTION)
+            .isPresent()) {
           var _ = clearLost(number);
         }
       }
@@ -61,37 +62,35 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
    * Records that an operator has ejected a node. An ejected node is not expected to return, even if
    * its death is recorded after this call.
    */
-  void ejected(Incarnation victim) {
+  void recordEjection(Incarnation victim) {
     try {
-      var mark = new StoreOp.Create(ejection(victim), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
+      var mark = new StoreOp.Create(ejectionPath(victim), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
       // The entry may already exist.
-      CommitResult _ = Await.answer(store.commit(List.of(mark)), TIMEOUT, WHAT);
+      CommitResult _ = Await.response(store.commit(List.of(mark)), TIMEOUT, QUERY_DESCRIPTION);
       var _ = clearLost(victim.node());
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
     }
   }
 
-  private static String ejection(Incarnation victim) {
+  private static String ejectionPath(Incarnation victim) {
     return "/ejected-%d-%d".formatted(victim.node(), victim.number());
   }
 
   /** Records that this node is about to leave. */
-  void leaves() {
+  void recordLeave() {
     try {
-      update(seen -> seen.with(Set.of(own), clock.millis()));
+      update(lastSeen -> lastSeen.withSeen(Set.of(ownNumber), clock.millis()));
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot record when this node left: {0}", e.getMessage());
     }
   }
 
-  /**
-   * Stops expecting a dead node to return. Returns false if the node was not marked as lost.
-   */
+  /** Stops expecting a dead node to return. Returns false if the node was not marked as lost. */
   boolean clearLost(int number) throws IOException {
-    boolean lost = seen(store).isLost(number);
+    boolean lost = readLastSeen(store).isLost(number);
     if (lost) {
-      update(seen -> seen.withLostCleared(number));
+      update(lastSeen -> lastSeen.withLostCleared(number));
     }
     return lost;
   }
@@ -99,48 +98,50 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   /**
    * Returns the nodes whose names are registered in the cluster but that are not currently members.
    */
-  static List<OfflineNode> away(Membership membership) throws IOException {
+  static List<OfflineNode> offlineNodes(Membership membership) throws IOException {
     Store store = membership.store();
     NodeNumberMap known = NodeNameCache.read(store, TIMEOUT);
-    NodeLastSeenTimes seen = seen(store);
-    Set<Integer> there =
-        Await.answer(membership.diagnostics(), TIMEOUT, "the members").peers().stream()
+    NodeLastSeenTimes lastSeen = readLastSeen(store);
+    Set<Integer> present =
+        Await.response(membership.diagnostics(), TIMEOUT, "the members").peers().stream()
             .map(peer -> peer.node().node())
             .collect(toSet());
     return known.names().entrySet().stream()
-        .filter(named -> !there.contains(named.getKey()))
-        .map(named ->
+        .filter(entry -> !present.contains(entry.getKey()))
+        .map(entry ->
             new OfflineNode(
-                named.getValue(),
-                named.getKey(),
-                seen.of(named.getKey()),
-                seen.isLost(named.getKey())))
+                entry.getValue(),
+                entry.getKey(),
+                lastSeen.lastSeenMillis(entry.getKey()),
+                lastSeen.isLost(entry.getKey())))
         .toList();
   }
 
   private void update(UnaryOperator<NodeLastSeenTimes> change) throws IOException {
-    boolean kept = false;
-    while (!kept) {
-      Optional<StoreEntry> entry = Await.answer(store.read(NodeLastSeenTimes.PATH), TIMEOUT, WHAT);
+    boolean committed = false;
+    while (!committed) {
+      Optional<StoreEntry> entry =
+          Await.response(store.read(NodeLastSeenTimes.PATH), TIMEOUT, QUERY_DESCRIPTION);
       if (entry.isEmpty()) {
         return; // No node of this release has claimed a number.
       }
-      NodeLastSeenTimes seen = change.apply(decode(entry.get()));
-      kept =
-          Await.answer(
+      NodeLastSeenTimes lastSeen = change.apply(decode(entry.get()));
+      committed =
+          Await.response(
                   store.commit(
                       List.of(
                           new StoreOp.Put(
-                              NodeLastSeenTimes.PATH, seen.encode(), entry.get().version()))),
+                              NodeLastSeenTimes.PATH, lastSeen.encode(), entry.get().version()))),
                   TIMEOUT,
-                  WHAT)
+                  QUERY_DESCRIPTION)
               instanceof CommitResult.Committed;
     }
   }
 
   /** Reads the stored last-seen times. */
-  static NodeLastSeenTimes seen(Store store) throws IOException {
-    Optional<StoreEntry> entry = Await.answer(store.read(NodeLastSeenTimes.PATH), TIMEOUT, WHAT);
+  static NodeLastSeenTimes readLastSeen(Store store) throws IOException {
+    Optional<StoreEntry> entry =
+        Await.response(store.read(NodeLastSeenTimes.PATH), TIMEOUT, QUERY_DESCRIPTION);
     return entry.isPresent() ? decode(entry.get()) : NodeLastSeenTimes.NONE;
   }
 

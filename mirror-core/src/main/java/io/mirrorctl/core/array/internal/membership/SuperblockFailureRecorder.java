@@ -18,19 +18,19 @@ import org.jspecify.annotations.Nullable;
  * (decision 2 in docs/decisions.md).
  *
  * <p>Threading: the caller must hold the lock of {@link MemberSetManager}, except for {@link
- * #isUnsettled} and {@link #await}.
+ * #hasPendingFailures} and {@link #await}.
  */
-final class MemberFailureRecorder {
+final class SuperblockFailureRecorder {
   private final ReentrantLock lock;
   private final Condition changed;
-  private final Executor changes;
-  private final IoTask record;
-  private final Runnable recorded;
+  private final Executor changeExecutor;
+  private final IoTask recordTask;
+  private final Runnable onRecorded;
   private final Ticker ticker;
-  private volatile boolean unsettled;
+  private volatile boolean failuresPending;
 
   /** The time at which a member failure started waiting to be recorded. */
-  private long unsettledSince;
+  private long pendingSince;
 
   private boolean running;
   private long attempts;
@@ -41,47 +41,51 @@ final class MemberFailureRecorder {
   /**
    * Creates the recorder.
    *
-   * @param changes the executor that runs changes of members sequentially
-   * @param record performs the change of members that records all failures, on a thread of that
+   * @param changeExecutor the executor that runs changes of members sequentially
+   * @param recordTask performs the change of members that records all failures, on a thread of that
    *     executor
-   * @param recorded called without the lock after a successful attempt
+   * @param onRecorded called without the lock after a successful attempt
    */
-  MemberFailureRecorder(
-      ReentrantLock lock, Executor changes, IoTask record, Runnable recorded, Ticker ticker) {
+  SuperblockFailureRecorder(
+      ReentrantLock lock,
+      Executor changeExecutor,
+      IoTask recordTask,
+      Runnable onRecorded,
+      Ticker ticker) {
     this.lock = lock;
     this.changed = lock.newCondition();
-    this.changes = changes;
-    this.record = record;
-    this.recorded = recorded;
+    this.changeExecutor = changeExecutor;
+    this.recordTask = recordTask;
+    this.onRecorded = onRecorded;
     this.ticker = ticker;
   }
 
   /**
    * Returns whether a member failure has not been recorded yet; see {@link
-   * MemberSetManager#isUnsettled}.
+   * MemberSetManager#hasPendingFailures}.
    */
-  boolean isUnsettled() {
-    return unsettled;
+  boolean hasPendingFailures() {
+    return failuresPending;
   }
 
   /** Notes that a member has failed and that the failure must be recorded. */
-  void unsettle() {
-    if (!unsettled) {
-      unsettledSince = ticker.read();
-      unsettled = true;
+  void markPending() {
+    if (!failuresPending) {
+      pendingSince = ticker.read();
+      failuresPending = true;
     }
   }
 
-  long unsettledMillis() {
-    return TimeUnit.NANOSECONDS.toMillis(ticker.read() - unsettledSince);
+  long pendingMillis() {
+    return TimeUnit.NANOSECONDS.toMillis(ticker.read() - pendingSince);
   }
 
   /**
    * Records that all nodes have applied a change to the set of members. The argument says whether
    * any failed members still have to be recorded in the superblocks.
    */
-  void changeEnded(boolean isAnyLeft) {
-    unsettled = isAnyLeft;
+  void onChangeEnded(boolean stillPending) {
+    failuresPending = stillPending;
     changed.signalAll();
   }
 
@@ -89,23 +93,23 @@ final class MemberFailureRecorder {
    * Starts recording the member failures, unless no failure needs recording or an attempt is
    * already in progress.
    */
-  void request() {
-    if (running || !unsettled) {
+  void startRecording() {
+    if (running || !failuresPending) {
       return;
     }
     running = true;
     try {
-      changes.execute(this::attempt);
+      changeExecutor.execute(this::attempt);
     } catch (RuntimeException | OutOfMemoryError noThread) {
-      ended(new IOException("cannot start a thread: " + noThread, noThread));
+      finishAttempt(new IOException("cannot start a thread: " + noThread, noThread));
     }
   }
 
   private void attempt() {
     IOException thrown = null;
     try {
-      if (unsettled) {
-        record.run();
+      if (failuresPending) {
+        recordTask.run();
       }
     } catch (IOException e) {
       thrown = e;
@@ -114,41 +118,44 @@ final class MemberFailureRecorder {
     }
     lock.lock();
     try {
-      ended(thrown);
+      finishAttempt(thrown);
       if (thrown == null) {
-        request();
+        startRecording();
       }
     } finally {
       lock.unlock();
     }
     if (thrown == null) {
-      recorded.run();
+      onRecorded.run();
     }
   }
 
-  private void ended(@Nullable IOException thrown) {
+  private void finishAttempt(@Nullable IOException thrown) {
     running = false;
     attempts++;
     failure = thrown;
     changed.signalAll();
   }
 
-  /** Waits until all member failures are recorded; see {@link MemberSetManager#awaitSettled}. */
+  /**
+   * Waits until all member failures are recorded; see {@link
+   * MemberSetManager#awaitFailuresRecorded}.
+   */
   void await() throws IOException {
-    if (!unsettled) {
+    if (!failuresPending) {
       return;
     }
     lock.lock();
     try {
-      while (unsettled) {
+      while (failuresPending) {
         long before = attempts; // Read the count before the request, which may fail immediately.
-        request();
-        while (unsettled && (running || attempts == before)) {
+        startRecording();
+        while (failuresPending && (running || attempts == before)) {
           changed.await();
         }
         // If the attempt succeeded, another member has failed in the meantime and the loop
         // continues.
-        if (unsettled && failure != null) {
+        if (failuresPending && failure != null) {
           boolean isGone = DeviceException.kindOf(failure) == IoFailure.GONE;
           throw new DeviceException(
               isGone ? IoFailure.GONE : IoFailure.OTHER,
