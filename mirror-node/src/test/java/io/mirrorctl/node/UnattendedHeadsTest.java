@@ -77,7 +77,7 @@ class UnattendedHeadsTest {
           .atMost(TestTimeout.AFTER)
           .until(() -> a.node.execute(new NodeRequest.Heads()).heads().size() == 1);
       assertThat(a.node.execute(new NodeRequest.ForgetHead("b")).text())
-          .contains("has already been removed");
+          .contains("is not in the list of iSCSI heads");
     }
   }
 }

@@ -128,7 +128,7 @@ final class PduReader {
     }
     if (length > maxSegmentBytes) {
       throw new ProtocolViolation(
-          "received a PDU with %d bytes of data, but the negotiated limit is %d"
+          "received a PDU with %d bytes of data, but the limit is %d"
               .formatted(length, maxSegmentBytes));
     }
   }

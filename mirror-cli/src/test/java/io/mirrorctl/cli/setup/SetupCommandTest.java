@@ -313,7 +313,7 @@ class SetupCommandTest {
             .withScan(new ScanConfig(List.of(), List.of(waiting)));
     try (var _ = NodeDaemon.start(config, Env.system())) {
       assertThat(h1.unchanged(4, "--remove-disk sdb"))
-          .contains("h2 may be using the disk h1:sdb", "vol has not been started");
+          .contains("h2 may be using the disk h1:sdb", "vol is not running on this host");
       assertThat(h1.unchanged(4, "--remove")).contains("systemctl stop mirrorctl-disk@sdb");
 
       listening.remove("192.0.2.1:10810");

@@ -162,7 +162,7 @@ public final class TargetStatusFormatter {
                   case "lost" -> "not served: " + TargetStatus.lost(lun.array());
                   case "foreign" ->
                       "not served: " + TargetStatus.foreign(target, lun.lun(), lun.array());
-                  default -> "not ready, because the array is not running";
+                  default -> "not ready, because the array is not available";
                 })
             .filter(trait -> !trait.isEmpty())
             .collect(Collectors.joining(", "));

@@ -34,7 +34,7 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
    */
   String forget(String head) throws IOException {
     return downNode(head).filter(name -> !targets.registry().hasHead(name)).isPresent()
-        ? "%s has already been removed from the list of iSCSI heads".formatted(head)
+        ? "%s is not in the list of iSCSI heads".formatted(head)
         : targets.operations().forget(head);
   }
 

@@ -389,7 +389,7 @@ public final class AssemblyDiskSelector {
     for (String disk : older.names()) {
       rejected.add(
           new ProbeResult.Excluded(
-              ("%s is an outdated member or a copy of one; to keep it, add another disk"
+              ("%s is a copy of a member or an outdated member; to keep it, add another disk"
                       + " instead. This command rebuilds it, and its current contents are lost:"
                       + " mirrorctl assemble %s %s")
                   .formatted(disk, name, arguments)));
