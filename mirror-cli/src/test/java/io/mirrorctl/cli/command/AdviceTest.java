@@ -113,7 +113,7 @@ class AdviceTest {
     assertThat(message).contains(spare + ", a spare,");
     followAdvice(message, "");
     done("grow", "m", "--size", "6M", "--assume-clean");
-    assertThat(disks).hasSize(2);
+    assertThat(done("detail", "m").out()).contains(disks.get(0).toString(), disks.get(1).toString()).doesNotContain(spare.toString());
   }
 
   @Test
