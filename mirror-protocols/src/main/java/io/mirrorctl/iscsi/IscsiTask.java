@@ -102,7 +102,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiResult pieceResult;
 
   /**
-   * The remainder of a command that is executed in several pieces. The {@code part} field holds the
+   * The remainder of a command that is executed in several pieces. The {@code pieceResult} field holds the
    * result of the previous piece.
    */
   private @Nullable ScsiCommand remainder;

@@ -99,7 +99,7 @@ final class SessionMemoryBudget {
    * Reserves a buffer for a task as soon as memory is available.
    *
    * @param callback a callback that runs once the buffer is reserved or the budget is closed. The
-   *     callback does not run if {@link #cancel} was called first, and {@code forget} waits for a
+   *     callback does not run if {@link #cancel} was called first, and {@code cancel} waits for a
    *     callback that is already running.
    */
   synchronized void reserveAsync(IscsiTask task, int bytes, Runnable callback) {

@@ -6,7 +6,7 @@ import java.nio.ByteBuffer;
 
 /**
  * A buffer that this head has lent to the other head. The other head can access the buffer until
- * {@code end} is called.
+ * {@code revoke} is called.
  */
 public interface PeerAccessibleBufferHandle {
 

@@ -80,7 +80,7 @@ final class ChecksumWriter {
   /**
    * The array's event count and lost-write count ({@link Epoch}) when this node last wrote its
    * outdated-page marks. If either count has changed, a member may have lost some marks, so all of
-   * them must be written again. Guarded by {@code marking}.
+   * them must be written again. Guarded by {@code marksLock}.
    */
   private @Nullable Epoch marksEpoch;
 

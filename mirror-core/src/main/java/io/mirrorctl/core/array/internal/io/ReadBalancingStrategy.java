@@ -71,7 +71,7 @@ public enum ReadBalancingStrategy {
 
   /**
    * Returns whether this policy needs to know if the members hold the same data. If this method
-   * returns false, the caller need not compute the {@code settled} argument of {@code choose}.
+   * returns false, the caller need not compute the {@code identical} argument of {@code choose}.
    */
   boolean needsIdenticalCheck() {
     return true;

@@ -94,7 +94,7 @@ public final class MemberSetCommitter {
   private final AtomicInteger urgentOperations = new AtomicInteger();
 
   /**
-   * The number of {@code reading} calls in progress. Each call reads from the members what other
+   * The number of {@code runUrgentRead} calls in progress. Each call reads from the members what other
    * nodes have written, while I/O is suspended on all nodes.
    */
   private final AtomicInteger urgentReads = new AtomicInteger();
