@@ -303,14 +303,14 @@ class ServeDiskIT {
       soon("it writes", () -> writer.count() > ENOUGH);
       assertThat(disks.getFirst().terminate()).isZero();
       soon("the disk is released", () -> states(node).contains("faulty"));
-      mirrorctl("sync", "m", "--pause", "--socket", node.ready().socket());
+      mirrorctl("sync", "m", "--pause", "--socket", node.ready().socket()).run();
       disks.getFirst().restart();
       soon("the disk returns", () -> states(node).contains("recovering"));
 
       var exit = CompletableFuture.supplyAsync(disks.getLast()::terminate, Env.system().io());
       soon("the server waits", () -> disks.getLast().log().contains("last current copy"));
       assertThat(exit).isNotDone();
-      mirrorctl("sync", "m", "--resume", "--socket", node.ready().socket());
+      mirrorctl("sync", "m", "--resume", "--socket", node.ready().socket()).run();
       assertThat(exit.join()).isZero();
 
       soon("the other disk is released", () -> states(node).contains("faulty"));

@@ -84,7 +84,8 @@ class ThinVolumeDetectorTest {
     assertThat(isOne(1)).isFalse();
     table(1, "thin pool 1");
     assertThat(isOne(1)).isFalse();
-    table(0, POOL + "0", POOL + "0");
+    table(1, "thin 253:0 1");
+ table(0, POOL + "0", POOL + "0");
     assertThat(isOne(1)).isFalse();
   }
 }

@@ -68,7 +68,7 @@ class MetadataFuzzTest {
     for (Samples.Head head :
         List.of(
             Samples.head().put(internal, Samples.internalHeader()).put(internal, bad),
-            Samples.head().put(plain, bad),
+            Samples.head().put(plain).put(plain, bad),
             Samples.head().put(full),
             Samples.head().put(odd, Samples.clusteredHeader(5)),
             Samples.head().put(plain.toBuilder().superOffset(0).build()))) {

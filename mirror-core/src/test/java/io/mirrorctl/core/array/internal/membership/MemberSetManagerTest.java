@@ -207,7 +207,7 @@ public class MemberSetManagerTest {
       return set;
     });
     members.awaitFailuresRecorded();
-    assertThat(seen).doesNotContain(0L);
+    assertThat(seen).isNotEmpty().doesNotContain(0L);
   }
 
   @Test
