@@ -298,7 +298,7 @@ class ArrayIdentityTest {
     assertThat(typed.out()).contains("its superblocks record the name old");
   }
 
-  /** What a node knows about an array that an operator inspects. */
+  /** The node's prior knowledge of the array that the operator inspects. */
   enum Known {
     NOTHING,
     BY_ITS_DISKS,

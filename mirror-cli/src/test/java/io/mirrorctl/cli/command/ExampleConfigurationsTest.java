@@ -10,7 +10,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Nodes accept the configuration files under {@code packaging}. */
+/** Tests that nodes accept the configuration files under {@code packaging}. */
 class ExampleConfigurationsTest {
   private static final Path PACKAGING = Path.of("..", "packaging");
 

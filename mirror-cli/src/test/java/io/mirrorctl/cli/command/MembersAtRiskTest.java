@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Deleted members are reported, and following the advice saves their data. */
+/** Tests that deleted members are reported, and that following the advice saves their data. */
 @Tag("slow")
 class MembersAtRiskTest {
   @TempDir Path directory;

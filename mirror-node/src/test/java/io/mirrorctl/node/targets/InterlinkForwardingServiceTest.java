@@ -39,7 +39,7 @@ class InterlinkForwardingServiceTest {
   }
 
   /**
-   * Returns the terms of a head that uses an array of the given size. A size of 0 means that the
+   * Returns the settings of a head that uses an array of the given size. A size of 0 means that the
    * head does not have the array.
    */
   private InterlinkCompatibilitySettings terms(long size, IscsiHeadsSnapshot heads)

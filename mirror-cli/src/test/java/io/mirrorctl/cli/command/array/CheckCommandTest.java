@@ -17,7 +17,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Recorded findings and the options of {@code check}, as an operator uses them. */
+/** Tests the recorded findings and the options of {@code check}, as an operator uses them. */
 class CheckCommandTest {
   @TempDir Path directory;
   private NodeRig rig;

@@ -201,7 +201,7 @@ class ControlSocketTest {
     return ControlSocketJsonSettings.MAPPER.readTree(exchange(request + "\n")).get("value");
   }
 
-  /** Those clients reject unknown keys. */
+  /** Older clients reject unknown keys. */
   @Test
   void clientsOfTheFirstReleaseGetTheKeysThatTheyKnow() throws Exception {
     Path disk = directory.resolve("a");
