@@ -49,8 +49,7 @@ final class Browser implements AutoCloseable {
   }
 
   /**
-   * Starts the browser. If Chromium is not installed, the test is skipped, even on CI, because
-   * Chromium is too large to install for this purpose.
+   * Starts the browser. If Chromium is not installed, the test fails on CI and is skipped elsewhere.
    */
   static Browser start(Path directory) throws IOException, InterruptedException {
     String program =

@@ -12,8 +12,7 @@ import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Initiators that use a LUN by both heads at once: one writes by the master, one by whichever head
- * it has found first, and one reads what is there by the other one.
+ * Three initiators that use a LUN through both heads concurrently. One writes through the master, one writes through the first head, and one reads through the second. Each fails over if its path is lost.
  */
 final class SharedLun implements AutoCloseable {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
@@ -29,7 +28,7 @@ final class SharedLun implements AutoCloseable {
   private CompletableFuture<Void> reader;
   private volatile boolean stopped;
 
-  /** A disk whose users think after each request. */
+  /** A disk that pauses its caller after each request. */
   private final class ThrottledDisk implements RawDisk {
     private final RawDisk disk;
 
@@ -112,7 +111,7 @@ final class SharedLun implements AutoCloseable {
         });
   }
 
-  /** Something is about to happen: it is to meet many requests. */
+  /** Raises the request rate, so that the next fault coincides with many requests. */
   void hurry() {
     pace.hurry();
   }
@@ -125,7 +124,7 @@ final class SharedLun implements AutoCloseable {
     assertThat(ledger.misread(since, first, data)).as("read from %s", lun.array()).isEmpty();
   }
 
-  /** Returns when some writes more have been answered as durable. */
+  /** Waits until ten more writes are acknowledged as durable, or the reader fails. */
   void awaitWrites() {
     long before = ledger.durableWrites();
     await("writes to " + lun.array())
@@ -133,7 +132,7 @@ final class SharedLun implements AutoCloseable {
         .until(() -> reader.isCompletedExceptionally() || ledger.durableWrites() >= before + 10);
   }
 
-  /** Lets all requests end, and looks by each path what is there. */
+  /** Waits for the requests in flight, and verifies the data through two initiators. */
   void stopAndCheck() throws IOException {
     stopped = true;
     writers.stop();

@@ -9,7 +9,7 @@ import java.util.OptionalInt;
 import java.util.Set;
 
 /**
- * A change to the member set of all {@link InProcessTestCluster}, performed by one of the nodes.
+ * A change to the member set of an {@link InProcessTestCluster}, performed by one of its nodes.
  */
 final class ClusterMemberSetChange {
   private final InProcessTestCluster cluster;

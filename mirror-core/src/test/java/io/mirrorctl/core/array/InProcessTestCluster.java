@@ -34,7 +34,7 @@ import org.awaitility.Awaitility;
  * A minimal in-process cluster of nodes that share the disks of one array. It is the simplest
  * implementation of the contract between {@link ClusterPort} and {@link ArrayControl}: it uses
  * calls instead of messages and two fair locks, and other nodes learn of a death when the test
- * buries the dead node.
+ * calls {@link #bury}.
  *
  * <p>Windows are announced wider than requested, as a real cluster may do: rounded to granules for
  * the nodes that receive the announcement, and in full for nodes that join later.
@@ -455,7 +455,7 @@ public final class InProcessTestCluster implements AutoCloseable {
     survivors.forEach(node -> node.control().resume());
   }
 
-  /** Retries the takeovers that no node could complete when the dead node was buried. */
+  /** Retries the takeovers that no node could complete during {@link #bury}. */
   void adoptWhatIsLeft() throws IOException {
     Set<Integer> left;
     synchronized (this) {
@@ -467,8 +467,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   }
 
   /**
-   * Takes over a slot under the token, which excludes other changes. A node that died holding the
-   * token is buried first.
+   * Takes over a slot under the token, which excludes other changes. If a node died holding the token, that death is handled first.
    */
   private void adopt(int slot) throws IOException {
     for (TestNode node : nodes()) {

@@ -16,7 +16,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A node of a {@link InProcessTestCluster} cluster: an array, its cluster port, and the means to
+ * A node of an {@link InProcessTestCluster}: an array, its cluster port, and the means to
  * simulate the node's death.
  */
 public final class TestNode implements ClusterPort {
