@@ -308,7 +308,7 @@ class ServeDiskIT {
       soon("the disk returns", () -> states(node).contains("recovering"));
 
       var exit = CompletableFuture.supplyAsync(disks.getLast()::terminate, Env.system().io());
-      soon("the server waits", () -> disks.getLast().log().contains("last current copy"));
+      soon("the server waits", () -> disks.getLast().log().contains("only in-sync disk"));
       assertThat(exit).isNotDone();
       mirrorctl("sync", "m", "--resume", "--socket", node.ready().socket()).run();
       assertThat(exit.join()).isZero();

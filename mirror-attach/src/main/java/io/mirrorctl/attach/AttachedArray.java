@@ -456,7 +456,7 @@ public record AttachedArray(
           if (supervisor.isPresent() && !force) {
             throw new CommandException(
                 ExitCode.FAILED,
-                "%s: it is detached, but its last writes may be lost; check the file system, and see %s"
+                "%s: the array is detached, but its last writes may be lost; check the file system, and see %s"
                     .formatted(name, directory(name).resolve("log")));
           }
         }

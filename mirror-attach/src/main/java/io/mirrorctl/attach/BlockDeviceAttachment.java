@@ -491,7 +491,7 @@ public final class BlockDeviceAttachment implements Closeable {
     if (device.isPresent() && !disconnecting) {
       LOG.log(
           Level.ERROR,
-          "{0}: another program has disconnected the device; detach it, and attach it again",
+          "{0}: another program has disconnected the device; to use the array again, run mirrorctl detach and then mirrorctl attach",
           request.array());
       try {
         // The kernel may give the device to another array.

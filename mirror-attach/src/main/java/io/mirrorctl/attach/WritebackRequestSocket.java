@@ -91,8 +91,8 @@ final class WritebackRequestSocket implements Closeable {
         if (!advancing.getAsBoolean()) {
           LOG.log(
               Level.WARNING,
-              "the writeback of cached data has stalled, so the server that is shutting"
-                  + " down no longer waits for it");
+              "the writeback of cached data has stalled, so the server is shutting"
+                  + " down without waiting for the writeback to finish");
           return;
         }
         server.write(ByteBuffer.allocate(1));

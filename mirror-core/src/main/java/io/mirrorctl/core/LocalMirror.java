@@ -104,7 +104,7 @@ public final class LocalMirror implements Mirror {
       return createFiles(spec, options);
     }
     throw ArrayException.refused(
-            "no member of array %s was found, so check the paths. A new array needs either blank disks, or new file names and NewArray.withSizeBytes"
+            "no member of array %s was found; check the paths. To create the array on disks, use blank disks. To create it in new files, set the size with NewArray.withSizeBytes and use paths that do not exist yet"
                 .formatted(spec.name()))
         .after(inspection.problems());
   }

@@ -101,7 +101,7 @@ final class TextKeyValueCodec {
       bytes += data.remaining();
       if (bytes > MAX_BYTES) {
         throw new MalformedException(
-            "the text has more than %d bytes of keys".formatted(MAX_BYTES));
+            "the initiator sent more than %d bytes of key=value pairs".formatted(MAX_BYTES));
       }
       byte[] copy = new byte[data.remaining()];
       data.get(data.position(), copy);

@@ -104,7 +104,7 @@ record SystemdMountConfig(HostSystem host, String array) {
       if (host.read(file).filter(text -> !text.equals(plan.files().get(file))).isPresent()) {
         throw new CommandException(
             ExitCode.PROTECTED,
-            "%s exists with other settings and is not overwritten; %s"
+            "%s exists with other settings, so it was not overwritten; %s"
                 .formatted(
                     file,
                     installed.contains(file)

@@ -189,7 +189,7 @@ final class Installer {
     }
     throw new CommandException(
         ExitCode.PROTECTED,
-        "%s was edited, so nothing was changed; in that file, replace '%s' with '%s', and repeat this command"
+        "%s was edited manually, so setup has made no changes; in that file, replace '%s' with '%s', and repeat this command"
             .formatted(file, linesOnlyIn(before, after), linesOnlyIn(after, before)));
   }
 

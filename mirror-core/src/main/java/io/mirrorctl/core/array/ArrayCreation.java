@@ -276,7 +276,7 @@ public final class ArrayCreation {
     int bytes = name.getBytes(UTF_8).length;
     if (bytes > maxBytes) {
       throw ArrayException.failed(
-          "%s \"%s\" has %d bytes, more than %d".formatted(what, name, bytes, maxBytes));
+          "%s \"%s\" has %d bytes, but the maximum is %d".formatted(what, name, bytes, maxBytes));
     }
   }
 

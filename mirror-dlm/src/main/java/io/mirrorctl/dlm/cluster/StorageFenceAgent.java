@@ -60,7 +60,7 @@ final class StorageFenceAgent implements FenceAgent {
     try {
       io.execute(() -> {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
-          LOG.log(Level.INFO, "{0} will be fenced before the disk is used again", victim);
+          LOG.log(Level.INFO, "{0} could not be fenced on every disk; this node will fence it on each remaining disk before using that disk again", victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {

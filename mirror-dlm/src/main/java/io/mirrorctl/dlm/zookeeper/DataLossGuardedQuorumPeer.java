@@ -44,7 +44,7 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
           Level.WARNING,
           "this ZooKeeper server has no data yet; it will join the ensemble after the"
               + " other servers have formed a majority without it");
-      throw new IllegalStateException("the leader election is repeated without this server's vote");
+      throw new IllegalStateException("restarting the leader election without this server's vote");
     }
     super.setCurrentVote(elected);
   }

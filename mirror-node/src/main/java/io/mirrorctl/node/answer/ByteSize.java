@@ -30,7 +30,7 @@ public record ByteSize(long bytes) {
     Matcher matcher = SYNTAX.matcher(lower);
     if (!matcher.matches()) {
       throw new IllegalArgumentException(
-          "\"%s\" is not a valid size: a number is expected, with an optional suffix K, M, G or T, or max"
+          "\"%s\" is not a valid size: a number is expected, with an optional suffix (K, M, G or T), or the word max"
               .formatted(text));
     }
     int shift = matcher.group(2) == null ? 0 : 10 * (1 + UNITS.indexOf(matcher.group(2)));

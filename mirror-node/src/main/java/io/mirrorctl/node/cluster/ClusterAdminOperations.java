@@ -140,7 +140,7 @@ public final class ClusterAdminOperations {
     if (result instanceof ServiceResult.Refused) {
       throw new CommandException(
           ExitCode.FAILED,
-          ("fencing stays required in cluster %s while a node has a fence command; first"
+          ("fencing cannot be made optional in cluster %s while a node has a fence command; first"
                   + " restart %s without --fence")
               .formatted(cluster, String.join(" and ", fencing().nodes())));
     }

@@ -333,7 +333,7 @@ public final class ClusterMembership implements Closeable {
       case MembershipState.Stopping _ ->
           throw new CommandException(
               ExitCode.FAILED,
-              "node %s is stopping in cluster %s; start it again to rejoin the cluster"
+              "node %s of cluster %s is stopping; start it again to rejoin the cluster"
                   .formatted(config.node(), config.cluster()));
       case MembershipState.Left _ ->
           throw new CommandException(

@@ -114,8 +114,8 @@ final class FileTargetStore implements TargetStore {
     } catch (CharacterCodingException | IllegalArgumentException e) {
       throw new IOException(
           ("%s, which records previously used LUN numbers, cannot be used: %s; restore it"
-                  + " from a backup. Remove it only if no host still has an unmapped LUN of %s open,"
-                  + " because that host could overwrite another array that reuses the number")
+                  + " from a backup. Remove it only after all hosts have closed the unmapped LUNs of %s;"
+                  + " otherwise, a host could overwrite another array when a LUN number is reused")
               .formatted(file, e.getMessage(), target),
           e);
     }

@@ -84,7 +84,7 @@ final class LunLabelImporter {
     if (!request.moved() && !isOwnLabel(last)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the LUN label of %s says that the array %s %s, and hosts treat two LUNs with the same WWID as one disk; if the disks have moved here, add --moved: the LUN keeps its number and WWID%s. If they are a copy, add --copy: the LUN gets a new WWID"
+          "the LUN label of %s says that the array %s %s; if the disks have moved here, add --moved: the LUN keeps its number and WWID%s. If they are a copy, add --copy: the LUN gets a new WWID, because hosts treat two LUNs with the same WWID as one disk"
               .formatted(
                   request.array(),
                   mapped ? "is" : "was",
@@ -188,7 +188,7 @@ final class LunLabelImporter {
       }
       throw new CommandException(
           ExitCode.PROTECTED,
-          "cannot read the LUN label of %s: %s; if no host relies on a reservation, add --copy, which assigns a new WWID, and give its previous --block-size"
+          "cannot read the LUN label of %s: %s; if no host relies on a reservation, add --copy, which assigns a new WWID, and specify the LUN's previous --block-size"
               .formatted(request.array(), e.getMessage()));
     }
   }

@@ -308,7 +308,7 @@ public final class DiskFencingEnforcer {
   private void checkNodeLimit(NodeIdentity identity) throws RefusedException {
     if (fenced.size() >= MAX_NODES && !fenced.containsKey(node(identity))) {
       throw new RefusedException(
-          ("the limit of %d nodes that have used the disk is reached; stop all nodes that"
+          ("%d nodes have used the disk, and this server cannot track any more; stop all nodes that"
                   + " may have the disk open, then remove %s and restart this server. Removing the"
                   + " file earlier could let a fenced node corrupt the disk")
               .formatted(MAX_NODES, stateFile.file()));

@@ -35,7 +35,7 @@ final class OptionDataReader {
     int value = data.getInt();
     if (value < 0) {
       throw new MalformedOptionException(
-          "length %d is beyond the option's data".formatted(value & 0xffffffffL));
+          "length %d exceeds the size of the option data".formatted(value & 0xffffffffL));
     }
     return value;
   }

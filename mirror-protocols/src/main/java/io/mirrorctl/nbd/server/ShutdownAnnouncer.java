@@ -88,7 +88,7 @@ final class ShutdownAnnouncer {
           logged = true;
           LOG.log(
               Level.WARNING,
-              "this disk holds the last current copy, so the disk server delays its shutdown by up to {0} s while another disk is rebuilt; to follow the rebuild, run mirrorctl status on a node",
+              "waiting up to {0} s for a rebuild before stopping, because this is the array''s only in-sync disk; run mirrorctl status on a node to see the progress",
               Long.toString(rebuildTimeout.toSeconds()));
         }
         releaseStart = ticker.read();

@@ -236,7 +236,7 @@ public final class CreateCommand extends DiskSubcommand {
     List<String> writeMostlyDisks = disks(writeMostly);
     for (int i = 0; i < writeMostlyDisks.size(); i++) {
       if (!members.contains(writeMostlyDisks.get(i))) {
-        throw usage("--write-mostly %s: name one of the members", writeMostly.get(i));
+        throw usage("--write-mostly %s: the disk must be one of the members", writeMostly.get(i));
       }
     }
     CommandOutputReport report;

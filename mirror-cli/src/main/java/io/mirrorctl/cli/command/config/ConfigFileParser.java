@@ -59,7 +59,7 @@ final class ConfigFileParser {
           ExitCode.USAGE, file + ": is neither UTF-8 nor UTF-16; save it as UTF-8", e);
     } catch (JacksonException e) {
       throw new CommandException(
-          ExitCode.USAGE, "%s line %d: is not YAML: %s".formatted(file, line(e), problem(e)), e);
+          ExitCode.USAGE, "%s line %d: invalid YAML: %s".formatted(file, line(e), problem(e)), e);
     }
   }
 
@@ -76,7 +76,7 @@ final class ConfigFileParser {
           e);
     } catch (IOException e) {
       throw new CommandException(
-          ExitCode.USAGE, "%s: is not a configuration file: %s".formatted(file, e.getMessage()), e);
+          ExitCode.USAGE, "%s is not a configuration file: %s".formatted(file, e.getMessage()), e);
     }
   }
 

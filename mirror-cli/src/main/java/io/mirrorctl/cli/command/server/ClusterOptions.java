@@ -204,7 +204,7 @@ final class ClusterOptions {
     }
     if (zookeeper.isPresent() == embedded.isPresent()) {
       throw new IllegalArgumentException(
-          "--cluster needs one of --zookeeper HOST:PORT,... and --embedded-zookeeper [DIR]");
+          "--cluster needs either --zookeeper HOST:PORT,... or --embedded-zookeeper [DIR], but not both");
     }
     return Optional.of(
         new ClusterConfig(

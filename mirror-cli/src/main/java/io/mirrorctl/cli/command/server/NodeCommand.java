@@ -225,7 +225,7 @@ public final class NodeCommand extends DiskSubcommand {
   private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
     String nodeName =
         name.orElseThrow(() ->
-            usage("Missing required option: '--name=NAME', or the key name in the --config file"));
+            usage("Missing required option: '--name=NAME', or the 'name' key in the --config file"));
     if (nodeName.isEmpty() || nodeName.chars().anyMatch(c -> c <= ' ' || c == 127)) {
       throw usage("the node's --name \"%s\" is empty or contains whitespace", nodeName);
     }

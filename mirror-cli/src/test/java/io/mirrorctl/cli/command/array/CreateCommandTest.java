@@ -317,7 +317,7 @@ class CreateCommandTest {
     "--cluster=lab --nodes=257, 2 to 256",
     "--bitmap-chunk=64K --bitmap=none, cannot be combined",
     "--bitmap=maybe, expected one of",
-    "--write-mostly=/dev/null, name one of the members",
+    "--write-mostly=/dev/null, the disk must be one of the members",
   })
   void contradictoryOptionsAreAUsageError(String options, String why) throws IOException {
     var arguments = new ArrayList<Object>(List.of("create", "vol0", first, second));

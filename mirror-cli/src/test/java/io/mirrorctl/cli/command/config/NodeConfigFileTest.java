@@ -205,8 +205,8 @@ class NodeConfigFileTest {
           config: x                                        | line 1: config: is not known here
           json: true                                       | line 1: json: is not known here
           - n1                                             | line 1: lines of the form KEY: VALUE
-          a: [                                             | is not YAML
-          name: n1\\n\tnbd: x                              | line 2: is not YAML: found character
+          a: [                                             | invalid YAML
+          name: n1\\n\tnbd: x                              | line 2: invalid YAML: found character
           name: *x                                         | line 1: name: YAML anchors and aliases
           name: n1\\n---\\nname: n2                        | a second document begins here
           disks: a.img                                     | line 1: disks: "a.img" is neither an absolute path nor

@@ -16,8 +16,8 @@ class ClusterOptionsTest {
       delimiter = '|',
       textBlock =
           """
-          --cluster c                                                  | needs one of --zookeeper
-          --cluster c --zookeeper h:1 --embedded-zookeeper             | needs one of --zookeeper
+          --cluster c                                                  | needs either --zookeeper
+          --cluster c --zookeeper h:1 --embedded-zookeeper             | needs either --zookeeper
           --zookeeper h:1                                              | without --cluster
           --session-timeout 3s                                         | without --cluster
           --cluster a/b --zookeeper h:1                                | cannot be a cluster's name

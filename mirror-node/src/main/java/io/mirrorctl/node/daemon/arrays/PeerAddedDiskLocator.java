@@ -247,7 +247,7 @@ public final class PeerAddedDiskLocator {
         pending.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
       throw ArrayException.failed(
-          "no disk that is being added to %s is waiting for confirmation on this node"
+          "this node has no new disk to confirm for %s"
               .formatted(array));
     }
     return found;

@@ -218,7 +218,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
       if (current != lastInstance) {
         if (!current.uuid().equals(lastInstance.uuid())) {
           throw ArrayException.failed(
-              "the name %s now refers to another array; request it from the node again"
+              "the name %s now refers to another array; get a new handle from the node"
                   .formatted(name()));
         }
         lastInstance = current;

@@ -170,7 +170,7 @@ final class ArrayManagementCommands {
     Optional<DiskContentSize> contents = DiskContentSize.of(array.mirror().device(), sectorBytes);
     if (contents.isPresent() && contents.get().sectors() > sectors) {
       throw ArrayException.refused(
-          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs -a on the attached array"
+          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy data; shrink the array's contents first. If you no longer need them, erase them with wipefs -a on the attached array"
               .formatted(
                   contents.get().kind(), Math.ceilDiv(contents.get().sectors(), 2), sectors / 2));
     }
@@ -250,7 +250,7 @@ final class ArrayManagementCommands {
           withArray(r.array(), array -> reconfigurer.dryRun(array, r));
       case NodeRequest.ChangeChecksums r ->
           withArray(r.array(), array -> checksums.dryRun(array, r));
-      default -> throw new IllegalArgumentException("no dry run of " + change);
+      default -> throw new IllegalArgumentException("a dry run is not supported for " + change);
     };
   }
 
@@ -286,7 +286,7 @@ final class ArrayManagementCommands {
       throws IOException {
     if (array.nonFaultyDisks().contains(request.disk())) {
       throw ArrayException.failed(
-          "%s is in %s already; to replace it with a new disk at the same address, fail it first"
+          "%s is in %s already; to replace it with a new disk at the same address, first fail the old disk"
               .formatted(request.disk(), array.name()));
     }
     try (BlockDevice disk = peerDiskLocator.openReadOnly(request.disk())) {

@@ -237,7 +237,7 @@ record OfflineArrayReconfigurer(
     Optional<String> host = arrays.attachedBy(array.name());
     if (host.isPresent()) {
       throw ArrayException.refused(
-          ("host %s has attached the array and could not continue to use it after the"
+          ("host %s has attached the array and would be unable to use it after the"
                   + " change; first run mirrorctl detach %s on that host. If that host is"
                   + " permanently lost, attach the array on another host and then detach it")
               .formatted(host.get(), array.name()));

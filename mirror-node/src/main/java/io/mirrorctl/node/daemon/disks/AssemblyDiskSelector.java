@@ -497,7 +497,7 @@ public final class AssemblyDiskSelector {
     if (!unlisted.isEmpty()) {
       ScannedDiskSet all = available.plus(unlisted);
       throw ArrayException.failed(
-          "%s to the array according to the superblocks, though not named%s; start %s"
+          "your list of disks is incomplete: the superblocks show that %s to the array too%s; start %s"
               .formatted(
                   belongsPhrase(unlisted),
                   unusable.isEmpty() ? "" : " (" + reasons + ")",
@@ -562,7 +562,7 @@ public final class AssemblyDiskSelector {
     long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
     if (superblock.isPresent() && superblock.get().events() > events) {
       throw ArrayException.refused(
-          "%s; that disk is newer than the other disks, because the array kept running on it without them"
+          "%s; that disk has the newest data, because the array kept running without the other disks"
               .formatted(openFailure.getMessage()));
     }
   }

@@ -178,7 +178,7 @@ public final class RememberedArrays implements Closeable {
       throws IOException {
     if (!current.forgotten() && !current.uuid().equals(next.uuid())) {
       throw ArrayException.failed(
-          "another array is remembered as %1$s; use another name, or first run mirrorctl stop %1$s --forget"
+          "another array named %1$s is already set to start automatically; use another name, or first run mirrorctl stop %1$s --forget"
               .formatted(next.name()));
     }
   }

@@ -183,13 +183,11 @@ class PeerAddedDiskLocatorTest {
   void aDiskThatNoNodeIsAddingCannotBeConfirmed() throws IOException {
     PeerAddedDiskLocator node = locator();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
-        .hasMessageContaining("no disk that is being added to m");
+        .hasMessageContaining("no new disk to confirm for m");
     assertThatThrownBy(() -> node.markMissing("m"))
-        .hasMessageContaining("no disk that is being added");
-    assertThat(find(node, disk)).isInstanceOf(DiskFinder.Found.class);
+        .hasMessageContaining("no new disk to confirm"); assertThat(find(node, disk)).isInstanceOf(DiskFinder.Found.class);
     assertThatThrownBy(() -> node.markMissing("m"))
-        .hasMessageContaining("no disk that is being added");
-  }
+        .hasMessageContaining("no new disk to confirm"); }
 
   @Test
   void aDiskDeclaredMissingIsReportedAsMissingOnce() throws IOException {

@@ -154,7 +154,7 @@ public final class AutomaticReAdd {
       if (!isClosing.getAsBoolean() && !e.toString().equals(lastProblem)) {
         LOG.log(
             Level.WARNING,
-            "{0}: cannot check for returning disks, and will retry: {1}",
+            "{0}: cannot check whether failed disks can be re-added; will retry: {1}",
             array,
             e.getMessage());
       }

@@ -262,7 +262,7 @@ public final class NewMemberDiskInitializer {
       if (!leg.isFaulty() && room < Math.ceilDiv(size, step) * step) {
         throw ArrayException.failed(
             ("%s has sectors of %d bytes, but the size of the array is not a multiple of"
-                    + " that, and %s is too small to round it up; use a disk with sectors of %d"
+                    + " that, and %s is too small for the next multiple; use a disk with sectors of %d"
                     + " bytes. Alternatively, shrink the file system first, because data beyond the"
                     + " new size is lost, and then run mirrorctl grow %s --size %dK --force")
                 .formatted(

@@ -132,7 +132,7 @@ public final class DiskIdentityMonitor {
     }
     if (other.isPresent()) {
       throw ArrayException.failed(
-          "another disk has appeared at %s since it was opened: it has %s"
+          "another disk has appeared at %s in place of the one that was opened; the new disk has %s"
               .formatted(member, other.get().description()));
     }
   }

@@ -308,7 +308,7 @@ final class MemberChangeOutcome {
           && before.findByNumber(number).isEmpty()
           && proposed.incoming().stream().noneMatch(member -> member.devNumber() == wanted)) {
         throw ArrayException.failed(
-            "member %d (role %d) is in use on other nodes and not attached here"
+            "member %d (role %d) is in use on other nodes but is not open on this node"
                 .formatted(number, role));
       }
     }

@@ -241,7 +241,7 @@ public final class PeerRequestHandler implements ArrayControl {
     MirrorLeg leg =
         set.findByNumber(number)
             .orElseThrow(
-                () -> ArrayException.failed("member %d is not attached here".formatted(number)));
+                () -> ArrayException.failed("member %d is not open on this node".formatted(number)));
     if (!leg.receivesWrites()) {
       throw ArrayException.failed(leg.member() + " has failed");
     }
