@@ -43,7 +43,7 @@ class AtomicWriteFailoverIT {
         while (true) {
           sent = ++number;
           byte[] data = filled(number);
-          LibiscsiSession.Answer answer =
+          LibiscsiSession.Response answer =
               session.command(
                   0, "9c 00 0000000000000007 0000 %04x 00 00".formatted(BLOCKS), data, 0);
           if (answer.status() == RawIscsi.GOOD) {

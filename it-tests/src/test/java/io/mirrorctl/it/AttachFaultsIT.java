@@ -86,12 +86,12 @@ class AttachFaultsIT {
   }
 
   /** Returns the ID of the process that serves the device. */
-  private static String process() throws IOException {
+  private static String servingPid() throws IOException {
     String state = Files.readString(directory.resolve("run/attach/v/state"));
     return state.replaceAll("(?s).*process=([0-9]+).*", "$1");
   }
 
-  private static Path synced(String name) throws IOException {
+  private static Path writeSynced(String name) throws IOException {
     return Files.writeString(
         mountPoint.resolve(name), "content", StandardOpenOption.CREATE, StandardOpenOption.SYNC);
   }
@@ -107,7 +107,7 @@ class AttachFaultsIT {
 
   @Test
   void anOpenFileKeepsTheArrayAttachedUnlessTheDetachIsForced() throws IOException {
-    Path file = synced("file");
+    Path file = writeSynced("file");
     try (var _ = reader(file)) {
       Tool.Output refused = mirrorctl("detach", "v").runUnchecked();
       assertThat(refused.status()).isEqualTo(1);
@@ -139,13 +139,13 @@ class AttachFaultsIT {
   @Test
   void aMountInAnotherNamespaceKeepsTheArrayAttached() throws IOException {
     Tool.of("umount", mountPoint).run();
-    Path there = directory.resolve("there");
+    Path marker = directory.resolve("there");
     var elsewhere =
         new ArrayList<>(
             Mounts.shellInNewNamespace("mount \"$0\" \"$1\" && touch \"$2\" && exec sleep 1000"));
-    elsewhere.addAll(List.of(device().toString(), mountPoint.toString(), there.toString()));
+    elsewhere.addAll(List.of(device().toString(), mountPoint.toString(), marker.toString()));
     try (var mount = Background.start(elsewhere, directory.resolve("mount.log"))) {
-      mount.await("the mount", () -> Files.exists(there));
+      mount.await("the mount", () -> Files.exists(marker));
 
       Tool.Output refused = mirrorctl("detach", "v").runUnchecked();
 
@@ -167,14 +167,14 @@ class AttachFaultsIT {
     String device = device().toRealPath().toString();
     Tool.of("dd", "if=" + device, "of=" + device, "bs=4096", "count=1", "oflag=direct").run();
     array.node().kill();
-    Tool.of("kill", process()).run();
+    Tool.of("kill", servingPid()).run();
 
-    try (var looking = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
-      looking.await(
+    try (var poller = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
+      poller.await(
           "the end of the device",
           () -> mirrorctl("attach", "--list", "--json").run().out().contains("\"device\" : null"));
       array.node().restart();
-      looking.await(
+      poller.await(
           "the end of the attachment",
           () -> mirrorctl("attach", "--list").run().out().contains("nothing is attached"));
     }
@@ -183,18 +183,19 @@ class AttachFaultsIT {
   @ParameterizedTest
   @ValueSource(strings = {"kill -KILL $1", "umount --force $2"})
   void anArrayCanBeAttachedAgainAfterLosingItsProcessOrFile(String end) throws IOException {
-    Path file = synced("synced");
-    Path over = Path.of("/sys/block").resolve(device().toRealPath().getFileName());
+    Path file = writeSynced("synced");
+    Path sysfsDevice = Path.of("/sys/block").resolve(device().toRealPath().getFileName());
     Path disk = directory.resolve("run/attach/v/disk");
-    Tool.of("sh", "-c", end, "sh", process(), disk).runUnchecked();
+    Tool.of("sh", "-c", end, "sh", servingPid(), disk).runUnchecked();
 
-    try (var looking = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
-      looking.await(
+    try (var poller = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
+      poller.await(
           "the end of the attachment",
           () -> mirrorctl("attach", "--list").run().out().contains("its process has exited"));
     }
     mirrorctl("detach", "v").run();
-    assertThat(Tool.of("cat", over.resolve("loop/backing_file")).runUnchecked().out().strip())
+    assertThat(
+            Tool.of("cat", sysfsDevice.resolve("loop/backing_file")).runUnchecked().out().strip())
         .isNotEqualTo("/"); // That would be a leaked loop device.
     attach("--at", mountPoint).run();
 
@@ -280,7 +281,7 @@ class AttachFaultsIT {
   @ParameterizedTest
   @ValueSource(strings = {"--nbd", "--socket"})
   @Tag("nightly")
-  void aWaitingCommandReportsWhatItWaitsFor(String way) throws IOException {
+  void aWaitingCommandReportsWhatItWaitsFor(String option) throws IOException {
     mirrorctl("detach", "v").run();
     var command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(
@@ -289,12 +290,12 @@ class AttachFaultsIT {
             "w",
             "--via",
             "fuse",
-            way,
-            (way.equals("--nbd") ? "unix:" : "") + directory.resolve("none"),
+            option,
+            (option.equals("--nbd") ? "unix:" : "") + directory.resolve("none"),
             "--wait"));
-    Path said = directory.resolve("waits.log");
-    try (var waiting = Background.start(command, said)) {
-      waiting.await("a word", () -> Files.readString(said).contains("note: w: waits for a node: "));
+    Path log = directory.resolve("waits.log");
+    try (var waiting = Background.start(command, log)) {
+      waiting.await("a word", () -> Files.readString(log).contains("note: w: waits for a node: "));
     }
   }
 

@@ -82,7 +82,7 @@ class AttachIT {
       mirrorctl("detach", "m").run();
       assertThat(Mounts.isMountPoint(mountPoint)).isFalse();
       mirrorctl("attach", "m", "--nbd", nbd(nodes.node(1)), "--at", mountPoint).run();
-      assertFilesAreWhole();
+      assertFilesIntact();
       mirrorctl("detach", "m").run();
     }
   }
@@ -111,7 +111,7 @@ class AttachIT {
 
       mirrorctl("detach", "v").run();
       mirrorctl("attach", "v", "--nbd", nbd(array.node()), "--at", mountPoint).run();
-      assertFilesAreWhole();
+      assertFilesIntact();
       Tool.Output second = mirrorctl("attach", "v", "--nbd", nbd(array.node())).runUnchecked();
       assertThat(second.status()).isEqualTo(1);
       assertThat(second.err()).contains("v: this host has already attached the array");
@@ -175,20 +175,20 @@ class AttachIT {
   }
 
   /** Writes files before, during and after a fault. Every second file is not synced. */
-  private void writeWhile(Runnable trouble) {
-    var over = new AtomicBoolean();
+  private void writeWhile(Runnable fault) {
+    var stopped = new AtomicBoolean();
     var written = new AtomicInteger();
     var writer =
         CompletableFuture.runAsync(() -> {
-          while (!over.get()) {
+          while (!stopped.get()) {
             write(written.get());
             written.incrementAndGet();
           }
         });
     await("files before", writer, written, 10);
-    trouble.run();
+    fault.run();
     await("files after", writer, written, written.get() + 20);
-    over.set(true);
+    stopped.set(true);
     writer.join();
   }
 
@@ -219,11 +219,11 @@ class AttachIT {
     return ByteBuffer.wrap(content).putInt(number).array();
   }
 
-  private void assertFilesAreWhole() throws IOException {
-    for (int place = 0; Files.exists(mountPoint.resolve("file" + place)); place++) {
-      byte[] found = Files.readAllBytes(mountPoint.resolve("file" + place));
+  private void assertFilesIntact() throws IOException {
+    for (int index = 0; Files.exists(mountPoint.resolve("file" + index)); index++) {
+      byte[] found = Files.readAllBytes(mountPoint.resolve("file" + index));
       int number = ByteBuffer.wrap(found).getInt();
-      assertThat(number % 100).isEqualTo(place);
+      assertThat(number % 100).isEqualTo(index);
       assertThat(found).isEqualTo(content(number));
     }
     assertThat(mountPoint.resolve("file20")).exists();

@@ -124,13 +124,13 @@ public final class Background implements AutoCloseable {
   /** Sends SIGKILL and waits until the program has exited. */
   public void kill() {
     process.destroyForcibly();
-    waitForEnd();
+    waitForExit();
   }
 
   /** Sends SIGTERM and returns the exit status. The program must exit within the timeout. */
   public int terminate() {
     process.destroy();
-    return waitForEnd();
+    return waitForExit();
   }
 
   /** Sends SIGSTOP. The program is suspended, but its connections stay open. */
@@ -147,7 +147,7 @@ public final class Background implements AutoCloseable {
     Tool.of("sh", "-c", "kill -s %s %d".formatted(name, pid())).run();
   }
 
-  private int waitForEnd() {
+  private int waitForExit() {
     try {
       if (!process.waitFor(TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)) {
         throw failure("does not end", null);
@@ -168,7 +168,7 @@ public final class Background implements AutoCloseable {
     process.destroy();
     // A paused program exits only after it is resumed.
     Tool.of("sh", "-c", "kill -s CONT " + pid()).runUnchecked();
-    waitForEnd();
+    waitForExit();
   }
 
   /** A condition to wait for. An exception means that the condition does not hold yet. */

@@ -33,13 +33,13 @@ class BadBlocksIT {
 
   @Test
   void sectorsThatOneNodeCannotWriteToADiskAreNotReadFromItByTheOther() throws Exception {
-    List<Path> _ = writeWithBadPlaces();
+    List<Path> _ = writeWithBadSectors();
   }
 
   @Test
   @Tag("nightly")
   void linuxReadsAnArrayWithBadBlocks() throws Exception {
-    List<Path> disks = writeWithBadPlaces();
+    List<Path> disks = writeWithBadSectors();
     int sectors = (int) MemberFiles.superblock(disks.getFirst()).size();
     byte[] all = Arrays.copyOf(written(), sectors * SectorRange.SECTOR_BYTES);
 
@@ -78,7 +78,7 @@ class BadBlocksIT {
     return disks;
   }
 
-  private List<Path> writeWithBadPlaces() throws Exception {
+  private List<Path> writeWithBadSectors() throws Exception {
     List<Path> disks = create();
     long data = MemberFiles.superblock(disks.getFirst()).dataOffset();
     // Each unit has a bad sector, because half of the units are read from the other disk.

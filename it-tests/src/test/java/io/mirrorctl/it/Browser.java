@@ -31,25 +31,27 @@ import tools.jackson.databind.json.JsonMapper;
 final class Browser implements AutoCloseable {
   private static final List<String> PROGRAMS =
       List.of("chromium-headless-shell", "chromium", "google-chrome");
-  private static final Pattern LISTENS = Pattern.compile("DevTools listening on ws://([^/]+)/");
+  private static final Pattern DEVTOOLS_ADDRESS =
+      Pattern.compile("DevTools listening on ws://([^/]+)/");
   private static final JsonMapper JSON = JsonMapper.shared();
 
   private final Background process;
   private final HttpClient client;
   private final WebSocket socket;
-  private final BlockingQueue<JsonNode> answers;
-  private int asked;
+  private final BlockingQueue<JsonNode> responses;
+  private int lastRequestId;
 
   private Browser(
-      Background process, HttpClient client, WebSocket socket, BlockingQueue<JsonNode> answers) {
+      Background process, HttpClient client, WebSocket socket, BlockingQueue<JsonNode> responses) {
     this.process = process;
     this.client = client;
     this.socket = socket;
-    this.answers = answers;
+    this.responses = responses;
   }
 
   /**
-   * Starts the browser. If Chromium is not installed, the test fails on CI and is skipped elsewhere.
+   * Starts the browser. If Chromium is not installed, the test fails on CI and is skipped
+   * elsewhere.
    */
   static Browser start(Path directory) throws IOException, InterruptedException {
     String program =
@@ -75,23 +77,23 @@ final class Browser implements AutoCloseable {
             directory.resolve("browser.log"));
     HttpClient client = HttpClient.newHttpClient();
     try {
-      process.await("debugging port", () -> LISTENS.matcher(process.log()).find());
-      Matcher listens = LISTENS.matcher(process.log());
+      process.await("debugging port", () -> DEVTOOLS_ADDRESS.matcher(process.log()).find());
+      Matcher listens = DEVTOOLS_ADDRESS.matcher(process.log());
       var _ = listens.find();
-      var answers = new LinkedBlockingQueue<JsonNode>();
+      var responses = new LinkedBlockingQueue<JsonNode>();
       WebSocket socket =
           client
               .newWebSocketBuilder()
-              .buildAsync(page(client, listens.group(1)), new Listener(answers))
+              .buildAsync(page(client, listens.group(1)), new Listener(responses))
               .join();
-      var browser = new Browser(process, client, socket, answers);
-      browser.ask(
+      var browser = new Browser(process, client, socket, responses);
+      browser.call(
           "Emulation.setDeviceMetricsOverride",
           Map.of("width", 390, "height", 800, "deviceScaleFactor", 1, "mobile", true));
       return browser;
     } catch (IOException | InterruptedException | RuntimeException | AssertionError e) {
       client.shutdownNow();
-      end(process);
+      stop(process);
       throw e;
     }
   }
@@ -100,7 +102,7 @@ final class Browser implements AutoCloseable {
    * Stops the browser. Debian starts Chromium through a script, and stopping only the script would
    * leave the browser running.
    */
-  private static void end(Background process) {
+  private static void stop(Background process) {
     List<ProcessHandle> all =
         ProcessHandle.of(process.pid()).stream().flatMap(ProcessHandle::descendants).toList();
     process.close();
@@ -121,18 +123,18 @@ final class Browser implements AutoCloseable {
 
   /** Reassembles WebSocket messages from their fragments. */
   private static final class Listener implements WebSocket.Listener {
-    private final BlockingQueue<JsonNode> answers;
+    private final BlockingQueue<JsonNode> responses;
     private final StringBuilder text = new StringBuilder();
 
-    private Listener(BlockingQueue<JsonNode> answers) {
-      this.answers = answers;
+    private Listener(BlockingQueue<JsonNode> responses) {
+      this.responses = responses;
     }
 
     @Override
     public CompletionStage<?> onText(WebSocket from, CharSequence part, boolean last) {
       text.append(part);
       if (last) {
-        answers.add(JSON.readTree(text.toString()));
+        responses.add(JSON.readTree(text.toString()));
         text.setLength(0);
       }
       from.request(1);
@@ -140,8 +142,8 @@ final class Browser implements AutoCloseable {
     }
   }
 
-  private JsonNode ask(String method, Map<String, Object> parameters) throws InterruptedException {
-    int id = ++asked;
+  private JsonNode call(String method, Map<String, Object> parameters) throws InterruptedException {
+    int id = ++lastRequestId;
     var _ =
         socket
             .sendText(
@@ -149,25 +151,25 @@ final class Browser implements AutoCloseable {
                 true)
             .join();
     while (true) {
-      JsonNode answer =
-          Optional.ofNullable(answers.poll(TestTimeout.SECONDS, TimeUnit.SECONDS))
+      JsonNode response =
+          Optional.ofNullable(responses.poll(TestTimeout.SECONDS, TimeUnit.SECONDS))
               .orElseThrow(() -> new AssertionError("no answer to " + method));
-      if (answer.path("id").asInt(0) == id) {
-        return answer;
+      if (response.path("id").asInt(0) == id) {
+        return response;
       }
     }
   }
 
   /** Navigates to another page. */
   void open(String address) throws InterruptedException {
-    JsonNode _ = ask("Page.navigate", Map.of("url", address));
+    JsonNode _ = call("Page.navigate", Map.of("url", address));
   }
 
   /** Evaluates an expression in the page and returns its value as text. */
   String value(String expression) throws InterruptedException {
-    JsonNode answer =
-        ask("Runtime.evaluate", Map.of("expression", "String(%s)".formatted(expression)));
-    return answer.path("result").path("result").path("value").asString("");
+    JsonNode response =
+        call("Runtime.evaluate", Map.of("expression", "String(%s)".formatted(expression)));
+    return response.path("result").path("result").path("value").asString("");
   }
 
   /** Returns the visible text of the page. */
@@ -184,6 +186,6 @@ final class Browser implements AutoCloseable {
   public void close() {
     socket.abort();
     client.shutdownNow();
-    end(process);
+    stop(process);
   }
 }

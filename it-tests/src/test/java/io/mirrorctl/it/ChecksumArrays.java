@@ -61,7 +61,7 @@ final class ChecksumArrays {
     }
   }
 
-  static void assertHolds(NodeProcess node, long offset, char letter) throws IOException {
+  static void assertFilledWith(NodeProcess node, long offset, char letter) throws IOException {
     ClusterNodes.awaitExport(node);
     try (NbdDevice client = ClusterNodes.connect(node)) {
       ByteBuffer read = ByteBuffer.allocate(MIB);
@@ -72,13 +72,13 @@ final class ChecksumArrays {
     }
   }
 
-  static ArrayDetail awaitCovered(NodeProcess node) throws IOException, InterruptedException {
+  static ArrayDetail awaitChecksums(NodeProcess node) throws IOException, InterruptedException {
     OptionalLong limit = OptionalLong.of(TestTimeout.AFTER.toMillis());
     return ClusterNodes.ask(
         node, new NodeRequest.Wait("m", NodeRequest.Wait.Until.CHECKSUMS, limit));
   }
 
-  static ScrubResult mend(NodeProcess node) throws IOException, InterruptedException {
+  static ScrubResult checkAndRepair(NodeProcess node) throws IOException, InterruptedException {
     return ClusterNodes.ask(node, NodeRequest.Scrub.checking("m").withMend(true));
   }
 
@@ -90,15 +90,15 @@ final class ChecksumArrays {
     assertThat(MemberFiles.mirrorctl("examine", disks.get(0)).run().out())
         .contains("Data Checksums : invalid");
     try (NodeProcess node = startStandalone(directory, "after", disks)) {
-      assertHolds(node, 0, letter);
-      assertThat(awaitCovered(node).notices())
+      assertFilledWith(node, 0, letter);
+      assertThat(awaitChecksums(node).notices())
           .anyMatch(n -> n.contains("checksums are being recomputed"));
-      assertThat(mend(node).mismatches()).isEmpty();
+      assertThat(checkAndRepair(node).mismatches()).isEmpty();
       assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();
 
       MemberFiles.corrupt(disks.get(0), 0);
-      assertThat(mend(node).mendedBytes()).isEqualTo(4096);
-      assertHolds(node, 0, letter);
+      assertThat(checkAndRepair(node).mendedBytes()).isEqualTo(4096);
+      assertFilledWith(node, 0, letter);
     }
   }
 }

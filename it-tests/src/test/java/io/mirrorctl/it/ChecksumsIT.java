@@ -20,19 +20,19 @@ class ChecksumsIT {
     List<Path> disks = ChecksumArrays.create(directory);
     try (NodeProcess node = ChecksumArrays.startStandalone(directory, "n1", disks)) {
       ChecksumArrays.write(node, 0, 'x');
-      ChecksumArrays.awaitCovered(node);
+      ChecksumArrays.awaitChecksums(node);
       assertThat(node.terminate()).as(node.log()).isZero();
       MemberFiles.corrupt(disks.get(0), 0); // The read goes to one of the two disks.
       MemberFiles.corrupt(disks.get(1), 8192);
       node.restart();
 
-      ChecksumArrays.assertHolds(node, 0, 'x');
+      ChecksumArrays.assertFilledWith(node, 0, 'x');
 
       assertThat(ClusterNodes.detail(node).members())
           .extracting(ArrayDetail.Member::wrongBlocks)
           .contains(1L);
-      ClusterNodes.soon("the event", () -> node.log().contains("held wrong data in sectors"));
-      assertThat(ChecksumArrays.mend(node).leavesFaults()).isFalse();
+      ClusterNodes.eventually("the event", () -> node.log().contains("held wrong data in sectors"));
+      assertThat(ChecksumArrays.checkAndRepair(node).leavesFaults()).isFalse();
       assertThat(node.terminate()).as(node.log()).isZero();
     }
     MemberFiles.assertEqualAndClean(disks);
@@ -51,19 +51,19 @@ class ChecksumsIT {
       NodeProcess two = nodes.start("n2", "--assemble", MemberFiles.assemble("m", disks));
       ChecksumArrays.write(one, 0, 'x');
       ChecksumArrays.write(two, 8 * MIB, 'y');
-      ChecksumArrays.awaitCovered(one);
-      ChecksumArrays.awaitCovered(two);
+      ChecksumArrays.awaitChecksums(one);
+      ChecksumArrays.awaitChecksums(two);
       MemberFiles.corrupt(disks.get(0), 0);
       MemberFiles.corrupt(disks.get(1), 8 * MIB);
 
-      String said =
+      String output =
           MemberFiles.mirrorctl("check", "m", "--mend", "--socket", one.ready().socket())
               .run()
               .out();
 
-      assertThat(said).contains("8 KiB differed and were repaired");
-      ChecksumArrays.assertHolds(two, 0, 'x');
-      ChecksumArrays.assertHolds(one, 8 * MIB, 'y');
+      assertThat(output).contains("8 KiB differed and were repaired");
+      ChecksumArrays.assertFilledWith(two, 0, 'x');
+      ChecksumArrays.assertFilledWith(one, 8 * MIB, 'y');
       nodes.stopCleanly();
     }
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();

@@ -3,9 +3,9 @@ package io.mirrorctl.it;
 import static io.mirrorctl.it.ClusterNodes.awaitExport;
 import static io.mirrorctl.it.ClusterNodes.awaitInSync;
 import static io.mirrorctl.it.ClusterNodes.connect;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static io.mirrorctl.it.ClusterNodes.members;
 import static io.mirrorctl.it.ClusterNodes.slots;
-import static io.mirrorctl.it.ClusterNodes.soon;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -25,8 +25,8 @@ import org.junit.jupiter.api.io.TempDir;
  */
 class ClusterIT {
   private static final long DISK_BYTES = 32 << 20;
-  private static final long PART = 4 << 20;
-  private static final long ENOUGH = 200;
+  private static final long REGION_BYTES = 4 << 20;
+  private static final long MIN_WRITES = 200;
 
   /** A value above any number that a writer reaches. */
   private static final long NEWER = 1L << 40;
@@ -50,7 +50,7 @@ class ClusterIT {
     return nodes.start(name, "--assemble", MemberFiles.assemble("m", disks));
   }
 
-  private void endCleanlyWithEqualMembers() throws IOException, InterruptedException {
+  private void stopAndCompareMembers() throws IOException, InterruptedException {
     nodes.stopCleanly();
     MemberFiles.assertEqualAndClean(disks);
   }
@@ -62,24 +62,24 @@ class ClusterIT {
     NodeProcess second = node("n2");
     NodeProcess third = node("n3");
     try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
-        SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(third), PART)) {
-      soon("both write", () -> killed.count() > ENOUGH && goesOn.count() > ENOUGH);
+        SequenceNumberWriter survivor = SequenceNumberWriter.start(connect(third), REGION_BYTES)) {
+      eventually("both write", () -> killed.count() > MIN_WRITES && survivor.count() > MIN_WRITES);
 
       nodes.kill(second);
 
-      soon("takeover", () -> slots(first).equals(List.of("n1 active", "n3 active")));
-      long before = goesOn.count();
-      soon("writes go on", () -> goesOn.count() > before + ENOUGH);
-      assertThat(killed.ended().join()).isPresent();
-      assertThat(goesOn.stop()).isEmpty();
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active", "n3 active")));
+      long before = survivor.count();
+      eventually("writes go on", () -> survivor.count() > before + MIN_WRITES);
+      assertThat(killed.completion().join()).isPresent();
+      assertThat(survivor.stop()).isEmpty();
       awaitInSync(first);
       try (NbdDevice reader = connect(first)) {
         killed.check(reader);
-        goesOn.check(reader);
+        survivor.check(reader);
       }
     }
     assertThat(members(first)).extracting(ClusterMembers.Member::name).containsExactly("n1", "n3");
-    endCleanlyWithEqualMembers();
+    stopAndCompareMembers();
   }
 
   @Tag("slow")
@@ -88,22 +88,22 @@ class ClusterIT {
       throws IOException, InterruptedException {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (SequenceNumberWriter asleep = SequenceNumberWriter.start(connect(second), 0)) {
-      soon("it writes", () -> asleep.count() > ENOUGH);
+    try (SequenceNumberWriter suspended = SequenceNumberWriter.start(connect(second), 0)) {
+      eventually("it writes", () -> suspended.count() > MIN_WRITES);
 
       second.pause();
-      soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
       try (NbdDevice writer = connect(first)) {
-        asleep.check(writer);
+        suspended.check(writer);
         for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
           SequenceNumberWriter.write(writer, 0, block, NEWER + block);
         }
       }
       second.resume();
 
-      assertThat(asleep.ended().join()).isPresent();
+      assertThat(suspended.completion().join()).isPresent();
     }
-    soon("it is back", () -> slots(second).equals(List.of("n1 active", "n2 active")));
+    eventually("it is back", () -> slots(second).equals(List.of("n1 active", "n2 active")));
     awaitExport(second);
     for (NodeProcess node : List.of(first, second)) {
       try (NbdDevice reader = connect(node)) {
@@ -115,6 +115,6 @@ class ClusterIT {
     }
     assertThat(second.log()).contains("halted");
     awaitInSync(first);
-    endCleanlyWithEqualMembers();
+    stopAndCompareMembers();
   }
 }

@@ -29,18 +29,18 @@ final class ClusterNodes implements AutoCloseable {
   private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   private final Path directory;
-  private final Duration session;
+  private final Duration sessionTimeout;
   private final List<NodeProcess> nodes = new ArrayList<>();
 
   /**
    * Creates an empty group of nodes.
    *
    * @param directory the directory for sockets, logs and ZooKeeper's data
-   * @param session the session timeout; 8 s or more tolerates a machine that stalls for 5 s
+   * @param sessionTimeout the session timeout; 8 s or more tolerates a machine that stalls for 5 s
    */
-  ClusterNodes(Path directory, Duration session) {
+  ClusterNodes(Path directory, Duration sessionTimeout) {
     this.directory = directory;
-    this.session = session;
+    this.sessionTimeout = sessionTimeout;
   }
 
   /**
@@ -52,7 +52,7 @@ final class ClusterNodes implements AutoCloseable {
     List<Object> arguments = new ArrayList<>(List.of("--cluster", "c", "--name", name));
     if (nodes.isEmpty()) {
       arguments.addAll(List.of("--embedded-zookeeper", directory.resolve("zk")));
-      arguments.addAll(List.of("--session-timeout", session.toSeconds() + "s"));
+      arguments.addAll(List.of("--session-timeout", sessionTimeout.toSeconds() + "s"));
     } else {
       arguments.addAll(List.of("--zookeeper", nodes.getFirst().ready().fields().get("zookeeper")));
     }
@@ -90,7 +90,7 @@ final class ClusterNodes implements AutoCloseable {
    * status shortly before clients can connect to it.
    */
   static void awaitExport(NodeProcess node) {
-    soon(
+    eventually(
         "clients are let in",
         () -> {
           connect(node).close();
@@ -128,7 +128,7 @@ final class ClusterNodes implements AutoCloseable {
     return ask(node, new NodeRequest.Members()).nodes();
   }
 
-  static void soon(String what, Callable<Boolean> condition) {
+  static void eventually(String what, Callable<Boolean> condition) {
     Awaitility.await(what).ignoreExceptions().atMost(TIMEOUT).until(condition);
   }
 

@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class ClustermdIT {
-  private static final int ON_ONE_PAIR = 8;
+  private static final int SCENARIOS_PER_PAIR = 8;
 
   /** The number of node pairs that run concurrently. They spend most of their time waiting. */
   private static final int PAIRS = 4;
@@ -49,7 +49,8 @@ class ClustermdIT {
    */
   @Test
   void scenariosPassWithOneKindOfNodeLossEach() {
-    List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();
+    List<Scenario> all =
+        Seeds.isFullRun() ? ClustermdScenarios.all() : ClustermdScenarios.quickSubset();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
     assertThat(all).hasSizeGreaterThanOrEqualTo(real.size());
     List<Batch> batches = new ArrayList<>();
@@ -75,9 +76,9 @@ class ClustermdIT {
             .toList();
     List<Batch> batches = new ArrayList<>();
     for (Loss loss : LOSSES) {
-      for (int from = 0; from < chosen.size(); from += ON_ONE_PAIR) {
+      for (int from = 0; from < chosen.size(); from += SCENARIOS_PER_PAIR) {
         if (losses.matcher(loss.name()).find()) {
-          int to = Math.min(from + ON_ONE_PAIR, chosen.size());
+          int to = Math.min(from + SCENARIOS_PER_PAIR, chosen.size());
           batches.add(new Batch(loss, chosen.subList(from, to)));
         }
       }
@@ -86,44 +87,44 @@ class ClustermdIT {
   }
 
   private void run(List<Batch> batches) {
-    List<CompletableFuture<List<ScenarioResult>>> ends = new ArrayList<>();
+    List<CompletableFuture<List<ScenarioResult>>> results = new ArrayList<>();
     try (ExecutorService pairs = Executors.newFixedThreadPool(PAIRS)) {
       for (Batch batch : batches) {
-        Path own = directory.resolve(Integer.toString(ends.size()));
-        ends.add(CompletableFuture.supplyAsync(() -> run(batch, own), pairs));
+        Path own = directory.resolve(Integer.toString(results.size()));
+        results.add(CompletableFuture.supplyAsync(() -> run(batch, own), pairs));
       }
     }
-    report(ends.stream().flatMap(end -> end.join().stream()).toList());
+    report(results.stream().flatMap(result -> result.join().stream()).toList());
   }
 
   private static List<ScenarioResult> run(Batch batch, Path directory) {
     int count = batch.scenarios().size();
-    var turns = new Phaser(count + 1);
-    List<CompletableFuture<ScenarioResult>> ends = new ArrayList<>();
+    var phases = new Phaser(count + 1);
+    List<CompletableFuture<ScenarioResult>> results = new ArrayList<>();
     List<ScenarioRun> runs = new ArrayList<>();
     try (NodePair pair = NodePair.start(directory);
         ExecutorService threads = Executors.newFixedThreadPool(count)) {
       for (Scenario scenario : batch.scenarios()) {
-        String array = "m" + ends.size();
-        var run = new ScenarioRun(scenario, array, directory, pair, batch.loss(), turns);
+        String array = "m" + results.size();
+        var run = new ScenarioRun(scenario, array, directory, pair, batch.loss(), phases);
         runs.add(run);
-        ends.add(
+        results.add(
             CompletableFuture.runAsync(run::run, threads)
                 .handle((_, e) -> new ScenarioResult(scenario, batch.loss(), failure(e))));
       }
       try {
-        turns.arriveAndAwaitAdvance();
-        runs.forEach(ScenarioRun::hurry);
+        phases.arriveAndAwaitAdvance();
+        runs.forEach(ScenarioRun::speedUp);
         pair.lose(batch.loss());
-        turns.arriveAndAwaitAdvance();
-        turns.arriveAndAwaitAdvance();
+        phases.arriveAndAwaitAdvance();
+        phases.arriveAndAwaitAdvance();
         pair.bringBack(batch.loss());
-        turns.arriveAndDeregister();
+        phases.arriveAndDeregister();
       } finally {
-        turns.forceTermination();
+        phases.forceTermination();
       }
-      List<ScenarioResult> all = ends.stream().map(CompletableFuture::join).toList();
-      if (all.stream().anyMatch(end -> !end.failure().isEmpty())) {
+      List<ScenarioResult> all = results.stream().map(CompletableFuture::join).toList();
+      if (all.stream().anyMatch(result -> !result.failure().isEmpty())) {
         all.forEach(System.out::println);
         System.out.println(pair.logs());
       }
@@ -142,16 +143,18 @@ class ClustermdIT {
   }
 
   /** Reports one line for each scenario, with the kinds of node loss that it was run with. */
-  private static void report(List<ScenarioResult> ends) {
+  private static void report(List<ScenarioResult> results) {
     Map<Scenario, StringBuilder> rows = new LinkedHashMap<>();
     var failures = new StringBuilder();
-    for (ScenarioResult end : ends) {
+    for (ScenarioResult result : results) {
       StringBuilder row =
-          rows.computeIfAbsent(end.scenario(), name -> new StringBuilder("%-68s".formatted(name)));
-      row.append(" %s".formatted(end.loss()));
-      if (!end.failure().isEmpty()) {
+          rows.computeIfAbsent(
+              result.scenario(), name -> new StringBuilder("%-68s".formatted(name)));
+      row.append(" %s".formatted(result.loss()));
+      if (!result.failure().isEmpty()) {
         row.append(" FAILED");
-        failures.append("%n%s, %s: %s".formatted(end.scenario(), end.loss(), end.failure()));
+        failures.append(
+            "%n%s, %s: %s".formatted(result.scenario(), result.loss(), result.failure()));
       }
     }
     rows.values().forEach(System.out::println);

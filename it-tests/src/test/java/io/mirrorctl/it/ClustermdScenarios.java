@@ -12,21 +12,21 @@ final class ClustermdScenarios {
   private ClustermdScenarios() {}
 
   static List<Scenario> all() {
-    return Stream.concat(both("r1", "a b"), both("r10", "a b c")).toList();
+    return Stream.concat(forLevel("r1", "a b"), forLevel("r10", "a b c")).toList();
   }
 
   /**
    * Returns the two-member scenarios in which a node takes over a copy operation or a disk is
    * replaced.
    */
-  static List<Scenario> some() {
+  static List<Scenario> quickSubset() {
     Set<String> names =
         Set.of(
             "02r1_Manage_add", "02r1_Manage_re-add", "03r1_switch-recovery", "03r1_switch-resync");
     return all().stream().filter(one -> names.contains(one.name())).toList();
   }
 
-  private static Stream<Scenario> both(String level, String members) {
+  private static Stream<Scenario> forLevel(String level, String members) {
     return Stream.of(
             Scenario.of(
                 "00%s_Create",
@@ -140,14 +140,14 @@ final class ClustermdScenarios {
                 lose n1
                 expect resync
                 """))
-        .map(scenario -> on(scenario, level, members));
+        .map(scenario -> instantiate(scenario, level, members));
   }
 
-  private static Scenario on(Scenario scenario, String level, String members) {
+  private static Scenario instantiate(Scenario scenario, String level, String members) {
     String more = Integer.toString(members.split(" ", -1).length + 1);
     return new Scenario(
         scenario.name().formatted(level),
-        scenario.about(),
+        scenario.description(),
         scenario.lines().stream()
             .map(line -> line.replace("MEMBERS", members).replace("MORE", more))
             .toList());

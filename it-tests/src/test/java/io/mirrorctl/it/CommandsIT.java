@@ -93,15 +93,17 @@ class CommandsIT {
   @Tag("slow")
   @Test
   void aBenchmarkThatIsInterruptedLeavesNoFiles() throws IOException {
-    Path place = Files.createDirectory(directory.resolve("place"));
-    List<String> command = LauncherCommand.command("bench", "--size=16M", "--dir", place);
+    Path benchDirectory = Files.createDirectory(directory.resolve("place"));
+    List<String> command = LauncherCommand.command("bench", "--size=16M", "--dir", benchDirectory);
     try (Background bench = Background.start(command, directory.resolve("log"))) {
-      bench.await("files", () -> !MoreFiles.listFiles(place).isEmpty() && isMeasuring(place));
+      bench.await(
+          "files",
+          () -> !MoreFiles.listFiles(benchDirectory).isEmpty() && isMeasuring(benchDirectory));
 
       bench.terminate();
     }
 
-    assertThat(place).isEmptyDirectory();
+    assertThat(benchDirectory).isEmptyDirectory();
   }
 
   @Tag("slow")
@@ -134,8 +136,8 @@ class CommandsIT {
     assertThat(Files.readString(report)).contains("\"complete\" : false", "\"mismatchBytes\" : 0");
   }
 
-  private static boolean isMeasuring(Path place) throws IOException {
-    return Files.exists(MoreFiles.listFiles(place).getFirst().resolve("plain"));
+  private static boolean isMeasuring(Path benchDirectory) throws IOException {
+    return Files.exists(MoreFiles.listFiles(benchDirectory).getFirst().resolve("plain"));
   }
 
   @Tag("slow")
@@ -165,8 +167,8 @@ class CommandsIT {
     Tool.of("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", small).run();
     try {
       Path second = small.resolve("b");
-      try (var made = new RandomAccessFile(second.toFile(), "rw")) {
-        made.setLength(32 << 20);
+      try (var image = new RandomAccessFile(second.toFile(), "rw")) {
+        image.setLength(32 << 20);
       }
       Files.write(small.resolve("rest"), new byte[60 << 10]);
 
@@ -207,8 +209,8 @@ class CommandsIT {
 
   private Path disk(String name) throws IOException {
     Path file = directory.resolve(name);
-    try (var made = new RandomAccessFile(file.toFile(), "rw")) {
-      made.setLength(32 << 20);
+    try (var image = new RandomAccessFile(file.toFile(), "rw")) {
+      image.setLength(32 << 20);
     }
     return file;
   }

@@ -54,7 +54,7 @@ class ConflictingCommandsIT {
   /** The members that were not faulty at the most recent status query. */
   private List<String> members = List.of();
 
-  private final List<String> story = new ArrayList<>();
+  private final List<String> history = new ArrayList<>();
 
   /** An operator who issues commands to one node. */
   private record Operator(NodeProcess node) {
@@ -113,16 +113,16 @@ class ConflictingCommandsIT {
     var random = new SplittableRandom(seed);
     try {
       for (int round = 0; round < count; round++) {
-        story.add("round " + round);
-        assembleWhereItIsNot();
-        giveAtOnce(command(random), command(random));
+        history.add("round " + round);
+        assembleWhereStopped();
+        sendConcurrently(command(random), command(random));
         awaitAgreement();
         writeThroughEach(random);
       }
-      endInSync();
+      stopAndCompareMembers();
     } catch (AssertionError | RuntimeException | IOException e) {
       System.out.println(
-          String.join("\n", story.subList(Math.max(0, story.size() - 40), story.size())));
+          String.join("\n", history.subList(Math.max(0, history.size() - 40), history.size())));
       operators.forEach(operator -> System.out.println(operator.node().log()));
       throw e;
     }
@@ -152,7 +152,7 @@ class ConflictingCommandsIT {
     };
   }
 
-  private void giveAtOnce(NodeRequest<?>... requests) {
+  private void sendConcurrently(NodeRequest<?>... requests) {
     var barrier = new CyclicBarrier(requests.length);
     List<CompletableFuture<String>> answers = new ArrayList<>();
     for (int i = 0; i < requests.length; i++) {
@@ -164,7 +164,7 @@ class ConflictingCommandsIT {
           .daemon()
           .start(() -> {
             try {
-              answer.complete(give(operator, request, barrier));
+              answer.complete(send(operator, request, barrier));
             } catch (Throwable e) {
               answer.completeExceptionally(e);
             }
@@ -172,7 +172,7 @@ class ConflictingCommandsIT {
     }
     for (int i = 0; i < requests.length; i++) {
       String answer = answers.get(i).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
-      story.add("n%d %s: %s".formatted(i + 1, requests[i], answer));
+      history.add("n%d %s: %s".formatted(i + 1, requests[i], answer));
       assertThat(answer)
           .as("the answer to %s", requests[i])
           .isNotBlank()
@@ -180,7 +180,7 @@ class ConflictingCommandsIT {
     }
   }
 
-  private static String give(Operator operator, NodeRequest<?> request, CyclicBarrier barrier) {
+  private static String send(Operator operator, NodeRequest<?> request, CyclicBarrier barrier) {
     try {
       barrier.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
       var _ = new NodeClient(operator.node().ready().socket()).call(request);
@@ -192,18 +192,18 @@ class ConflictingCommandsIT {
     }
   }
 
-  private void assembleWhereItIsNot() throws IOException, InterruptedException {
+  private void assembleWhereStopped() throws IOException, InterruptedException {
     for (Operator operator : operators) {
       if (!operator.hasArray()) {
-        look();
-        story.add("assembling " + members);
+        refreshMembers();
+        history.add("assembling " + members);
         var _ = operator.ask(NodeRequest.Assemble.of("m", members).withRun(true));
       }
     }
-    look();
+    refreshMembers();
   }
 
-  private void look() throws InterruptedException {
+  private void refreshMembers() throws InterruptedException {
     for (Operator operator : operators) {
       try {
         members =
@@ -225,13 +225,13 @@ class ConflictingCommandsIT {
   private Optional<String> seenBy(Operator operator) throws InterruptedException {
     try {
       ArrayDetail seen = detail(operator.node());
-      var told = new TreeSet<String>();
+      var memberStates = new TreeSet<String>();
       for (ArrayDetail.Member member : seen.members()) {
         if (!member.state().equals("faulty")) {
-          told.add(member.path() + " " + member.state());
+          memberStates.add(member.path() + " " + member.state());
         }
       }
-      return Optional.of(seen.events() + " " + told);
+      return Optional.of(seen.events() + " " + memberStates);
     } catch (IOException e) {
       return Optional.empty();
     }
@@ -280,8 +280,8 @@ class ConflictingCommandsIT {
     return found;
   }
 
-  private void endInSync() throws Exception {
-    assembleWhereItIsNot();
+  private void stopAndCompareMembers() throws Exception {
+    assembleWhereStopped();
     for (Operator operator : operators) {
       var _ =
           operator.ask(

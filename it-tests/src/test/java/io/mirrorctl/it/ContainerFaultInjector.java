@@ -15,7 +15,7 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  */
 final class ContainerFaultInjector {
   private final ContainerNodes nodes;
-  private final Duration session;
+  private final Duration sessionTimeout;
   private final SplittableGenerator random;
 
   enum Fault {
@@ -47,30 +47,31 @@ final class ContainerFaultInjector {
   static final List<Fault> ON_SERVERS =
       List.of(Fault.CUT_FROM_A_DISK, Fault.DISK_SERVER_CRASH, Fault.PAUSE, Fault.CRASH);
 
-  ContainerFaultInjector(ContainerNodes nodes, Duration session, SplittableGenerator random) {
+  ContainerFaultInjector(
+      ContainerNodes nodes, Duration sessionTimeout, SplittableGenerator random) {
     this.nodes = nodes;
-    this.session = session;
+    this.sessionTimeout = sessionTimeout;
     this.random = random;
   }
 
-  void inject(Fault blow) throws IOException, InterruptedException {
+  void inject(Fault fault) throws IOException, InterruptedException {
     int victim = random.nextInt(nodes.count());
     ServiceContainer node = nodes.node(victim);
-    Incarnation life = life(victim);
+    Incarnation incarnation = awaitIncarnation(victim);
     long since = System.nanoTime();
-    switch (blow) {
+    switch (fault) {
       case CRASH -> {
         node.crash();
-        awaitRemoval(life, "it is dead");
+        awaitRemoval(incarnation, "it is dead");
       }
       case PAUSE -> {
         node.pause();
-        awaitRemoval(life, "it sleeps");
+        awaitRemoval(incarnation, "it sleeps");
         node.resume();
       }
       case CUT_FROM_ZOOKEEPER -> {
         node.disconnect("ensemble");
-        awaitRemoval(life, "it is cut off");
+        awaitRemoval(incarnation, "it is cut off");
         node.connect("ensemble");
       }
       case LOSE_THE_LEADER -> {
@@ -88,39 +89,40 @@ final class ContainerFaultInjector {
       case CUT_FROM_A_DISK -> {
         String path = random.nextBoolean() ? "storage-a" : "storage-b";
         node.disconnect(path);
-        awaitRemoval(life, "it does not reach a disk");
+        awaitRemoval(incarnation, "it does not reach a disk");
         node.connect(path);
       }
       case DISK_SERVER_CRASH -> {
         nodes.service(random.nextBoolean() ? "disk-a" : "disk-b").crash();
-        Thread.sleep(session); // The disk may return before or after the nodes fail it.
+        Thread.sleep(sessionTimeout); // The disk may return before or after the nodes fail it.
       }
     }
     nodes.awaitAllServing();
     nodes.await("all disks are in sync", this::reAddDisks);
     System.out.printf(
         "ContainersIT: %s of %s, all well after %d s%n",
-        blow, node.name(), Duration.ofNanos(System.nanoTime() - since).toSeconds());
+        fault, node.name(), Duration.ofNanos(System.nanoTime() - since).toSeconds());
   }
 
-  private Incarnation life(int node) throws InterruptedException {
-    var life = new AtomicReference<Optional<Incarnation>>();
+  private Incarnation awaitIncarnation(int node) throws InterruptedException {
+    var incarnation = new AtomicReference<Optional<Incarnation>>();
     nodes.await(
         nodes.node(node).name() + " is in the cluster",
         () -> {
-          life.set(nodes.incarnation(node));
-          return life.get().isPresent();
+          incarnation.set(nodes.incarnation(node));
+          return incarnation.get().isPresent();
         });
-    return life.get().orElseThrow();
+    return incarnation.get().orElseThrow();
   }
 
   /**
    * Waits until the other nodes continue without this incarnation. The node's next incarnation may
    * have started by then.
    */
-  private void awaitRemoval(Incarnation life, String why) throws InterruptedException {
+  private void awaitRemoval(Incarnation incarnation, String why) throws InterruptedException {
     nodes.await(
-        "the others go on without %s, as %s".formatted(life, why), () -> nodes.hasLeft(life));
+        "the others go on without %s, as %s".formatted(incarnation, why),
+        () -> nodes.hasLeft(incarnation));
   }
 
   /** Re-adds the disks that all nodes had lost, which is an operator's task. */

@@ -19,7 +19,7 @@ import org.testcontainers.DockerClientFactory;
  */
 final class ContainerImages {
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
-  private static final Path OURS = Path.of("src/test/resources/container");
+  private static final Path TEST_CONTEXT = Path.of("src/test/resources/container");
   private static final String NODE = "mirrorctl-it";
   private static final Supplier<ImmutableMap<String, String>> BUILT =
       Suppliers.memoize(ContainerImages::buildAll);
@@ -37,8 +37,8 @@ final class ContainerImages {
     }
     String base = requireNonNullElse(System.getenv("MIRRORCTL_BASE_IMAGE"), "");
     build(CHECKOUT, Path.of("packaging/container/Dockerfile"), NODE, base);
-    build(OURS, Path.of("Dockerfile"), NODE + "-zookeeper", NODE, "--target=zookeeper");
-    build(OURS, Path.of("Dockerfile"), NODE + "-nbdkit", NODE, "--target=nbdkit");
+    build(TEST_CONTEXT, Path.of("Dockerfile"), NODE + "-zookeeper", NODE, "--target=zookeeper");
+    build(TEST_CONTEXT, Path.of("Dockerfile"), NODE + "-nbdkit", NODE, "--target=nbdkit");
     return ImmutableMap.of(
         "MIRRORCTL_IMAGE", NODE,
         "ZOOKEEPER_IMAGE", NODE + "-zookeeper",

@@ -29,25 +29,25 @@ final class ContainerNodes extends SoakNodeConnections {
 
   private final Path directory;
   private final ComposeFile compose;
-  private final Duration session;
+  private final Duration sessionTimeout;
   private final ImmutableMap<String, Network> networks;
   private final Map<String, ServiceContainer> containers = new LinkedHashMap<>();
 
-  private ContainerNodes(Path directory, ComposeFile compose, Duration session) {
+  private ContainerNodes(Path directory, ComposeFile compose, Duration sessionTimeout) {
     super(ARRAY, Env.system());
     this.directory = directory;
     this.compose = compose;
-    this.session = session;
-    var made = ImmutableMap.<String, Network>builder();
+    this.sessionTimeout = sessionTimeout;
+    var builder = ImmutableMap.<String, Network>builder();
     compose
         .networks()
         .forEach((name, internal) ->
-            made.put(
+            builder.put(
                 name,
                 Network.builder()
                     .createNetworkCmdModifier(command -> command.withInternal(internal))
                     .build()));
-    networks = made.buildOrThrow();
+    networks = builder.buildOrThrow();
   }
 
   /**
@@ -56,9 +56,9 @@ final class ContainerNodes extends SoakNodeConnections {
    * @param directory the parent of the directories that are created for each volume of the file and
    *     for the sockets of each node
    */
-  static ContainerNodes start(Path directory, ComposeFile compose, Duration session)
+  static ContainerNodes start(Path directory, ComposeFile compose, Duration sessionTimeout)
       throws IOException {
-    var nodes = new ContainerNodes(directory, compose, session);
+    var nodes = new ContainerNodes(directory, compose, sessionTimeout);
     try {
       for (Service service : compose.services().values()) {
         nodes.containers.put(service.name(), nodes.container(service));
@@ -87,7 +87,7 @@ final class ContainerNodes extends SoakNodeConnections {
     }
     List<String> command = new ArrayList<>(service.command());
     if (service.name().startsWith("n")) {
-      command.addAll(List.of("--session-timeout", session.toSeconds() + "s"));
+      command.addAll(List.of("--session-timeout", sessionTimeout.toSeconds() + "s"));
       Path sockets = shared(directory.resolve(service.name()));
       binds.add(new Bind(sockets.toString(), new Volume("/run/mirrorctl")));
     }

@@ -33,13 +33,14 @@ class ContainersIT {
   private static final Path EXAMPLE = Path.of("../packaging/container/compose.yaml");
   private static final Path SERVERS = Path.of("src/test/resources/container/disks.yaml");
   private static final Path HOSTS = Path.of("src/test/resources/container/hosts.yaml");
-  private static final Duration LONG = Duration.ofSeconds(Long.getLong("containers.seconds", 600));
+  private static final Duration LONG_RUN =
+      Duration.ofSeconds(Long.getLong("containers.seconds", 600));
 
   /**
    * Matches fio's messages for data that differs from what it wrote. Any other error means that a
    * node failed.
    */
-  private static final Pattern WRONG =
+  private static final Pattern VERIFY_FAILURE =
       Pattern.compile("verify: bad|verify failed|bad magic|bad header|Invalid or incomplete");
 
   @TempDir(cleanup = CleanupMode.ON_SUCCESS)
@@ -58,14 +59,14 @@ class ContainersIT {
   @Tag("nightly")
   @Test
   void theDocumentedExampleSurvivesALongRun() throws IOException, InterruptedException {
-    run(EXAMPLE, ContainerFaultInjector.ON_FILES, LONG);
+    run(EXAMPLE, ContainerFaultInjector.ON_FILES, LONG_RUN);
   }
 
   @Tag("nightly")
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServersInALongRun()
       throws IOException, InterruptedException {
-    run(SERVERS, ContainerFaultInjector.ON_SERVERS, LONG);
+    run(SERVERS, ContainerFaultInjector.ON_SERVERS, LONG_RUN);
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
@@ -89,7 +90,7 @@ class ContainersIT {
   }
 
   /** Injects each fault once, and then random faults until the time is up. */
-  private void run(Path file, List<Fault> blows, Duration length)
+  private void run(Path file, List<Fault> faults, Duration length)
       throws IOException, InterruptedException {
     long seed = Long.getLong("containers.seed", System.nanoTime());
     System.out.printf("ContainersIT: -Dcontainers.seed=%d%n", seed);
@@ -100,8 +101,8 @@ class ContainersIT {
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, SESSION)) {
       try {
         nodes.awaitAllServing();
-        List<SoakWriteClient> clients = strike(nodes, blows, length, random);
-        assertAllIsThere(nodes, clients);
+        List<SoakWriteClient> clients = injectFaultsUnderLoad(nodes, faults, length, random);
+        assertNoWriteLost(nodes, clients);
         assertThat(nodes.logs()).doesNotContain("Linux AIO");
         stopCleanly(nodes);
       } catch (AssertionError | RuntimeException | IOException e) {
@@ -130,8 +131,8 @@ class ContainersIT {
     Tool.of(command).run();
   }
 
-  private static List<SoakWriteClient> strike(
-      ContainerNodes nodes, List<Fault> blows, Duration length, SplittableGenerator random)
+  private static List<SoakWriteClient> injectFaultsUnderLoad(
+      ContainerNodes nodes, List<Fault> faults, Duration length, SplittableGenerator random)
       throws IOException, InterruptedException {
     List<SoakWriteClient> clients = new ArrayList<>();
     for (int i = 0; i < nodes.count(); i++) {
@@ -139,11 +140,11 @@ class ContainersIT {
       clients.add(new SoakWriteClient(nodes, "ledger" + i, ledger, random.split()));
     }
     var reader = new SoakVerifyingReader(nodes, clients, random.split());
-    var trouble = new ContainerFaultInjector(nodes, SESSION, random.split());
+    var injector = new ContainerFaultInjector(nodes, SESSION, random.split());
     try {
       long end = System.nanoTime() + length.toNanos();
-      for (int i = 0; i < blows.size() || System.nanoTime() < end; i++) {
-        trouble.inject(blows.get(i < blows.size() ? i : random.nextInt(blows.size())));
+      for (int i = 0; i < faults.size() || System.nanoTime() < end; i++) {
+        injector.inject(faults.get(i < faults.size() ? i : random.nextInt(faults.size())));
         writeAndVerifyWithFio(nodes, random);
         clients.forEach(SoakWriteClient::rethrowFailure);
         reader.rethrowFailure();
@@ -197,20 +198,20 @@ class ContainersIT {
                 "--verify_state_save=0"));
     command.addAll(List.of(more));
     Tool.Output output = Tool.of(command).runUnchecked();
-    assertThat(output.toString()).doesNotContainPattern(WRONG);
+    assertThat(output.toString()).doesNotContainPattern(VERIFY_FAILURE);
     return output.status() == 0;
   }
 
-  private static void assertAllIsThere(ContainerNodes nodes, List<SoakWriteClient> clients)
+  private static void assertNoWriteLost(ContainerNodes nodes, List<SoakWriteClient> clients)
       throws InterruptedException {
     nodes.await("the disks are in sync", () -> isInSync(nodes, 0));
     for (SoakWriteClient client : clients) {
       System.out.printf("ContainersIT: %s%n", client.summary());
       for (int node = 0; node < nodes.count(); node++) {
-        int asked = node;
+        int nodeIndex = node;
         nodes.await(
             "%s is read through %s".formatted(client.summary(), ContainerNodes.name(node)),
-            () -> isRead(client, asked));
+            () -> tryVerify(client, nodeIndex));
       }
       assertThat(client.checks()).as(client.summary()).isPositive();
     }
@@ -225,7 +226,7 @@ class ContainersIT {
     }
   }
 
-  private static boolean isRead(SoakWriteClient client, int node) {
+  private static boolean tryVerify(SoakWriteClient client, int node) {
     try {
       client.check(node);
       return true;
@@ -240,9 +241,9 @@ class ContainersIT {
    */
   private static void stopCleanly(ContainerNodes nodes) throws InterruptedException {
     for (int node = 0; node < nodes.count(); node++) {
-      int ending = node;
+      int nodeIndex = node;
       ServiceContainer container = nodes.node(node);
-      nodes.await(container.name() + " has nothing to copy", () -> isInSync(nodes, ending));
+      nodes.await(container.name() + " has nothing to copy", () -> isInSync(nodes, nodeIndex));
       nodes.await(container.name() + " is healthy", container::isHealthy);
       assertThat(container.terminate()).as(container::getLogs).isZero();
     }

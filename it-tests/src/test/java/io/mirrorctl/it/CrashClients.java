@@ -26,5 +26,5 @@ interface CrashClients {
    * Verifies that the node has the state that the clients require. Call this method after each
    * start of the node.
    */
-  default void started(ServedArray array) throws IOException, InterruptedException {}
+  default void onNodeStarted(ServedArray array) throws IOException, InterruptedException {}
 }

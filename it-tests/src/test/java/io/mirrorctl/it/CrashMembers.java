@@ -62,32 +62,32 @@ interface CrashMembers extends AutoCloseable {
    * Returns members that are NBD exports of another machine and lose power together with the node.
    * Each unflushed sector is either kept or lost.
    *
-   * @param shown how each disk is presented to the node
+   * @param wrapper how each disk is presented to the node
    */
   static CrashMembers losingPower(
-      Path socket, List<SimDisk> disks, UnaryOperator<BlockDevice> shown) throws IOException {
-    return new PowerLoss(socket, disks, shown);
+      Path socket, List<SimDisk> disks, UnaryOperator<BlockDevice> wrapper) throws IOException {
+    return new PowerLoss(socket, disks, wrapper);
   }
 
   /** See {@link #losingPower}. */
   final class PowerLoss implements CrashMembers {
     private final Path socket;
     private final List<SimDisk> disks;
-    private final UnaryOperator<BlockDevice> shown;
+    private final UnaryOperator<BlockDevice> wrapper;
     private final NbdExports exports = new NbdExports();
     private final NbdServer server;
 
-    private PowerLoss(Path socket, List<SimDisk> disks, UnaryOperator<BlockDevice> shown)
+    private PowerLoss(Path socket, List<SimDisk> disks, UnaryOperator<BlockDevice> wrapper)
         throws IOException {
       this.socket = socket;
       this.disks = new ArrayList<>(disks);
-      this.shown = shown;
+      this.wrapper = wrapper;
       IntStream.range(0, disks.size()).forEach(this::export);
       server = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
     }
 
     private void export(int number) {
-      exports.add("m" + number, shown.apply(disks.get(number)), "");
+      exports.add("m" + number, wrapper.apply(disks.get(number)), "");
     }
 
     @Override

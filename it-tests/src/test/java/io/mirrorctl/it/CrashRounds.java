@@ -50,15 +50,15 @@ final class CrashRounds {
   /** Runs the rounds and then stops the node cleanly. */
   void run(int rounds, String... options) throws IOException, InterruptedException {
     try (ServedArray array = ServedArray.start(directory, members.disks(), options)) {
-      clients.started(array);
+      clients.onNodeStarted(array);
       ledger = new WriteLedger(onConnection(array, RawDisk::size));
       for (int round = 1; round <= rounds; round++) {
         killWhileWriting(array, round == rounds && durableWrites == 0);
         assertBitmapCoversDifferences();
         array.node().restart();
-        assertPromisesAreKept(array);
+        assertDurableWritesSurvive(array);
       }
-      settle(array);
+      awaitResyncAndVerify(array);
       assertThat(array.node().terminate()).as("exit status after SIGTERM").isZero();
     }
     members.inspect(devices -> {
@@ -74,14 +74,14 @@ final class CrashRounds {
   /**
    * Kills the node at a random moment.
    *
-   * @param promised whether to wait for a durable write first, so that even a run with few rounds
-   *     verifies one
+   * @param awaitDurable whether to wait for a durable write first, so that even a run with few
+   *     rounds verifies one
    */
-  private void killWhileWriting(ServedArray array, boolean promised)
+  private void killWhileWriting(ServedArray array, boolean awaitDurable)
       throws IOException, InterruptedException {
     try (CrashWriters writers =
         CrashWriters.start(clients.connect(array), ledger, random.split())) {
-      if (promised) {
+      if (awaitDurable) {
         ledger.awaitDurableWrite(TestTimeout.AFTER);
       }
       // Long delays reach the clearing of bits. Short delays interrupt the resync from the previous
@@ -106,14 +106,15 @@ final class CrashRounds {
     });
   }
 
-  private void assertPromisesAreKept(ServedArray array) throws IOException, InterruptedException {
+  private void assertDurableWritesSurvive(ServedArray array)
+      throws IOException, InterruptedException {
     long[] found = onConnection(array, CrashRounds::contents);
     assertThat(ledger.violations(found)).as("broken promises after the kill").isEmpty();
     assertThat(onConnection(array, RawDisk::flush)).as("result of a flush").isZero();
-    ledger.settle(found);
-    clients.started(array);
+    ledger.resetBaseline(found);
+    clients.onNodeStarted(array);
     if (random.nextInt(3) > 0) {
-      settle(array);
+      awaitResyncAndVerify(array);
     }
   }
 
@@ -121,7 +122,7 @@ final class CrashRounds {
    * Waits for the resync to finish, and verifies that it changed no data that a client has read and
    * that the members are identical.
    */
-  private void settle(ServedArray array) throws IOException, InterruptedException {
+  private void awaitResyncAndVerify(ServedArray array) throws IOException, InterruptedException {
     array.awaitIdle();
     assertThat(ledger.violations(onConnection(array, CrashRounds::contents)))
         .as("what the resync has changed")

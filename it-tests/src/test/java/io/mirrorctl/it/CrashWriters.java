@@ -42,12 +42,12 @@ final class CrashWriters implements AutoCloseable {
       RawDisk connection = writers.connections.get(i % 2);
       SplittableRandom own = random.split();
       writers.threads.add(
-          CompletableFuture.runAsync(() -> writers.writeUntilTheEnd(connection, own), pool));
+          CompletableFuture.runAsync(() -> writers.writeUntilStopped(connection, own), pool));
     }
     return writers;
   }
 
-  private void writeUntilTheEnd(RawDisk connection, SplittableRandom random) {
+  private void writeUntilStopped(RawDisk connection, SplittableRandom random) {
     try {
       while (!stopped) {
         step(connection, random);
@@ -60,8 +60,8 @@ final class CrashWriters implements AutoCloseable {
   private void step(RawDisk connection, SplittableRandom random) throws IOException {
     int choice = random.nextInt(100);
     if (choice < 12) {
-      long since = ledger.flushing();
-      expectDone(connection.flush());
+      long since = ledger.beforeFlush();
+      assertSuccess(connection.flush());
       ledger.flushed(since);
       return;
     }
@@ -75,17 +75,17 @@ final class CrashWriters implements AutoCloseable {
             : random.nextInt(ledger.blocks() - length + 1);
     if (choice < 18) {
       WriteLedger.Write zero = ledger.zero(first, length);
-      expectDone(connection.writeZeroes(zero.offset(), zero.length()));
+      assertSuccess(connection.writeZeroes(zero.offset(), zero.length()));
       ledger.completed(zero, false);
     } else {
       boolean durable = choice < 35;
       WriteLedger.Write write = ledger.write(first, length);
-      expectDone(connection.write(write.offset(), write.data(), durable));
+      assertSuccess(connection.write(write.offset(), write.data(), durable));
       ledger.completed(write, durable);
     }
   }
 
-  private static void expectDone(int error) {
+  private static void assertSuccess(int error) {
     if (error != 0) {
       throw new AssertionError("the node answered with error " + error);
     }

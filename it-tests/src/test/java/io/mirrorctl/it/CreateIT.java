@@ -149,8 +149,8 @@ class CreateIT {
 
   private Path disk(String name) throws IOException {
     Path file = directory.resolve(name);
-    try (var made = new RandomAccessFile(file.toFile(), "rw")) {
-      made.setLength(32 << 20);
+    try (var image = new RandomAccessFile(file.toFile(), "rw")) {
+      image.setLength(32 << 20);
     }
     return file;
   }

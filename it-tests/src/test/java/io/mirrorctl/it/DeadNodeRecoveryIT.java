@@ -64,13 +64,13 @@ class DeadNodeRecoveryIT {
   @MethodSource("clusteredFixtures")
   void theKernelAcceptsItsOwnArrayAfterTwoNodesAdoptedIt(KernelFixture fixture)
       throws IOException, InterruptedException {
-    Left left = adopt(fixture);
+    RecoveredArray recovered = adopt(fixture);
 
-    assertKernelTakes(left.files, left.content);
+    assertKernelAccepts(recovered.files, recovered.content);
   }
 
   /** Returns the members, now identical, and the content that both nodes read from them. */
-  private Left adopt(KernelFixture fixture) throws IOException, InterruptedException {
+  private RecoveredArray adopt(KernelFixture fixture) throws IOException, InterruptedException {
     List<Path> files = new ArrayList<>();
     for (int member = 0; member < fixture.members(); member++) {
       files.add(Files.write(directory.resolve("m" + member), fixture.image(member)));
@@ -78,21 +78,21 @@ class DeadNodeRecoveryIT {
     byte[] content;
     try (SharedArrayNodes nodes = SharedArrayNodes.start(directory, files, SESSION, 2)) {
       content = content(nodes, 0);
-      assertEachSectorIsOfAMember(fixture, content);
+      assertSectorsMatchAMember(fixture, content);
       assertThat(content(nodes, 1)).as("through the second node").isEqualTo(content);
       nodes.awaitInSync(0);
       assertThat(content(nodes, 0)).as("after the resync").isEqualTo(content);
-      endInSync(nodes);
+      awaitSyncAndStop(nodes);
     }
     assertEqualAndClean(files.subList(0, 2));
-    return new Left(files, sha256(content));
+    return new RecoveredArray(files, sha256(content));
   }
 
   /**
    * Asserts that each sector matches one of the members. Where the members differ, either copy is
    * acceptable.
    */
-  private static void assertEachSectorIsOfAMember(KernelFixture fixture, byte[] content) {
+  private static void assertSectorsMatchAMember(KernelFixture fixture, byte[] content) {
     byte[] first = fixture.image(0);
     byte[] second = fixture.image(1);
     int start = fixture.facts().at("/members/0/superblock/data_offset").asInt() * 512;
@@ -114,7 +114,7 @@ class DeadNodeRecoveryIT {
     leaveDirty(files, 1, 90, 91);
     assertThat(differingSectors(files)).isEqualTo(4 * 8);
     try (SharedArrayNodes nodes = SharedArrayNodes.start(directory, files, SESSION, 1)) {
-      endInSync(nodes);
+      awaitSyncAndStop(nodes);
     }
     assertEqualAndClean(files);
   }
@@ -138,7 +138,7 @@ class DeadNodeRecoveryIT {
       assertThat(differingSectors(files)).isEqualTo(8);
 
       Awaitility.await().atMost(TestTimeout.AFTER).until(() -> nodes.seesActiveNodes(0, 1));
-      endInSync(nodes);
+      awaitSyncAndStop(nodes);
     }
     assertEqualAndClean(files);
   }
@@ -160,7 +160,7 @@ class DeadNodeRecoveryIT {
       assertThat(differingSectors(files)).isEqualTo(1024);
 
       nodes.change(0, new NodeRequest.ReAdd(SharedArrayNodes.ARRAY, lost));
-      endInSync(nodes);
+      awaitSyncAndStop(nodes);
     }
     assertEqualAndClean(files);
   }
@@ -173,14 +173,14 @@ class DeadNodeRecoveryIT {
   @Tag("nightly")
   @Test
   void theKernelAcceptsAnArrayOfDeadNodesAfterAdoption() throws IOException, InterruptedException {
-    Left left = killBoth();
+    RecoveredArray recovered = killBoth();
 
-    assertKernelTakes(left.files, left.content);
+    assertKernelAccepts(recovered.files, recovered.content);
   }
 
-  private record Left(List<Path> files, String content) {}
+  private record RecoveredArray(List<Path> files, String content) {}
 
-  private Left killBoth() throws IOException, InterruptedException {
+  private RecoveredArray killBoth() throws IOException, InterruptedException {
     List<Path> files =
         TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
     List<SoakWriteClient> writers = new ArrayList<>();
@@ -219,9 +219,9 @@ class DeadNodeRecoveryIT {
         writer.check(1);
       }
       String content = sha256(content(nodes, 1));
-      endInSync(nodes);
+      awaitSyncAndStop(nodes);
       assertEqualAndClean(files);
-      return new Left(files, content);
+      return new RecoveredArray(files, content);
     } finally {
       for (SoakWriteClient writer : writers) {
         writer.close();
@@ -235,7 +235,7 @@ class DeadNodeRecoveryIT {
    */
   private static void leaveDirty(List<Path> files, int slot, int... chunks) throws IOException {
     for (Path file : files) {
-      long start = bitsOf(file, slot);
+      long start = bitmapOffset(file, slot);
       try (var out = new RandomAccessFile(file.toFile(), "rw")) {
         for (int chunk : chunks) {
           out.seek(start + chunk / 8);
@@ -250,7 +250,7 @@ class DeadNodeRecoveryIT {
     }
   }
 
-  private static long bitsOf(Path file, int slot) throws IOException {
+  private static long bitmapOffset(Path file, int slot) throws IOException {
     var start = new ArrayList<Long>();
     TestArrayCreator.onFiles(
         List.of(file),
@@ -297,7 +297,8 @@ class DeadNodeRecoveryIT {
   }
 
   /** Waits until all copying has finished, and makes all nodes leave. */
-  private static void endInSync(SharedArrayNodes nodes) throws IOException, InterruptedException {
+  private static void awaitSyncAndStop(SharedArrayNodes nodes)
+      throws IOException, InterruptedException {
     for (int node = 0; node < nodes.count(); node++) {
       if (nodes.node(node).isAlive()) {
         nodes.awaitInSync(node);
@@ -312,7 +313,7 @@ class DeadNodeRecoveryIT {
     assertThat(dirtySlots(files)).as("slots with bits").isZero();
   }
 
-  private static void assertKernelTakes(List<Path> files, String content) {
+  private static void assertKernelAccepts(List<Path> files, String content) {
     Map<String, String> verdict =
         KernelCheck.of(files.toArray(Path[]::new)).expectSha256(content).run();
     assertThat(verdict)

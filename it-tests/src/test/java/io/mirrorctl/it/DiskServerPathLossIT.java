@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ClusterNodes.awaitExport;
 import static io.mirrorctl.it.ClusterNodes.connect;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static io.mirrorctl.it.ClusterNodes.slots;
-import static io.mirrorctl.it.ClusterNodes.soon;
 import static io.mirrorctl.it.ClusterNodes.states;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -26,19 +26,19 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class DiskServerPathLossIT {
-  private static final long PART = 4 << 20;
-  private static final long ENOUGH = 100;
+  private static final long REGION_BYTES = 4 << 20;
+  private static final long MIN_WRITES = 100;
 
   /** The message of a node whose session with the disk server has been terminated. */
-  private static final String CUT = "there is no connection to its server";
+  private static final String DISCONNECTED_MESSAGE = "there is no connection to its server";
 
   @TempDir Path directory;
   private final List<AutoCloseable> running = new ArrayList<>();
-  private TcpProxy way;
+  private TcpProxy proxy;
   private NodeProcess other;
   private NodeProcess loser;
-  private SequenceNumberWriter goesOn;
-  private SequenceNumberWriter loses;
+  private SequenceNumberWriter survivingWriter;
+  private SequenceNumberWriter disconnectedWriter;
 
   @AfterEach
   void stop() throws Exception {
@@ -49,17 +49,17 @@ class DiskServerPathLossIT {
 
   @Test
   void theOtherNodeHasTheSessionTerminated() throws Exception {
-    assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
+    assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(DISCONNECTED_MESSAGE);
   }
 
   @Test
   void aNodeOfAnEarlierReleaseHasNoSessionTerminated() throws Exception {
-    assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(CUT);
+    assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(DISCONNECTED_MESSAGE);
   }
 
   @Test
   void aServerOfAnEarlierReleaseTerminatesNoSession() throws Exception {
-    assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(CUT);
+    assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(DISCONNECTED_MESSAGE);
   }
 
   private static List<String> released() throws IOException {
@@ -74,27 +74,29 @@ class DiskServerPathLossIT {
       throws Exception {
     cutWhileBothWrite(serverProgram, otherProgram);
 
-    soon("it is decided", () -> loses.ended().isDone() || states(other).contains("faulty"));
+    eventually(
+        "it is decided",
+        () -> disconnectedWriter.completion().isDone() || states(other).contains("faulty"));
 
     assertThat(states(other)).containsExactly("in-sync", "in-sync");
-    assertThat(loses.ended().join()).isPresent();
-    soon("it says why", () -> loser.log().contains("path-lost"));
-    way.restore();
-    soon("it is back", () -> slots(other).equals(List.of("n1 active", "n2 active")));
+    assertThat(disconnectedWriter.completion().join()).isPresent();
+    eventually("it says why", () -> loser.log().contains("path-lost"));
+    proxy.restore();
+    eventually("it is back", () -> slots(other).equals(List.of("n1 active", "n2 active")));
     assertNothingIsLost();
     assertThat(states(loser)).containsExactly("in-sync", "in-sync");
     return loser.log();
   }
 
   private void assertNothingIsLost() throws IOException {
-    long before = goesOn.count();
-    soon("writes go on", () -> goesOn.count() > before + ENOUGH);
-    assertThat(goesOn.stop()).isEmpty();
+    long before = survivingWriter.count();
+    eventually("writes go on", () -> survivingWriter.count() > before + MIN_WRITES);
+    assertThat(survivingWriter.stop()).isEmpty();
     for (NodeProcess node : List.of(other, loser)) {
       awaitExport(node);
       try (NbdDevice reader = connect(node)) {
-        goesOn.check(reader);
-        loses.check(reader);
+        survivingWriter.check(reader);
+        disconnectedWriter.check(reader);
       }
       assertThat(node.log()).doesNotContain("halted");
     }
@@ -103,18 +105,22 @@ class DiskServerPathLossIT {
   private void cutWhileBothWrite(List<String> serverProgram, List<String> otherProgram)
       throws IOException {
     MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
-    EmbeddedZooKeeper zookeeper = keep(SharedArrayNodes.zookeeper(directory.resolve("zk")));
+    EmbeddedZooKeeper zookeeper =
+        closeAfterTest(SharedArrayNodes.zookeeper(directory.resolve("zk")));
     String server =
-        keep(DiskServerProcess.startBy(
-                serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
+        closeAfterTest(
+                DiskServerProcess.startWith(
+                    serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
             .field("nbd");
-    way = keep(new TcpProxy(server));
+    proxy = closeAfterTest(new TcpProxy(server));
     other = node(otherProgram, "n1", zookeeper, server);
-    loser = node(Jvm.mirrorctl(), "n2", zookeeper, way.connectString());
-    goesOn = keep(SequenceNumberWriter.start(connect(other), 0));
-    loses = keep(SequenceNumberWriter.start(connect(loser), PART));
-    soon("both write", () -> goesOn.count() > ENOUGH && loses.count() > ENOUGH);
-    way.cut();
+    loser = node(Jvm.mirrorctl(), "n2", zookeeper, proxy.connectString());
+    survivingWriter = closeAfterTest(SequenceNumberWriter.start(connect(other), 0));
+    disconnectedWriter = closeAfterTest(SequenceNumberWriter.start(connect(loser), REGION_BYTES));
+    eventually(
+        "both write",
+        () -> survivingWriter.count() > MIN_WRITES && disconnectedWriter.count() > MIN_WRITES);
+    proxy.cut();
   }
 
   private NodeProcess node(
@@ -130,12 +136,13 @@ class DiskServerPathLossIT {
             "--nbd=unix:" + directory.resolve(name + ".nbd"),
             "--assemble=m=%s,nbd://%s/b".formatted(directory.resolve("a"), server));
     List<String> command = Stream.concat(program.stream(), arguments.stream()).toList();
-    NodeProcess node = keep(NodeProcess.ofCommand(directory.resolve(name + ".log"), command));
+    NodeProcess node =
+        closeAfterTest(NodeProcess.ofCommand(directory.resolve(name + ".log"), command));
     awaitExport(node);
     return node;
   }
 
-  private <T extends AutoCloseable> T keep(T one) {
+  private <T extends AutoCloseable> T closeAfterTest(T one) {
     running.add(one);
     return one;
   }

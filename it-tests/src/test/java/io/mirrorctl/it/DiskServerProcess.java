@@ -26,11 +26,11 @@ final class DiskServerProcess implements AutoCloseable {
 
   /** Serves the file on a Unix socket next to it, or at the address that the options specify. */
   static DiskServerProcess start(Path disk, Object... options) {
-    return startBy(Jvm.mirrorctl(), disk, options);
+    return startWith(Jvm.mirrorctl(), disk, options);
   }
 
   /** Serves the file like {@link #start}, but with another program, such as an earlier release. */
-  static DiskServerProcess startBy(List<String> program, Path disk, Object... options) {
+  static DiskServerProcess startWith(List<String> program, Path disk, Object... options) {
     Path log = disk.resolveSibling(disk.getFileName() + ".log");
     var command = new ArrayList<>(program);
     command.addAll(List.of("serve-disk", disk.toString()));

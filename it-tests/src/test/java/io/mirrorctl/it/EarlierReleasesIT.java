@@ -41,7 +41,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Tag("slow")
 @Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class EarlierReleasesIT {
-  private static final long PART = 1 << 20;
+  private static final long REGION_BYTES = 1 << 20;
 
   @TempDir Path directory;
   private final List<NodeProcess> running = new ArrayList<>();
@@ -67,14 +67,14 @@ class EarlierReleasesIT {
     List<String> command =
         new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory.resolve("state")));
     command.addAll(
-        program == null ? presentCommand(arguments) : program.command(arguments.toArray()));
+        program == null ? currentCommand(arguments) : program.command(arguments.toArray()));
     started++;
     NodeProcess node = NodeProcess.ofCommand(directory.resolve(name + started + ".log"), command);
     running.add(node);
     return node;
   }
 
-  private static List<String> presentCommand(List<Object> arguments) {
+  private static List<String> currentCommand(List<Object> arguments) {
     List<String> command = new ArrayList<>(Jvm.mirrorctl());
     arguments.forEach(argument -> command.add(argument.toString()));
     return command;
@@ -83,7 +83,7 @@ class EarlierReleasesIT {
   private SequenceNumberWriter write(NodeProcess node, long start) throws IOException {
     ClusterNodes.awaitExport(node);
     SequenceNumberWriter writer = SequenceNumberWriter.start(ClusterNodes.connect(node), start);
-    ClusterNodes.soon("it writes", () -> writer.count() > 2 * SequenceNumberWriter.BLOCKS);
+    ClusterNodes.eventually("it writes", () -> writer.count() > 2 * SequenceNumberWriter.BLOCKS);
     return writer;
   }
 
@@ -152,14 +152,14 @@ class EarlierReleasesIT {
     node.kill();
     node = start(null, "n1", "--assemble", assemble);
     check(node, first);
-    SequenceNumberWriter second = write(node, PART);
+    SequenceNumberWriter second = write(node, REGION_BYTES);
     Path config = directory.resolve("n1.yaml");
     Files.writeString(
         config, MemberFiles.mirrorctl("config", "--socket", node.ready().socket()).run().out());
     node.kill();
     node = start(old, "n1", "--config", config);
     check(node, first, second);
-    SequenceNumberWriter third = write(node, 2 * PART);
+    SequenceNumberWriter third = write(node, 2 * REGION_BYTES);
     assertThat(third.stop()).isEmpty();
     ClusterNodes.awaitInSync(node);
     assertThat(node.terminate()).as(node.log()).isZero();
@@ -183,16 +183,18 @@ class EarlierReleasesIT {
       NodeProcess one = start(old, "n1", common);
       NodeProcess two = start(null, "n2", common);
       SequenceNumberWriter first = write(one, 0);
-      SequenceNumberWriter second = write(two, PART);
+      SequenceNumberWriter second = write(two, REGION_BYTES);
       two.kill();
-      ClusterNodes.soon("takeover", () -> ClusterNodes.slots(one).equals(List.of("n1 active")));
+      ClusterNodes.eventually(
+          "takeover", () -> ClusterNodes.slots(one).equals(List.of("n1 active")));
       assertThat(first.stop()).isEmpty();
       check(one, first, second);
       two = start(null, "n2", common);
-      SequenceNumberWriter third = write(one, 2 * PART);
+      SequenceNumberWriter third = write(one, 2 * REGION_BYTES);
       one.kill();
-      NodeProcess left = two;
-      ClusterNodes.soon("takeover", () -> ClusterNodes.slots(left).equals(List.of("n2 active")));
+      NodeProcess survivor = two;
+      ClusterNodes.eventually(
+          "takeover", () -> ClusterNodes.slots(survivor).equals(List.of("n2 active")));
       check(two, first, second, third);
       NodeProcess back = start(old, "n1", common);
       check(back, first, second, third);
@@ -206,7 +208,7 @@ class EarlierReleasesIT {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void headsOfBothReleasesKeepEachOthersReservations(boolean together) throws Exception {
+  void headsOfBothReleasesKeepEachOthersReservations(boolean multiHead) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(SECOND);
     Files.createDirectory(directory.resolve("state"));
     MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));
@@ -214,10 +216,10 @@ class EarlierReleasesIT {
     var newPortal = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       NodeProcess released = startHead(old, "n1", zookeeper, oldPortal);
-      NodeProcess present = startHead(null, "n2", zookeeper, newPortal);
+      NodeProcess current = startHead(null, "n2", zookeeper, newPortal);
       String target = PlainInitiator.TARGET;
       Optional<IscsiTargetMultipathMode> mode =
-          Optional.of(IscsiTargetMultipathMode.ACTIVE_STANDBY).filter(_ -> together);
+          Optional.of(IscsiTargetMultipathMode.ACTIVE_STANDBY).filter(_ -> multiHead);
       for (TargetChangeRequest change :
           List.of(
               new TargetChangeRequest.Create(target, mode),
@@ -228,7 +230,7 @@ class EarlierReleasesIT {
       try (PlainInitiator owner = PlainInitiator.loginWithRetries(oldPortal)) {
         owner.reserve(7);
         owner.write(0, 'x');
-        if (together) { // Each head has to yield to a change that the other head makes.
+        if (multiHead) { // Each head has to yield to a change that the other head makes.
           register(newPortal, 8);
           assertThat(owner.keys()).containsExactlyInAnyOrder(7L, 8L);
         }
@@ -236,11 +238,11 @@ class EarlierReleasesIT {
 
       released.kill();
       awaitBlock(newPortal, 'x');
-      if (!together) {
+      if (!multiHead) {
         register(newPortal, 8);
       }
       released = startHead(old, "n1", zookeeper, oldPortal);
-      assertThat(present.terminate()).as(present.log()).isZero();
+      assertThat(current.terminate()).as(current.log()).isZero();
 
       awaitBlock(oldPortal, 'x');
       try (PlainInitiator owner = PlainInitiator.loginWithRetries(oldPortal)) {
@@ -270,7 +272,7 @@ class EarlierReleasesIT {
   }
 
   private static void awaitBlock(Endpoint portal, int content) {
-    ClusterNodes.soon(
+    ClusterNodes.eventually(
         "the LUN at " + portal,
         () -> {
           try (PlainInitiator reader = PlainInitiator.login(portal, 3)) {
@@ -286,11 +288,11 @@ class EarlierReleasesIT {
     String assemble = MemberFiles.assemble("m", disks);
     NodeProcess node = start(null, "n1", "--assemble", assemble);
     ChecksumArrays.write(node, 0, 'x');
-    ChecksumArrays.awaitCovered(node);
+    ChecksumArrays.awaitChecksums(node);
     assertThat(node.terminate()).as(node.log()).isZero();
 
     node = start(old, "n1", "--assemble", assemble);
-    ChecksumArrays.assertHolds(node, 0, 'x');
+    ChecksumArrays.assertFilledWith(node, 0, 'x');
     ChecksumArrays.write(node, 0, 'y');
     Path socket = node.ready().socket();
     Tool.Output grow =
@@ -310,29 +312,29 @@ class EarlierReleasesIT {
     ChecksumArrays.create(directory, "--cluster", "c");
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
-      NodeProcess present = start(null, "n1", common);
+      NodeProcess current = start(null, "n1", common);
       NodeProcess released = start(old, "n2", common);
-      assertThat(assemble(present).status()).isZero();
-      ChecksumArrays.awaitCovered(present);
+      assertThat(assemble(current).status()).isZero();
+      ChecksumArrays.awaitChecksums(current);
 
       Tool.Output refused = assemble(released);
       assertThat(refused.status()).isEqualTo(1);
       assertThat(refused.err()).contains("checksums is");
 
-      ClusterNodes.ask(present, new NodeRequest.Stop("m"));
+      ClusterNodes.ask(current, new NodeRequest.Stop("m"));
       assertThat(assemble(released).status()).isZero();
       ChecksumArrays.write(released, 0, 'y');
-      assertThat(assemble(present).status()).isZero();
-      assertThat(ClusterNodes.detail(present).checksums()).isEmpty();
+      assertThat(assemble(current).status()).isZero();
+      assertThat(ClusterNodes.detail(current).checksums()).isEmpty();
 
-      ClusterNodes.ask(present, new NodeRequest.Stop("m"));
+      ClusterNodes.ask(current, new NodeRequest.Stop("m"));
       ClusterNodes.awaitInSync(released);
       assertThat(released.terminate()).as(released.log()).isZero();
-      assertThat(assemble(present).out()).contains("checksums are being recomputed");
-      ChecksumArrays.awaitCovered(present);
-      assertThat(ChecksumArrays.mend(present).mismatches()).isEmpty();
-      ChecksumArrays.assertHolds(present, 0, 'y');
-      assertThat(present.terminate()).as(present.log()).isZero();
+      assertThat(assemble(current).out()).contains("checksums are being recomputed");
+      ChecksumArrays.awaitChecksums(current);
+      assertThat(ChecksumArrays.checkAndRepair(current).mismatches()).isEmpty();
+      ChecksumArrays.assertFilledWith(current, 0, 'y');
+      assertThat(current.terminate()).as(current.log()).isZero();
     }
   }
 
@@ -343,34 +345,34 @@ class EarlierReleasesIT {
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
       NodeProcess released = start(old, "n1", common);
-      NodeProcess present = start(null, "n2", common);
+      NodeProcess current = start(null, "n2", common);
       assertThat(assemble(released).status()).isZero();
-      ChecksumArrays.awaitCovered(released);
-      assertThat(assemble(present).status()).isZero();
+      ChecksumArrays.awaitChecksums(released);
+      assertThat(assemble(current).status()).isZero();
 
       MemberFiles.corrupt(disks.get(0), 0); // The read goes to one of the two disks.
       MemberFiles.corrupt(disks.get(1), 8192);
-      ChecksumArrays.assertHolds(present, 0, '\0');
-      assertThat(ChecksumArrays.mend(present).mendedBytes()).isEqualTo(4096);
+      ChecksumArrays.assertFilledWith(current, 0, '\0');
+      assertThat(ChecksumArrays.checkAndRepair(current).mendedBytes()).isEqualTo(4096);
 
       ChecksumArrays.write(released, 0, 'x');
-      ChecksumArrays.write(present, 8 << 20, 'y');
-      ChecksumArrays.assertHolds(present, 0, 'x');
-      assertThat(ChecksumArrays.mend(present).mismatches()).isEmpty();
-      assertThat(ChecksumArrays.mend(released).mismatches()).isEmpty();
+      ChecksumArrays.write(current, 8 << 20, 'y');
+      ChecksumArrays.assertFilledWith(current, 0, 'x');
+      assertThat(ChecksumArrays.checkAndRepair(current).mismatches()).isEmpty();
+      assertThat(ChecksumArrays.checkAndRepair(released).mismatches()).isEmpty();
 
       Tool grow =
-          MemberFiles.mirrorctl("grow", "m", "--size", "max", "--socket", present.ready().socket());
+          MemberFiles.mirrorctl("grow", "m", "--size", "max", "--socket", current.ready().socket());
       assertThat(grow.runUnchecked().err()).contains("earlier release", "stop the array there");
       ClusterNodes.ask(released, new NodeRequest.Stop("m"));
       grow.run();
-      ClusterNodes.awaitInSync(present);
+      ClusterNodes.awaitInSync(current);
       assertThat(assemble(released).status()).isZero();
       assertThat(ClusterNodes.detail(released).checksums()).isPresent();
-      assertThat(ChecksumArrays.mend(released).mismatches()).isEmpty();
-      ChecksumArrays.assertHolds(released, 8 << 20, 'y');
+      assertThat(ChecksumArrays.checkAndRepair(released).mismatches()).isEmpty();
+      ChecksumArrays.assertFilledWith(released, 8 << 20, 'y');
       assertThat(released.terminate()).as(released.log()).isZero();
-      assertThat(present.terminate()).as(present.log()).isZero();
+      assertThat(current.terminate()).as(current.log()).isZero();
     }
   }
 

@@ -92,7 +92,7 @@ class FaultIT {
     return client;
   }
 
-  private void assertAllDataIsRight(RawNbd client) throws IOException {
+  private void assertDataIntact(RawNbd client) throws IOException {
     for (int at = 0; at < data.length; at += PIECE) {
       byte[] found = new byte[piece(at).length];
       assertThat(client.read(at, found)).isZero();
@@ -122,7 +122,7 @@ class FaultIT {
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
 
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
     // The check also reads the units that clients read from the other member.
     var scrub = array.check();
 
@@ -152,12 +152,12 @@ class FaultIT {
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
 
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
 
     assertThat(array.member(disk).state()).isEqualTo("faulty");
     assertThat(array.member(disk).cause()).isPresent();
     assertThat(array.detail().state()).isEqualTo("degraded");
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
   }
 
   @Tag("slow")
@@ -190,7 +190,7 @@ class FaultIT {
     assertThat(array.detail().state()).isEqualTo("degraded");
     write(client, 6 << 20, PIECE);
     assertThat(client.flush()).isZero();
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
   }
 
   @Tag("slow")
@@ -209,7 +209,7 @@ class FaultIT {
 
     ServedArray array = serve(images.get(0), images.get(1));
     RawNbd client = connect(array);
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
     assertThat(array.detail().state()).isEqualTo("degraded");
     assertThat(array.detail().notices()).anyMatch(n -> n.contains(images.get(0).toString()));
     array.ask(new NodeRequest.ReAdd(ServedArray.NAME, images.get(0).toString()));
@@ -217,7 +217,7 @@ class FaultIT {
 
     assertThat(array.member(images.get(0)).state()).isEqualTo("in-sync");
     assertThat(array.check().mismatchBytes()).isZero();
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
   }
 
   @Tag("slow")
@@ -232,7 +232,7 @@ class FaultIT {
     assertThat(client.flush()).isZero();
 
     assertThat(array.member(disk).state()).isEqualTo("faulty");
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
   }
 
   @Tag("slow")
@@ -283,13 +283,13 @@ class FaultIT {
     for (int at = 0; at < 8 << 20; at += 65536) {
       write(client, at, 65536);
       if (at == 2 << 20) {
-        pulled.vanish();
+        pulled.unplug();
       }
     }
     assertThat(client.flush()).isZero();
 
     assertThat(array.member(pulled.path()).state()).isEqualTo("faulty");
-    assertAllDataIsRight(client);
+    assertDataIntact(client);
   }
 
   @Tag("slow")

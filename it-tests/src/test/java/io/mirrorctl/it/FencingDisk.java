@@ -56,10 +56,10 @@ final class FencingDisk implements AutoCloseable {
   /**
    * Returns the URI by which nodes refer to the disk.
    *
-   * @param by the address at which the nodes reach the server
+   * @param address the address at which the nodes reach the server
    */
-  static String uri(String by) {
-    return "nbd://%s/disk".formatted(by);
+  static String uri(String address) {
+    return "nbd://%s/disk".formatted(address);
   }
 
   /** Makes every subsequent request fail. */
@@ -82,7 +82,7 @@ final class FencingDisk implements AutoCloseable {
       super(disk);
     }
 
-    private void pass() throws DeviceException {
+    private void throwIfFailing() throws DeviceException {
       if (failing) {
         throw new DeviceException(IoFailure.OTHER, name() + " is broken");
       }
@@ -90,25 +90,25 @@ final class FencingDisk implements AutoCloseable {
 
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
-      pass();
+      throwIfFailing();
       super.read(offset, into);
     }
 
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      pass();
+      throwIfFailing();
       super.write(offset, from, options);
     }
 
     @Override
     public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-      pass();
+      throwIfFailing();
       super.writeZeroes(offset, length, options);
     }
 
     @Override
     public void flush() throws IOException {
-      pass();
+      throwIfFailing();
       super.flush();
     }
   }

@@ -1,9 +1,9 @@
 package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ClusterNodes.ask;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static io.mirrorctl.it.ClusterNodes.members;
 import static io.mirrorctl.it.ClusterNodes.slots;
-import static io.mirrorctl.it.ClusterNodes.soon;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -53,19 +53,20 @@ class FencingIT {
       NodeProcess third = nodes.start("n3", "--assemble", array, "--fence", fence);
 
       nodes.kill(second);
-      soon("n3 asks again and again", () -> Files.readAllLines(tries).size() > 2);
+      eventually("n3 asks again and again", () -> Files.readAllLines(tries).size() > 2);
       assertThat(Files.readAllLines(tries)).containsOnly("n2");
       assertThat(waiting(first, "n2"))
           .contains("fence agent of another node", "mirrorctl eject n2 --fenced");
       assertThat(slots(first)).contains("n2 active");
       Files.createFile(off);
-      soon("takeover", () -> slots(first).equals(List.of("n1 active", "n3 active")));
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active", "n3 active")));
 
       nodes.kill(third);
-      soon("nobody can be asked", () -> waiting(first, "n3").contains("no node that is up has"));
+      eventually(
+          "nobody can be asked", () -> waiting(first, "n3").contains("no node that is up has"));
       assertThat(slots(first)).contains("n3 active");
       assertThat(outcome(first, new NodeRequest.Eject("n3", true))).contains("counts as fenced");
-      soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
 
       assertThat(outcome(first, new NodeRequest.RequireFencing(false)))
           .startsWith("fencing is not required from now on");

@@ -62,7 +62,7 @@ public final class FuseFaultyFile implements AutoCloseable {
   }
 
   /** Makes every subsequent request fail, as if the disk had been unplugged. */
-  public void vanish() {
+  public void unplug() {
     daemon.kill();
   }
 

@@ -93,7 +93,7 @@ class FuseFaultyFileIT {
   void aRemovedDiskFailsEveryRequest() {
     try (var disk = faulty()) {
       assertThat(read(disk, 7, 1).out()).startsWith("7 ");
-      disk.vanish();
+      disk.unplug();
 
       assertThat(read(disk, 7, 1).status()).isNotZero();
       assertThat(write(disk, 7).status()).isNotZero();

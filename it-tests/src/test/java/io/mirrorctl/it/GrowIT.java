@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ClusterNodes.connect;
 import static io.mirrorctl.it.ClusterNodes.detail;
-import static io.mirrorctl.it.ClusterNodes.soon;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.WriteOption;
@@ -24,7 +24,7 @@ class GrowIT {
 
   @TempDir Path directory;
 
-  private static void assertGrown(Tool.Output output, int status) {
+  private static void assertExitStatus(Tool.Output output, int status) {
     assertThat(output.status()).as("%s", output).isEqualTo(status);
   }
 
@@ -43,14 +43,15 @@ class GrowIT {
     try (var cluster = new ClusterNodes(directory, Duration.ofSeconds(10))) {
       NodeProcess one = cluster.start("n1", "--assemble", assemble);
       NodeProcess two = cluster.start("n2", "--assemble", assemble);
-      assertGrown(grow(one, "--size", "8M"), 4);
-      assertGrown(grow(one, "--size", "8M", "--force"), 0);
+      assertExitStatus(grow(one, "--size", "8M"), 4);
+      assertExitStatus(grow(one, "--size", "8M", "--force"), 0);
       try (SequenceNumberWriter first = SequenceNumberWriter.start(connect(one), 0);
           SequenceNumberWriter second = SequenceNumberWriter.start(connect(two), 4 << 20)) {
-        soon("both write", () -> first.count() > 10 && second.count() > 10);
-        assertGrown(grow(two, "--size", "max"), 0);
+        eventually("both write", () -> first.count() > 10 && second.count() > 10);
+        assertExitStatus(grow(two, "--size", "max"), 0);
         long written = first.count();
-        soon("both go on", () -> first.count() > written + 10 && second.count() > written + 10);
+        eventually(
+            "both go on", () -> first.count() > written + 10 && second.count() > written + 10);
         assertThat(first.stop()).isEmpty();
         assertThat(second.stop()).isEmpty();
         try (NbdDevice here = connect(one);
@@ -66,13 +67,13 @@ class GrowIT {
         }
       }
       Tool.Output refused = grow(one, "--bitmap", "internal");
-      assertGrown(refused, 4);
+      assertExitStatus(refused, 4);
       assertThat(refused.err()).contains("n2");
       MemberFiles.mirrorctl("stop", "m", "--socket", two.ready().socket()).run();
       ClusterNodes.awaitInSync(one);
-      assertGrown(grow(one, "--bitmap", "internal"), 0);
+      assertExitStatus(grow(one, "--bitmap", "internal"), 0);
       assertThat(detail(one).bitmap().kind()).isEqualTo("internal");
-      assertGrown(grow(one, "--bitmap", "clustered", "--nodes", "6"), 0);
+      assertExitStatus(grow(one, "--bitmap", "clustered", "--nodes", "6"), 0);
       MemberFiles.mirrorctl(
               "assemble", "m", disks.get(0), disks.get(1), "--socket", two.ready().socket())
           .run();

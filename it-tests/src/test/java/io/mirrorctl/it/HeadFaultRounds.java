@@ -19,14 +19,14 @@ final class HeadFaultRounds {
   private static final long SEED = Long.getLong("crash.seed", 1);
 
   /** The size in bytes of a disk that is read completely after each fault. */
-  private static final long SMALL = 6 << 20;
+  private static final long DISK_BYTES = 6 << 20;
 
   private final MultiHeadFixture heads;
   private final List<SharedLun> luns;
   private final SplittableRandom random = new SplittableRandom(SEED);
 
   /** A fault and the head that it affects. */
-  private record Round(HeadFault trouble, int victim) {}
+  private record Round(HeadFault fault, int victim) {}
 
   private HeadFaultRounds(MultiHeadFixture heads, List<SharedLun> luns) {
     this.heads = heads;
@@ -37,8 +37,8 @@ final class HeadFaultRounds {
    * Injects these faults into the heads in turn. When all {@link Seeds} are run, each head gets
    * each fault.
    */
-  static void run(Path directory, HeadFault... troubles) throws IOException, InterruptedException {
-    run(directory, (Seeds.areAll() ? 2 : 1) * troubles.length, List.of(troubles));
+  static void run(Path directory, HeadFault... faults) throws IOException, InterruptedException {
+    run(directory, (Seeds.isFullRun() ? 2 : 1) * faults.length, List.of(faults));
   }
 
   /**
@@ -47,31 +47,31 @@ final class HeadFaultRounds {
    *
    * @param directory the directory for all files; its path must be short enough for a socket
    */
-  static void run(Path directory, int rounds, List<HeadFault> troubles)
+  static void run(Path directory, int rounds, List<HeadFault> faults)
       throws IOException, InterruptedException {
     var luns = new ArrayList<SharedLun>();
     try (MultiHeadFixture heads =
-        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.values()), SMALL)) {
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.values()), DISK_BYTES)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(SharedLun.connect(heads, lun));
       }
-      new HeadFaultRounds(heads, luns).run(choose(rounds, troubles));
+      new HeadFaultRounds(heads, luns).run(choose(rounds, faults));
       heads.stopAndVerify();
     } finally {
       luns.forEach(SharedLun::close);
     }
   }
 
-  private static List<Round> choose(int count, List<HeadFault> troubles) {
+  private static List<Round> choose(int count, List<HeadFault> faults) {
     var random = new SplittableRandom(SEED);
     var rounds = new ArrayList<Round>();
     for (int turn = 0; turn < 2 && rounds.size() < count; turn++) {
-      for (int i = 0; i < troubles.size(); i++) {
-        rounds.add(new Round(troubles.get(i), (i + turn) % 2));
+      for (int i = 0; i < faults.size(); i++) {
+        rounds.add(new Round(faults.get(i), (i + turn) % 2));
       }
     }
     while (rounds.size() < count) {
-      rounds.add(new Round(troubles.get(random.nextInt(troubles.size())), random.nextInt(2)));
+      rounds.add(new Round(faults.get(random.nextInt(faults.size())), random.nextInt(2)));
     }
     Collections.shuffle(rounds, random);
     return rounds.subList(0, count);
@@ -80,11 +80,11 @@ final class HeadFaultRounds {
   private void run(List<Round> rounds) throws IOException, InterruptedException {
     for (int i = 0; i < rounds.size(); i++) {
       Round round = rounds.get(i);
-      boolean disksFail = random.nextInt(3) == 0 && round.trouble != HeadFault.WITHOUT_DISKS;
-      long took = run(round, disksFail);
+      boolean disksFail = random.nextInt(3) == 0 && round.fault != HeadFault.WITHOUT_DISKS;
+      long failoverMillis = run(round, disksFail);
       System.out.printf(
           "HeadRounds: round %d, n%d %s%s: the other one serves alone after %d ms%n",
-          i + 1, round.victim + 1, round.trouble, disksFail ? ", disks fail" : "", took);
+          i + 1, round.victim + 1, round.fault, disksFail ? ", disks fail" : "", failoverMillis);
     }
   }
 
@@ -94,21 +94,21 @@ final class HeadFaultRounds {
     if (disksFail) {
       heads.failDisks();
     }
-    luns.forEach(SharedLun::hurry);
+    luns.forEach(SharedLun::speedUp);
     long begun = System.nanoTime();
-    round.trouble.begin(heads, round.victim);
-    round.trouble.awaitFailover(heads, round.victim);
-    long took = Duration.ofNanos(System.nanoTime() - begun).toMillis();
+    round.fault.begin(heads, round.victim);
+    round.fault.awaitFailover(heads, round.victim);
+    long failoverMillis = Duration.ofNanos(System.nanoTime() - begun).toMillis();
     luns.forEach(SharedLun::awaitWrites);
     heads.clearDiskFaults();
-    luns.forEach(SharedLun::hurry);
-    round.trouble.end(heads, round.victim);
-    luns.forEach(SharedLun::hurry);
+    luns.forEach(SharedLun::speedUp);
+    round.fault.end(heads, round.victim);
+    luns.forEach(SharedLun::speedUp);
     heads.awaitDisks();
     heads.awaitAllUp();
     for (SharedLun lun : luns) {
       lun.stopAndCheck();
     }
-    return took;
+    return failoverMillis;
   }
 }

@@ -49,9 +49,9 @@ class HostShutdownIT {
 
   @Test
   void serversOutliveAnAttachmentThatGetsTheSameSignal() throws IOException {
-    try (var a = DiskServerProcess.startBy(mirrorctl(), disks.get(0));
-        var b = DiskServerProcess.startBy(mirrorctl(), disks.get(1));
-        var array = ServedArray.startBy(mirrorctl(), directory, List.of(a.url(), b.url()));
+    try (var a = DiskServerProcess.startWith(mirrorctl(), disks.get(0));
+        var b = DiskServerProcess.startWith(mirrorctl(), disks.get(1));
+        var array = ServedArray.startWith(mirrorctl(), directory, List.of(a.url(), b.url()));
         var attachment = attachAndWrite(array)) {
       Tool.of("kill", attachment.pid()).run();
       assertThat(Stream.of(a, b).parallel().map(DiskServerProcess::terminate))
@@ -63,7 +63,7 @@ class HostShutdownIT {
 
   @Test
   void aNodeThatStopsFirstSavesTheCachedData() throws IOException {
-    try (var array = ServedArray.startBy(mirrorctl(), directory, disks);
+    try (var array = ServedArray.startWith(mirrorctl(), directory, disks);
         var attachment = attachAndWrite(array)) {
       assertThat(array.node().terminate()).isZero();
       assertThat(Mounts.isMountPoint(mountPoint)).as("a restart keeps the mount").isTrue();
@@ -80,7 +80,7 @@ class HostShutdownIT {
     Files.writeString(
         systemctl, "#!/bin/sh\necho >>'%s'\necho stopping\nexit 1\n".formatted(queries));
     Files.setPosixFilePermissions(systemctl, PosixFilePermissions.fromString("rwx------"));
-    try (var array = ServedArray.startBy(mirrorctl(), directory, disks);
+    try (var array = ServedArray.startWith(mirrorctl(), directory, disks);
         var attachment = attachAndWrite(array)) {
       Tool.of("kill", array.node().pid()).run();
       attachment.await("repeated writeback", () -> Files.size(queries) >= 2);
@@ -95,7 +95,7 @@ class HostShutdownIT {
 
   @Test
   void aDeviceThatAnotherProgramDisconnectedIsForgotten() throws IOException {
-    try (var array = ServedArray.startBy(mirrorctl(), directory, disks);
+    try (var array = ServedArray.startWith(mirrorctl(), directory, disks);
         var attachment = attach(array)) {
       Tool.of("losetup", "--detach", device().toRealPath()).run();
 
@@ -149,7 +149,7 @@ class HostShutdownIT {
   }
 
   private void assertFileSurvived() throws IOException {
-    try (var array = ServedArray.startBy(mirrorctl(), directory, disks);
+    try (var array = ServedArray.startWith(mirrorctl(), directory, disks);
         var attachment = attach(array)) {
       Tool.of("mount", device(), mountPoint).run();
       assertThat(mountPoint.resolve("file")).hasBinaryContent(content);

@@ -17,7 +17,7 @@ final class IscsiClients implements CrashClients {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
   private static final String HOLDER = "iqn.2026-01.com.example:holder";
   private static final String REGISTERED = "iqn.2026-01.com.example:registered";
-  private static final String STRANGER = "iqn.2026-01.com.example:stranger";
+  private static final String UNREGISTERED = "iqn.2026-01.com.example:stranger";
 
   private static final int REGISTER = 0;
   private static final int RESERVE = 1;
@@ -38,16 +38,16 @@ final class IscsiClients implements CrashClients {
   }
 
   @Override
-  public void started(ServedArray array) throws IOException, InterruptedException {
+  public void onNodeStarted(ServedArray array) throws IOException, InterruptedException {
     if (!reserved) {
-      offer(array);
+      createTarget(array);
       reserve(array);
       reserved = true;
     }
-    assertReservationStands(array);
+    assertReservationHeld(array);
   }
 
-  private static void offer(ServedArray array) throws IOException, InterruptedException {
+  private static void createTarget(ServedArray array) throws IOException, InterruptedException {
     change(array, new TargetChangeRequest.Create(TARGET));
     change(array, new TargetChangeRequest.Map(TARGET, ServedArray.NAME));
     change(array, new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
@@ -79,23 +79,23 @@ final class IscsiClients implements CrashClients {
     assertThat(session.command(cdb, keys, 0).status()).isEqualTo(RawIscsi.GOOD);
   }
 
-  private static void assertReservationStands(ServedArray array) throws IOException {
+  private static void assertReservationHeld(ServedArray array) throws IOException {
     try (RawIscsi holder = login(array, HOLDER);
         RawIscsi registered = login(array, REGISTERED);
-        RawIscsi stranger = login(array, STRANGER)) {
+        RawIscsi stranger = login(array, UNREGISTERED)) {
       ByteBuffer cdb =
           RawIscsi.cdb(10).put(0, (byte) 0x5e).put(1, (byte) 1).putShort(7, (short) 24);
       ByteBuffer reservation = holder.command(cdb, new byte[0], 24).data();
       assertThat(reservation.getLong(8)).as("key of the holder").isEqualTo(HOLDERS_KEY);
       assertThat(reservation.get(21)).as("type").isEqualTo((byte) WRITE_EXCLUSIVE_REGISTRANTS_ONLY);
 
-      byte[] there = new byte[WriteLedger.BLOCK];
-      assertThat(stranger.read(0, there)).isEqualTo(RawIscsi.GOOD);
+      byte[] block = new byte[WriteLedger.BLOCK];
+      assertThat(stranger.read(0, block)).isEqualTo(RawIscsi.GOOD);
       assertThat(stranger.write(0, new byte[WriteLedger.BLOCK], false))
           .as("a write of an initiator that is not registered")
           .isEqualTo(RawIscsi.RESERVATION_CONFLICT);
-      assertThat(holder.write(0, there, false)).as("the holder's write").isEqualTo(RawIscsi.GOOD);
-      assertThat(registered.write(0, there, false))
+      assertThat(holder.write(0, block, false)).as("the holder's write").isEqualTo(RawIscsi.GOOD);
+      assertThat(registered.write(0, block, false))
           .as("a write of the other initiator that is registered")
           .isEqualTo(RawIscsi.GOOD);
     }

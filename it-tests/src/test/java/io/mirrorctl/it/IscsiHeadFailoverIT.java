@@ -58,7 +58,7 @@ class IscsiHeadFailoverIT {
   private static final class AcknowledgedWrites {
     private int count;
 
-    void writeOn(PlainInitiator initiator) throws IOException {
+    void writeUntilFailure(PlainInitiator initiator) throws IOException {
       while (true) {
         if (count % 2 == 0) {
           initiator.write(count % BLOCKS, content(count));
@@ -74,7 +74,7 @@ class IscsiHeadFailoverIT {
       return 1 + number / BLOCKS % 100;
     }
 
-    void assertIsThere(PlainInitiator initiator) throws IOException {
+    void assertReadable(PlainInitiator initiator) throws IOException {
       for (int i = Math.max(0, count - BLOCKS + 1); i < count; i++) {
         assertThat(initiator.read(i % BLOCKS)).as("write %d of %d", i, count).isEqualTo(content(i));
       }
@@ -101,7 +101,7 @@ class IscsiHeadFailoverIT {
         initiator.reserve(7);
         Thread killer = Thread.ofVirtual().start(() -> killOnceItWrites(n1, written));
         try {
-          written.writeOn(initiator);
+          written.writeUntilFailure(initiator);
         } catch (IOException e) {
           killer.join(); // The connection was lost.
         }
@@ -112,7 +112,7 @@ class IscsiHeadFailoverIT {
       try (PlainInitiator initiator = PlainInitiator.loginWithRetries(second)) {
         assertThat(initiator.keys()).containsExactly(7L);
         assertThat(initiator.holder()).containsExactly(7L);
-        written.assertIsThere(initiator);
+        written.assertReadable(initiator);
         initiator.write(0, 1);
       }
       String url = "iscsi://%s/%s/0".formatted(second, TARGET);

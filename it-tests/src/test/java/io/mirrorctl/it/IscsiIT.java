@@ -29,7 +29,7 @@ class IscsiIT {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
 
   /** The only initiator that has to authenticate. */
-  private static final String GUARDED = "iqn.2026-01.com.example:guarded";
+  private static final String CHAP_INITIATOR = "iqn.2026-01.com.example:guarded";
 
   /**
    * The libiscsi tests that are expected to fail. One assumes that a block is as large as a disk
@@ -65,7 +65,7 @@ class IscsiIT {
     change(
         new TargetChangeRequest.Allow(
             TARGET,
-            GUARDED,
+            CHAP_INITIATOR,
             Optional.of(new ChapCredential("host", secret("secret-of-host"))),
             Optional.of(new ChapCredential("disks", secret("secret-of-disks")))));
   }
@@ -75,8 +75,9 @@ class IscsiIT {
   }
 
   private static String secret(String secret) throws IOException {
-    var mine = PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
-    Path file = Files.createFile(directory.resolve(secret), mine);
+    var ownerOnly =
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
+    Path file = Files.createFile(directory.resolve(secret), ownerOnly);
     return Files.writeString(file, secret + "\n").toString();
   }
 
@@ -108,10 +109,10 @@ class IscsiIT {
 
   @Test
   void anInitiatorThatMustAuthenticateNeedsTheSecret() {
-    assertThat(guarded("").err()).contains("Authentication failure");
-    assertThat(guarded("host%secret-of-root@").err()).contains("Authentication failure");
-    assertThat(guarded("root%secret-of-host@").err()).contains("Authentication failure");
-    assertThat(guarded("host%secret-of-host@").out()).contains("DIRECT_ACCESS");
+    assertThat(inquireWithChap("").err()).contains("Authentication failure");
+    assertThat(inquireWithChap("host%secret-of-root@").err()).contains("Authentication failure");
+    assertThat(inquireWithChap("root%secret-of-host@").err()).contains("Authentication failure");
+    assertThat(inquireWithChap("host%secret-of-host@").out()).contains("DIRECT_ACCESS");
   }
 
   @Test
@@ -120,13 +121,14 @@ class IscsiIT {
     String right = "?target_user=disks&target_password=secret-of-disks";
     String wrong = "?target_user=disks&target_password=secret-of-tapes";
 
-    assertThat(guarded(login, right).out()).contains("DIRECT_ACCESS");
-    assertThat(guarded(login, wrong).err()).contains("Invalid CHAP_R response from the target");
+    assertThat(inquireWithChap(login, right).out()).contains("DIRECT_ACCESS");
+    assertThat(inquireWithChap(login, wrong).err())
+        .contains("Invalid CHAP_R response from the target");
   }
 
-  private static Tool.Output guarded(String login, String... more) {
+  private static Tool.Output inquireWithChap(String login, String... more) {
     String url = "iscsi://%s%s/%s/0%s".formatted(login, portal, TARGET, String.join("", more));
-    return Tool.of("iscsi-inq", "--initiator-name", GUARDED, url).runUnchecked();
+    return Tool.of("iscsi-inq", "--initiator-name", CHAP_INITIATOR, url).runUnchecked();
   }
 
   @Test
@@ -148,7 +150,7 @@ class IscsiIT {
   @Test
   void qemuIoWritesDiscardsAndReads() throws IOException {
     HostPrerequisites.requireQemuWithIscsi();
-    String said =
+    String stdout =
         Tool.of(
                 "qemu-io",
                 "-f",
@@ -173,7 +175,7 @@ class IscsiIT {
             .run()
             .out();
 
-    assertThat(said).doesNotContain("failed").contains("read 57344/57344 bytes");
+    assertThat(stdout).doesNotContain("failed").contains("read 57344/57344 bytes");
   }
 
   /**
@@ -182,13 +184,13 @@ class IscsiIT {
   @Tag("slow")
   @Test
   void theLibiscsiTestSuitePasses() throws IOException {
-    String said =
+    String stdout =
         Tool.of("iscsi-test-cu", "--dataloss", "--test", "ALL", url(), url()).runUnchecked().out();
-    Path output = Files.writeString(directory.resolve("iscsi-test-cu"), said);
+    Path output = Files.writeString(directory.resolve("iscsi-test-cu"), stdout);
     String outcomes = Tool.of("awk", "-f", "src/iscsi/tool-results", output).run().out();
 
     int failed = FAILING.size();
-    assertThat(said)
+    assertThat(stdout)
         .containsPattern("tests +230 +230 +%d +%d +0\\n".formatted(230 - failed, failed));
     assertThat(tests(outcomes, "failed")).isEqualTo(FAILING);
     assertThat(tests(outcomes, "skipped").stream().map(test -> test.replaceAll("\\..*", "")))

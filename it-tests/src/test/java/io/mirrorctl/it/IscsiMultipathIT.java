@@ -29,7 +29,7 @@ class IscsiMultipathIT {
         TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 16);
     try (ServedArray array =
         ServedArray.start(directory, disks, "--iscsi", "127.0.0.1:0", "--iscsi", "127.0.0.1:0")) {
-      offer(array);
+      createTarget(array);
       List<String> portals = List.of(array.node().ready().fields().get("iscsi").split(","));
       assertThat(portals).hasSize(2);
       try (var first = new TcpProxy(portals.get(0));
@@ -50,9 +50,9 @@ class IscsiMultipathIT {
         CrashWriters.start(List.of(one, other), ledger, new SplittableRandom(5))) {
       for (TcpProxy path : List.of(first, second)) {
         awaitWrites(ledger);
-        int moves = one.moves();
+        int moves = one.pathSwitches();
         path.cut();
-        await().until(() -> one.moves() > moves);
+        await().until(() -> one.pathSwitches() > moves);
         awaitWrites(ledger);
         path.restore();
       }
@@ -66,7 +66,7 @@ class IscsiMultipathIT {
     await().until(() -> ledger.durableWrites() >= writes + 10);
   }
 
-  private static void offer(ServedArray array) throws IOException, InterruptedException {
+  private static void createTarget(ServedArray array) throws IOException, InterruptedException {
     for (TargetChangeRequest change :
         List.of(
             new TargetChangeRequest.Create(TARGET),

@@ -58,7 +58,7 @@ class JavaGuideIT {
   @Test
   void thePastedProjectRunsAllSamples() throws IOException {
     String page = Files.readString(Path.of("../docs/java.md"));
-    String pom = shown(page, "```xml\n(<project .*?)```");
+    String pom = extract(page, "```xml\n(<project .*?)```");
     Path project = Files.createDirectory(directory.resolve("project"));
     Path tests = Files.createDirectories(project.resolve("src/test/java"));
     Files.writeString(project.resolve("pom.xml"), pom);
@@ -73,7 +73,8 @@ class JavaGuideIT {
         Files.writeString(programs.resolve(name + ".java"), sample.group(1));
       }
     }
-    String version = shown(pom, "<artifactId>mirror-node</artifactId>\\s*<version>(.*?)</version>");
+    String version =
+        extract(pom, "<artifactId>mirror-node</artifactId>\\s*<version>(.*?)</version>");
 
     Tool.Output run =
         Tool.of("mvn", "-B", "-ntp", "-Dmaven.repo.local=" + repository(version), "test")
@@ -88,7 +89,7 @@ class JavaGuideIT {
             "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0");
   }
 
-  private static String shown(String text, String pattern) {
+  private static String extract(String text, String pattern) {
     Matcher found = Pattern.compile(pattern, Pattern.DOTALL).matcher(text);
     assertThat(found.find()).as(pattern).isTrue();
     return found.group(1);
@@ -120,7 +121,7 @@ class JavaGuideIT {
 
   private static void install(Path group, String artifact, String version, String type, Path file)
       throws IOException {
-    Path place = Files.createDirectories(group.resolve(artifact).resolve(version));
-    Files.copy(file, place.resolve("%s-%s.%s".formatted(artifact, version, type)));
+    Path artifactDirectory = Files.createDirectories(group.resolve(artifact).resolve(version));
+    Files.copy(file, artifactDirectory.resolve("%s-%s.%s".formatted(artifact, version, type)));
   }
 }

@@ -75,7 +75,7 @@ class KernelCheckIT {
     List<Path> disks = ChecksumArrays.create(directory);
     try (NodeProcess node = ChecksumArrays.startStandalone(directory, "before", disks)) {
       ChecksumArrays.write(node, 0, 'x');
-      ChecksumArrays.awaitCovered(node);
+      ChecksumArrays.awaitChecksums(node);
       assertThat(node.terminate()).as(node.log()).isZero();
     }
     Path kept = directory.resolve("kept");

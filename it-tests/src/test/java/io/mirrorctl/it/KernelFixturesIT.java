@@ -42,7 +42,7 @@ class KernelFixturesIT {
 
   /** Every build runs the same test with all fixtures against the engine alone. */
   static Stream<KernelFixture> powerCuts() {
-    String end = Seeds.areAll() ? "-powercut" : "-clustered-powercut";
+    String end = Seeds.isFullRun() ? "-powercut" : "-clustered-powercut";
     return fixtures().filter(fixture -> fixture.toString().endsWith(end));
   }
 
@@ -100,7 +100,7 @@ class KernelFixturesIT {
   @CsvSource({"CLUSTERED, false"})
   void theKernelAcceptsAnArrayWrittenByANode(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
-    killedNode(kind, resynced);
+    checkAfterKill(kind, resynced);
   }
 
   @Tag("nightly")
@@ -108,7 +108,7 @@ class KernelFixturesIT {
   @CsvSource({"INTERNAL, true", "INTERNAL, false", "CLUSTERED, true", "NONE, true", "NONE, false"})
   void theKernelAcceptsEveryKindOfArrayWrittenByANode(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
-    killedNode(kind, resynced);
+    checkAfterKill(kind, resynced);
   }
 
   /** One superblock marks the other disk as leaving, but no node has acted on that change. */
@@ -116,11 +116,12 @@ class KernelFixturesIT {
   @Tag("nightly")
   void theKernelIgnoresAndClearsTheLeavingMark() throws IOException {
     List<Path> files = TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.CLUSTERED, 65536);
-    Superblock own = MemberFiles.superblock(files.getFirst());
-    Superblock told = own.toBuilder().events(own.events() + 1).recoveryOffset(1 << 1).build();
-    assertThat(told.isLeaving(1)).isTrue();
+    Superblock original = MemberFiles.superblock(files.getFirst());
+    Superblock marked =
+        original.toBuilder().events(original.events() + 1).recoveryOffset(1 << 1).build();
+    assertThat(marked.isLeaving(1)).isTrue();
     try (var disk = FileChannel.open(files.getFirst(), StandardOpenOption.WRITE)) {
-      disk.write(SuperblockCodec.encode(told), told.superOffset() * WriteLedger.SECTOR);
+      disk.write(SuperblockCodec.encode(marked), marked.superOffset() * WriteLedger.SECTOR);
     }
     Path kept = Files.createDirectory(directory.resolve("kept"));
 
@@ -128,11 +129,11 @@ class KernelFixturesIT {
 
     assertThat(values).containsEntry("clustered", "yes").containsEntry("degraded", "0");
     Superblock after = MemberFiles.superblock(kept.resolve("m0.img"));
-    assertThat(after.events()).isGreaterThan(told.events());
+    assertThat(after.events()).isGreaterThan(marked.events());
     assertThat(after.isSettled()).isTrue();
   }
 
-  private void killedNode(BitmapKind kind, boolean resynced)
+  private void checkAfterKill(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
     List<Path> files = TestArrayCreator.create(directory, 32 << 20, 2, kind, 65536);
     String[] options = kind == BitmapKind.CLUSTERED ? new String[] {"--force"} : new String[0];

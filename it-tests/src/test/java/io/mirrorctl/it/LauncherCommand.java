@@ -9,13 +9,13 @@ import java.util.stream.Stream;
 final class LauncherCommand {
   private static final Path LAUNCHER =
       Path.of("../mirror-cli/bin/mirrorctl").toAbsolutePath().normalize();
-  private static final Duration WITH_A_BUILD = Duration.ofMinutes(10);
+  private static final Duration TIMEOUT_WITH_BUILD = Duration.ofMinutes(10);
 
   private LauncherCommand() {}
 
   /** Returns an invocation of the command that has not been started yet. */
   static Tool of(Object... arguments) {
-    return Tool.of(command(arguments)).limit(WITH_A_BUILD);
+    return Tool.of(command(arguments)).limit(TIMEOUT_WITH_BUILD);
   }
 
   /** Returns the command line for such an invocation. */

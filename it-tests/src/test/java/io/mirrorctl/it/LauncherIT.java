@@ -33,12 +33,12 @@ class LauncherIT {
   private Path jvms;
 
   @BeforeAll
-  static void mayMount() {
+  static void requireRoot() {
     HostPrerequisites.requireRoot();
   }
 
   @BeforeEach
-  void makeACheckout() throws IOException {
+  void createCheckout() throws IOException {
     checkout = directory.resolve("checkout");
     for (String module :
         List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli")) {
@@ -162,11 +162,11 @@ class LauncherIT {
     try (var command = Background.start(hold, directory.resolve("hold.log"))) {
       command.await(
           "lock", () -> Tool.of("flock", "-n", running, "true").runUnchecked().status() != 0);
-      change();
+      modifySource();
       mirrorctl("status").run();
       assertThat(running.resolve("mirror-cli.jar")).exists();
     }
-    change();
+    modifySource();
     mirrorctl("status").run();
 
     assertThat(running).doesNotExist();
@@ -441,7 +441,7 @@ class LauncherIT {
             .formatted(directory.resolve("builds")));
   }
 
-  private void change() throws IOException {
+  private void modifySource() throws IOException {
     Files.writeString(checkout.resolve("mirror-core/pom.xml"), "<project><changed/></project>");
   }
 

@@ -19,7 +19,7 @@ final class LibnbdCertificates {
   }
 
   /** Creates new certificates for the server {@code localhost}. */
-  static LibnbdCertificates make(Path directory) {
+  static LibnbdCertificates create(Path directory) {
     var files = new LibnbdCertificates(directory);
     try {
       Files.createDirectories(directory);
@@ -69,7 +69,7 @@ final class LibnbdCertificates {
   }
 
   /** Returns the options for a node that requires client certificates. */
-  List<Object> ofNode() {
+  List<Object> serverOptions() {
     return List.of(
         "--tls-cert",
         directory.resolve("server-cert.pem"),
@@ -81,7 +81,7 @@ final class LibnbdCertificates {
   }
 
   /** Returns the options for a command or node that accesses disks over TLS. */
-  List<Object> ofDisks() {
+  List<Object> diskClientOptions() {
     return List.of(
         "--disk-tls-ca",
         authority(),

@@ -31,10 +31,10 @@ class ManualExamplesIT {
   private static final Pattern HIDDEN = Pattern.compile("<!-- \\$ (.*) -->");
 
   /** The address that replaces 127.0.0.1, whose ports other tests may use. */
-  private static final String HERE = "127.7.1.1";
+  private static final String LOOPBACK_ADDRESS = "127.7.1.1";
 
   /** The output that varies between runs. Only this output may differ from the document. */
-  private static final Pattern VARIES =
+  private static final Pattern VARIABLE_OUTPUT =
       Pattern.compile(
           "\\b[0-9a-f]{8}(:[0-9a-f]{8}){3}\\b" // UUIDs
               + "|(?m:^)\\d(?= +n\\d )" // node numbers, which depend on the order of joining
@@ -68,7 +68,7 @@ class ManualExamplesIT {
     var all = new SoftAssertions();
     for (int i = 0; i < steps.size(); i++) {
       Step step = steps.get(i);
-      all.assertThat(i < printed.size() ? sameInEveryRun(printed.get(i)) : "it was not reached")
+      all.assertThat(i < printed.size() ? normalize(printed.get(i)) : "it was not reached")
           .as("%s:%d: $ %s", document, step.line, step.command)
           .matches(expectedOutput(step));
     }
@@ -80,7 +80,7 @@ class ManualExamplesIT {
 
   /** Returns a pattern for the step's output. Omitted lines must not be error messages. */
   private static String expectedOutput(Step step) {
-    return sameInEveryRun(step.output)
+    return normalize(step.output)
         .lines()
         .map(line -> line.equals("...") ? "(?:(?!mirrorctl: ).*\n)+" : Pattern.quote(line) + "\n")
         .collect(joining());
@@ -109,7 +109,7 @@ class ManualExamplesIT {
   /** Returns the output of each command. Commands that were not reached are omitted. */
   private List<String> run(List<Step> steps) throws IOException {
     String text =
-        type(
+        runInShell(
             steps.stream()
                 .map(step -> "echo '%s'\n%s\n".formatted(mark(step), step.command))
                 .collect(joining()));
@@ -127,7 +127,7 @@ class ManualExamplesIT {
   }
 
   /** Runs commands in a shell that has mirrorctl and an empty directory, and returns the output. */
-  private String type(String commands) throws IOException {
+  private String runInShell(String commands) throws IOException {
     Path programs = Files.createDirectory(directory.resolve("bin"));
     Path disks = Files.createDirectory(directory.resolve("disks"));
     Path mirrorctl = programs.resolve("mirrorctl");
@@ -143,7 +143,8 @@ class ManualExamplesIT {
             .formatted(programs);
     Path file =
         Files.writeString(
-            directory.resolve("typed.sh"), script + commands.replace("127.0.0.1", HERE));
+            directory.resolve("typed.sh"),
+            script + commands.replace("127.0.0.1", LOOPBACK_ADDRESS));
 
     return Tool.of("bash", file)
         .directory(disks)
@@ -151,7 +152,7 @@ class ManualExamplesIT {
         .runUnchecked()
         .out()
         .replace(disks.toString(), "/disks")
-        .replace(HERE, "127.0.0.1");
+        .replace(LOOPBACK_ADDRESS, "127.0.0.1");
   }
 
   private static String mark(Step step) {
@@ -162,8 +163,8 @@ class ManualExamplesIT {
    * Normalizes output that depends on timing. A rebuild may already have started when a command
    * runs, and its bits may still be set.
    */
-  private static String sameInEveryRun(String output) {
-    return VARIES
+  private static String normalize(String output) {
+    return VARIABLE_OUTPUT
         .matcher(PROGRESS.matcher(output).replaceAll(""))
         .replaceAll("...")
         .replace(": recovering, ", ": degraded, ")

@@ -55,9 +55,9 @@ class ManualIT {
   Path directory;
 
   /** Runs these script fragments in a shell and returns its output. */
-  private String type(String... parts) throws IOException {
-    for (String place : List.of("bin", "etc/mirrorctl", "dev/disk/by-id")) {
-      Files.createDirectories(directory.resolve(place));
+  private String runInShell(String... parts) throws IOException {
+    for (String subdirectory : List.of("bin", "etc/mirrorctl", "dev/disk/by-id")) {
+      Files.createDirectories(directory.resolve(subdirectory));
     }
     program("mirrorctl", "exec '%s' \"$@\"".formatted(LauncherCommand.command().getFirst()));
     program("systemctl", "echo systemctl \"$@\""); // SystemdUnitsTest checks the units.
@@ -107,7 +107,7 @@ class ManualIT {
         "dd if=/dev/zero of=/run/mirrorctl/attach/vol/device count=1 bs=4k oflag=direct\n";
 
     String printed =
-        type(
+        runInShell(
             Manual.block("install.md", "--embedded-zookeeper"),
             "until mirrorctl status --socket n2.sock | grep slots; do kill -0 %1 %2; sleep 1; done",
             "until mirrorctl status --socket n1.sock | grep n2; do kill -0 %1 %2; sleep 1; done",
@@ -127,7 +127,7 @@ class ManualIT {
     String test = Manual.block("reference.md", "status --test");
 
     String printed =
-        type(
+        runInShell(
             "truncate -s 64M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mkfs.ext4 -q /dev/disk/by-id/OLD",
             "mirrorctl node --name n1 --nbd 10.0.0.1:10809 --nbd 10.0.0.2:10809 > n1.log 2>&1 &",
@@ -170,7 +170,7 @@ class ManualIT {
   @Test
   void theExamplesBecomeServices() throws IOException {
     String printed =
-        type(
+        runInShell(
             Manual.block("install.md", "examples/node.yaml"),
             Manual.block("operating.md", "systemctl enable"),
             Manual.block("monitoring.md", "mail-event"),
@@ -191,7 +191,7 @@ class ManualIT {
     String disk = "/dev/disk/by-id/wwn-0x5000c500a1b2c3d4";
 
     String printed =
-        type(
+        runInShell(
             "truncate -s 16M %s other".formatted(disk),
             "mirrorctl create vol %s other --assume-clean".formatted(disk),
             "cd /etc/mirrorctl",
@@ -221,7 +221,7 @@ class ManualIT {
     String guest = Manual.block("iscsi.md", "qemu-system").strip();
 
     String printed =
-        type(
+        runInShell(
             "truncate -s 16M a b",
             "mirrorctl create vol a b --cluster lab --assume-clean",
             "mirrorctl node --cluster lab --name n1 --embedded-zookeeper zk --iscsi 10.0.0.9"
@@ -266,7 +266,7 @@ class ManualIT {
             .collect(joining(" "));
 
     String printed =
-        type(
+        runInShell(
             "mkdir only1; truncate -s 16M a b /dev/sdx; ln /dev/sdx only1/new",
             "mirrorctl create vol a b --cluster lab --assume-clean",
             node + " --name n1 --socket n1.sock --embedded-zookeeper zk > n1.log 2>&1 &",

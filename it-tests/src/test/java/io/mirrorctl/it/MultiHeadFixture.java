@@ -51,7 +51,7 @@ final class MultiHeadFixture implements AutoCloseable {
   private final List<Head> heads = new ArrayList<>();
 
   /** The release that the second node runs, or null for the current build. */
-  private final @Nullable ReleasedProgram second;
+  private final @Nullable ReleasedProgram secondRelease;
 
   /** LUN 0 of a target. */
   record Lun(
@@ -104,12 +104,12 @@ final class MultiHeadFixture implements AutoCloseable {
       }
       String variable = "JDK_JAVA_OPTIONS=-Djdk.net.hosts.file=" + hosts;
       Path log = directory.resolve(name + ".log");
-      if (second == null || heads.indexOf(this) == 0) {
+      if (secondRelease == null || heads.indexOf(this) == 0) {
         node = NodeProcess.startWith(variable, log, arguments.toArray());
       } else {
         arguments.addFirst("node");
         var command = new ArrayList<>(List.of("env", variable));
-        command.addAll(second.command(arguments.toArray()));
+        command.addAll(secondRelease.command(arguments.toArray()));
         node = NodeProcess.ofCommand(log, command);
       }
     }
@@ -218,10 +218,10 @@ final class MultiHeadFixture implements AutoCloseable {
       Path directory,
       List<IscsiTargetMultipathMode> modes,
       long diskBytes,
-      @Nullable ReleasedProgram second)
+      @Nullable ReleasedProgram secondRelease)
       throws IOException, InterruptedException {
     this.directory = directory;
-    this.second = second;
+    this.secondRelease = secondRelease;
     for (IscsiTargetMultipathMode mode : modes) {
       String name = mode.name().toLowerCase(Locale.ROOT).replace('_', '-');
       List<Path> files =
@@ -256,30 +256,30 @@ final class MultiHeadFixture implements AutoCloseable {
 
   /** Starts both nodes, with the second node running an earlier release. */
   static MultiHeadFixture start(
-      Path directory, List<IscsiTargetMultipathMode> modes, ReleasedProgram second)
+      Path directory, List<IscsiTargetMultipathMode> modes, ReleasedProgram secondRelease)
       throws IOException, InterruptedException {
-    return start(new MultiHeadFixture(directory, modes, DISK_BYTES, second));
+    return start(new MultiHeadFixture(directory, modes, DISK_BYTES, secondRelease));
   }
 
-  private static MultiHeadFixture start(MultiHeadFixture joint)
+  private static MultiHeadFixture start(MultiHeadFixture fixture)
       throws IOException, InterruptedException {
     try {
       for (String name : List.of("n1", "n2")) {
-        joint.certificates.sign(name, "ec", "DNS:" + name);
-        joint.heads.add(joint.new Head(name));
+        fixture.certificates.sign(name, "ec", "DNS:" + name);
+        fixture.heads.add(fixture.new Head(name));
       }
-      for (Head head : joint.heads) {
+      for (Head head : fixture.heads) {
         head.start();
       }
-      joint.offer();
-      return joint;
+      fixture.createTargets();
+      return fixture;
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
-      joint.close();
+      fixture.close();
       throw e;
     }
   }
 
-  private void offer() throws IOException, InterruptedException {
+  private void createTargets() throws IOException, InterruptedException {
     for (int i = 0; i < luns.size(); i++) {
       Lun lun = luns.get(i);
       change(0, new TargetChangeRequest.Create(lun.target(), Optional.of(lun.mode())));
@@ -348,11 +348,11 @@ final class MultiHeadFixture implements AutoCloseable {
       await("both disks of " + lun.array())
           .ignoreExceptions()
           .atMost(TestTimeout.AFTER)
-          .until(() -> isWhole(lun));
+          .until(() -> reAddAndCheckSync(lun));
     }
   }
 
-  private boolean isWhole(Lun lun) throws IOException, InterruptedException {
+  private boolean reAddAndCheckSync(Lun lun) throws IOException, InterruptedException {
     List<ArrayDetail.Member> members =
         heads.get(0).ask(new NodeRequest.Detail(lun.array())).members();
     if (members.stream().anyMatch(member -> member.state().equals("faulty"))) {

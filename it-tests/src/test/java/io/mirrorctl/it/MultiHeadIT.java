@@ -32,9 +32,9 @@ class MultiHeadIT {
   @Test
   void noAcknowledgedWriteIsLostInManyRounds() throws IOException, InterruptedException {
     String part = System.getProperty("crash.trouble", "");
-    List<HeadFault> troubles =
+    List<HeadFault> faults =
         Arrays.stream(HeadFault.values()).filter(one -> one.name().contains(part)).toList();
-    HeadFaultRounds.run(directory, Integer.getInteger("crash.rounds", 300), troubles);
+    HeadFaultRounds.run(directory, Integer.getInteger("crash.rounds", 300), faults);
   }
 
   @Test
@@ -44,14 +44,14 @@ class MultiHeadIT {
       MultiHeadFixture.Lun lun = heads.luns().getFirst();
       List<String> portals = heads.portals(0);
       heads.head(0).stopArray(lun);
-      try (MultipathDisk by1 = connect(portals.subList(0, 1), lun, 1);
-          MultipathDisk by2 = connect(portals.subList(1, 2), lun, 2)) {
-        assertWriteIsVisible(by1, by2, 1);
+      try (MultipathDisk viaFirst = connect(portals.subList(0, 1), lun, 1);
+          MultipathDisk viaSecond = connect(portals.subList(1, 2), lun, 2)) {
+        assertWriteIsVisible(viaFirst, viaSecond, 1);
 
         heads.cutInterlink(); // The heads must then reach agreement without the interlink.
         await().ignoreExceptions().until(() -> !heads.head(1).isLinked());
         heads.restoreInterlink();
-        assertWriteIsVisible(by1, by2, 2);
+        assertWriteIsVisible(viaFirst, viaSecond, 2);
       }
     }
   }
@@ -134,11 +134,11 @@ class MultiHeadIT {
     ReleasedProgram earlier = ReleasedProgram.of(ReleasedProgram.SECOND);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, earlier)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
-        try (MultipathDisk by1 = connect(heads.portals(0).subList(0, 1), lun, 1);
-            MultipathDisk by2 = connect(heads.portals(1).subList(0, 1), lun, 2)) {
+        try (MultipathDisk viaFirst = connect(heads.portals(0).subList(0, 1), lun, 1);
+            MultipathDisk viaSecond = connect(heads.portals(1).subList(0, 1), lun, 2)) {
           for (int i = 1; i < 100; i += 2) {
-            assertWriteIsVisible(by1, by2, i);
-            assertWriteIsVisible(by2, by1, i + 1);
+            assertWriteIsVisible(viaFirst, viaSecond, i);
+            assertWriteIsVisible(viaSecond, viaFirst, i + 1);
           }
         }
       }
@@ -210,10 +210,10 @@ class MultiHeadIT {
       // libiscsi 1.19 expects zeroes in one more block than it has zeroed.
       assertThat(disk.writeZeroes(0, 1 << 20)).isZero();
     }
-    String said = Tool.of(command).runUnchecked().out();
-    Path output = Files.writeString(directory.resolve("iscsi-test-cu"), said);
+    String stdout = Tool.of(command).runUnchecked().out();
+    Path output = Files.writeString(directory.resolve("iscsi-test-cu"), stdout);
     assertThat(Tool.of("awk", "-f", "src/iscsi/tool-results", output).run().out().lines())
-        .as("%s by %s%n%s%n%s", command, heads.head(first).name, said, heads.logs())
+        .as("%s by %s%n%s%n%s", command, heads.head(first).name, stdout, heads.logs())
         .isNotEmpty()
         .allMatch(line -> line.split("\t", -1)[1].equals("passed"));
   }

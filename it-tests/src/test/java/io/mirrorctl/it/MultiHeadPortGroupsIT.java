@@ -40,8 +40,8 @@ class MultiHeadPortGroupsIT {
   }
 
   /** Returns the status, sense and data of a command, after any pending unit attentions. */
-  private static String answer(LibiscsiSession node, String cdb, byte[] out) throws IOException {
-    LibiscsiSession.Answer answer;
+  private static String execute(LibiscsiSession node, String cdb, byte[] out) throws IOException {
+    LibiscsiSession.Response answer;
     do {
       answer = node.command(0, cdb, out, out.length > 0 ? 0 : 255);
     } while (answer.sense().startsWith("6/"));
@@ -51,22 +51,23 @@ class MultiHeadPortGroupsIT {
   }
 
   private static String report(LibiscsiSession node) throws IOException {
-    return answer(node, REPORT, new byte[0]) + answer(node, REPORT_EXTENDED, new byte[0]);
+    return execute(node, REPORT, new byte[0]) + execute(node, REPORT_EXTENDED, new byte[0]);
   }
 
   /** Requests that a port group become optimized. */
   private static String set(LibiscsiSession node, int group) throws IOException {
-    return answer(node, SET, new byte[] {0, 0, 0, 0, 0, 0, 0, (byte) group});
+    return execute(node, SET, new byte[] {0, 0, 0, 0, 0, 0, 0, (byte) group});
   }
 
   /**
    * Returns the response that both nodes give. They must agree immediately, without time to
    * converge.
    */
-  private static String same(LibiscsiSession one, LibiscsiSession other) throws IOException {
-    String said = report(one);
-    assertThat(report(other)).isEqualTo(said);
-    return said;
+  private static String assertSameReport(LibiscsiSession one, LibiscsiSession other)
+      throws IOException {
+    String reported = report(one);
+    assertThat(report(other)).isEqualTo(reported);
+    return reported;
   }
 
   /**
@@ -77,12 +78,12 @@ class MultiHeadPortGroupsIT {
       throws IOException {
     try (LibiscsiSession one = login(heads, lun, 0);
         LibiscsiSession other = login(heads, lun, 1)) {
-      same(one, other);
+      assertSameReport(one, other);
       for (int group : new int[] {1, 2, 1, 2, NO_GROUP}) {
         String outcome = set(one, group);
-        String said = same(one, other);
+        String reported = assertSameReport(one, other);
         assertThat(set(other, group)).isEqualTo(outcome);
-        assertThat(same(other, one)).as("what is so already").isEqualTo(said);
+        assertThat(assertSameReport(other, one)).as("what is so already").isEqualTo(reported);
         assertThat(outcome).isEqualTo(group == NO_GROUP ? "2 5/2600 " : "0  ");
       }
     }
@@ -109,7 +110,7 @@ class MultiHeadPortGroupsIT {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         try (LibiscsiSession one = login(heads, lun, 0);
             LibiscsiSession other = login(heads, lun, 1)) {
-          same(one, other);
+          assertSameReport(one, other);
         }
       }
     }

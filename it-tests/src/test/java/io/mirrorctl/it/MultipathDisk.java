@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.it.LibiscsiSession.Answer;
+import io.mirrorctl.it.LibiscsiSession.Response;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -20,15 +20,15 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>Only one request is in flight at a time; the others wait.
  */
 final class MultipathDisk implements RawDisk {
-  private static final Duration ANSWER_LIMIT = Duration.ofSeconds(5);
+  private static final Duration COMMAND_TIMEOUT = Duration.ofSeconds(5);
 
   /**
    * The delay between the loss of a connection and the retry of its command on another path, as the
    * manual recommends for initiators.
    */
-  private static final Duration RECOVERY = Duration.ofSeconds(5);
+  private static final Duration FAILOVER_DELAY = Duration.ofSeconds(5);
 
-  private static final Duration PAUSE = Duration.ofMillis(100);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(100);
 
   private static final int BUSY = 0x08;
   private static final int TASK_SET_FULL = 0x28;
@@ -44,12 +44,12 @@ final class MultipathDisk implements RawDisk {
   private static final int PORT_GROUP = 0x15;
   private static final int UNUSABLE = 0xf;
 
-  private final boolean asksStates;
+  private final boolean usesAlua;
   private final List<Path> paths = new ArrayList<>();
   private Path current;
   private Path last;
   private volatile boolean closed;
-  private final AtomicInteger moves = new AtomicInteger();
+  private final AtomicInteger pathSwitches = new AtomicInteger();
   private int blockSize;
   private long size;
 
@@ -69,23 +69,23 @@ final class MultipathDisk implements RawDisk {
     }
 
     /** Sends a command, after consuming any pending unit attentions. */
-    private Answer send(String cdb, byte[] out, int inLength) throws IOException {
+    private Response send(String cdb, byte[] out, int inLength) throws IOException {
       if (session == null) {
-        session = LibiscsiSession.login(portal, target, initiator, isid, ANSWER_LIMIT);
+        session = LibiscsiSession.login(portal, target, initiator, isid, COMMAND_TIMEOUT);
       }
       try {
-        Answer answer;
+        Response response;
         do {
-          answer = session.command(0, cdb, out, inLength);
-        } while (answer.sense().startsWith(UNIT_ATTENTION));
-        return answer;
+          response = session.command(0, cdb, out, inLength);
+        } while (response.sense().startsWith(UNIT_ATTENTION));
+        return response;
       } catch (IOException e) {
         session = null;
         throw e;
       }
     }
 
-    private ByteBuffer ask(String cdb) throws IOException {
+    private ByteBuffer query(String cdb) throws IOException {
       return send(cdb, new byte[0], 4096).data();
     }
 
@@ -98,8 +98,8 @@ final class MultipathDisk implements RawDisk {
      * port groups.
      */
     private int state() throws IOException {
-      ByteBuffer groups = ask("a3 0a 00000000 00001000 00 00");
-      int own = group(ask("12 01 83 1000 00"));
+      ByteBuffer groups = query("a3 0a 00000000 00001000 00 00");
+      int own = group(query("12 01 83 1000 00"));
       for (int at = 4; at < groups.limit(); at += 8 + 4 * groups.get(at + 7)) {
         if (groups.getShort(at + 2) == own) {
           return groups.get(at) & 0xf;
@@ -119,8 +119,8 @@ final class MultipathDisk implements RawDisk {
     }
   }
 
-  private MultipathDisk(boolean asksStates) {
-    this.asksStates = asksStates;
+  private MultipathDisk(boolean usesAlua) {
+    this.usesAlua = usesAlua;
   }
 
   /**
@@ -153,8 +153,8 @@ final class MultipathDisk implements RawDisk {
   }
 
   /** Returns the number of path switches so far. */
-  int moves() {
-    return moves.get();
+  int pathSwitches() {
+    return pathSwitches.get();
   }
 
   /**
@@ -163,27 +163,27 @@ final class MultipathDisk implements RawDisk {
    * @return the final response, which is never a unit attention or a request to retry later or on
    *     another path
    */
-  synchronized Answer command(String cdb, byte[] out, int inLength) throws IOException {
+  synchronized Response command(String cdb, byte[] out, int inLength) throws IOException {
     long end = System.nanoTime() + TestTimeout.AFTER.toNanos();
     while (!closed && System.nanoTime() - end < 0) {
-      if (current == null && !choose()) {
-        sleep(PAUSE);
+      if (current == null && !selectPath()) {
+        sleep(RETRY_DELAY);
         continue;
       }
       try {
-        Answer answer = current.send(cdb, out, inLength);
-        if (isForLater(answer)) {
-          sleep(PAUSE);
-        } else if (answer.sense().startsWith(NOT_READY)) {
+        Response response = current.send(cdb, out, inLength);
+        if (shouldRetry(response)) {
+          sleep(RETRY_DELAY);
+        } else if (response.sense().startsWith(NOT_READY)) {
           current = null;
         } else {
-          return answer;
+          return response;
         }
       } catch (InterruptedIOException e) {
         throw e;
       } catch (IOException e) {
         current = null;
-        sleep(RECOVERY);
+        sleep(FAILOVER_DELAY);
       }
     }
     throw new IOException(closed ? "it is closed" : "no path to the LUN in " + TestTimeout.AFTER);
@@ -193,22 +193,22 @@ final class MultipathDisk implements RawDisk {
    * Sends a command on every path, because the LUN treats each path as a separate initiator. All
    * paths must work. The command may be executed twice.
    */
-  synchronized void commandByEach(String cdb, byte[] out) throws IOException {
+  synchronized void commandOnEachPath(String cdb, byte[] out) throws IOException {
     for (Path path : paths) {
-      done(
+      requireGood(
           await()
               .atMost(TestTimeout.AFTER)
               .pollDelay(Duration.ZERO)
               .ignoreExceptionsInstanceOf(
                   IOException.class) // If the session is lost, retry in a new session.
-              .until(() -> path.send(cdb, out, 0), answer -> !isForLater(answer)));
+              .until(() -> path.send(cdb, out, 0), response -> !shouldRetry(response)));
     }
   }
 
-  private static boolean isForLater(Answer answer) {
-    return answer.status() == BUSY
-        || answer.status() == TASK_SET_FULL
-        || answer.sense().equals(TRANSITIONING);
+  private static boolean shouldRetry(Response response) {
+    return response.status() == BUSY
+        || response.status() == TASK_SET_FULL
+        || response.sense().equals(TRANSITIONING);
   }
 
   /** Makes the next command use the preferred path again. */
@@ -217,11 +217,11 @@ final class MultipathDisk implements RawDisk {
   }
 
   /** Selects the best path, and returns false if none is currently available. */
-  private boolean choose() {
+  private boolean selectPath() {
     int best = UNUSABLE;
     for (Path path : paths) {
       try {
-        int state = !path.isReady() ? UNUSABLE : asksStates ? path.state() : 0;
+        int state = !path.isReady() ? UNUSABLE : usesAlua ? path.state() : 0;
         if (state < best) {
           best = state;
           current = path;
@@ -232,7 +232,7 @@ final class MultipathDisk implements RawDisk {
     }
     if (current != null && current != last) {
       if (last != null) {
-        moves.incrementAndGet();
+        pathSwitches.incrementAndGet();
       }
       last = current;
     }
@@ -259,29 +259,30 @@ final class MultipathDisk implements RawDisk {
 
   @Override
   public int read(long offset, byte[] into) throws IOException {
-    Answer answer = command(cdb(0x88, 0, offset, into.length), new byte[0], into.length);
-    answer.data().get(into, 0, answer.data().limit());
-    return done(answer);
+    Response response = command(cdb(0x88, 0, offset, into.length), new byte[0], into.length);
+    response.data().get(into, 0, response.data().limit());
+    return requireGood(response);
   }
 
   /**
    * Returns 0 for a successful response, and otherwise throws an error that shows the status and
    * sense.
    */
-  private static int done(Answer answer) {
-    if (answer.status() != RawIscsi.GOOD) {
-      throw new AssertionError("status %x, sense %s".formatted(answer.status(), answer.sense()));
+  private static int requireGood(Response response) {
+    if (response.status() != RawIscsi.GOOD) {
+      throw new AssertionError(
+          "status %x, sense %s".formatted(response.status(), response.sense()));
     }
     return 0;
   }
 
   @Override
   public int write(long offset, byte[] data, boolean durable) throws IOException {
-    return done(command(cdb(0x8a, durable ? 0x08 : 0, offset, data.length), data, 0));
+    return requireGood(command(cdb(0x8a, durable ? 0x08 : 0, offset, data.length), data, 0));
   }
 
   /** Writes data and returns the final response. */
-  Answer write(long offset, byte[] data) throws IOException {
+  Response write(long offset, byte[] data) throws IOException {
     return command(cdb(0x8a, 0, offset, data.length), data, 0);
   }
 
@@ -290,25 +291,25 @@ final class MultipathDisk implements RawDisk {
    * differs or the outcome is unknown. The difference may also result from this call if its
    * response was lost, so the caller must read the block.
    */
-  boolean compareAndWrite(long offset, byte[] known, byte[] next) throws IOException {
-    byte[] both = ByteBuffer.allocate(2 * blockSize).put(known).put(next).array();
-    Answer answer = command("8900%016x000000010000".formatted(offset / blockSize), both, 0);
-    if (answer.status() != RawIscsi.GOOD
-        && !answer.sense().equals(MISCOMPARE)
-        && !answer.sense().equals(UNKNOWN_OUTCOME)) {
-      throw new AssertionError("status %x, %s".formatted(answer.status(), answer.sense()));
+  boolean compareAndWrite(long offset, byte[] expected, byte[] next) throws IOException {
+    byte[] both = ByteBuffer.allocate(2 * blockSize).put(expected).put(next).array();
+    Response response = command("8900%016x000000010000".formatted(offset / blockSize), both, 0);
+    if (response.status() != RawIscsi.GOOD
+        && !response.sense().equals(MISCOMPARE)
+        && !response.sense().equals(UNKNOWN_OUTCOME)) {
+      throw new AssertionError("status %x, %s".formatted(response.status(), response.sense()));
     }
-    return answer.status() == RawIscsi.GOOD;
+    return response.status() == RawIscsi.GOOD;
   }
 
   @Override
   public int writeZeroes(long offset, int length) throws IOException {
-    return done(command(cdb(0x93, 0, offset, length), new byte[blockSize], 0));
+    return requireGood(command(cdb(0x93, 0, offset, length), new byte[blockSize], 0));
   }
 
   @Override
   public int flush() throws IOException {
-    return done(command("35 00 00000000 00 0000 00", new byte[0], 0));
+    return requireGood(command("35 00 00000000 00 0000 00", new byte[0], 0));
   }
 
   /** Aborts the commands that are waiting for a path. */

@@ -109,7 +109,7 @@ class NbdMemberIT {
       throws IOException, InterruptedException {
     array.awaitIdle();
     try (RawNbd client = array.connect()) {
-      long flush = ledger.flushing();
+      long flush = ledger.beforeFlush();
       assertThat(client.flush()).isZero();
       ledger.flushed(flush);
     }

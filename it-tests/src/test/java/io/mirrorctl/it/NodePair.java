@@ -19,9 +19,9 @@ final class NodePair implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(15);
 
   private final EmbeddedZooKeeper zookeeper;
-  private final TcpProxy way;
+  private final TcpProxy proxy;
   private final NodeProcess victim;
-  private final NodeProcess strong;
+  private final NodeProcess survivor;
 
   /** The way in which a node is taken down. */
   enum Loss {
@@ -43,11 +43,11 @@ final class NodePair implements AutoCloseable {
   }
 
   private NodePair(
-      EmbeddedZooKeeper zookeeper, TcpProxy way, NodeProcess weak, NodeProcess strong) {
+      EmbeddedZooKeeper zookeeper, TcpProxy proxy, NodeProcess weak, NodeProcess survivor) {
     this.zookeeper = zookeeper;
-    this.way = way;
+    this.proxy = proxy;
     this.victim = weak;
-    this.strong = strong;
+    this.survivor = survivor;
   }
 
   /**
@@ -58,10 +58,10 @@ final class NodePair implements AutoCloseable {
   static NodePair start(Path directory) throws IOException {
     Files.createDirectories(directory);
     EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
-    var way = new TcpProxy(zookeeper.connectString());
-    NodeProcess strong = start(directory, "strong", zookeeper.connectString());
-    NodeProcess weak = start(directory, "weak", way.connectString());
-    return new NodePair(zookeeper, way, weak, strong);
+    var proxy = new TcpProxy(zookeeper.connectString());
+    NodeProcess survivor = start(directory, "strong", zookeeper.connectString());
+    NodeProcess weak = start(directory, "weak", proxy.connectString());
+    return new NodePair(zookeeper, proxy, weak, survivor);
   }
 
   private static NodeProcess start(Path directory, String name, String zookeeper) {
@@ -86,8 +86,8 @@ final class NodePair implements AutoCloseable {
     return victim;
   }
 
-  NodeProcess strong() {
-    return strong;
+  NodeProcess survivor() {
+    return survivor;
   }
 
   /**
@@ -102,7 +102,7 @@ final class NodePair implements AutoCloseable {
       case STOP -> assertThat(victim.terminate()).as(victim.log()).isZero();
       case KILL -> victim.kill();
       case PAUSE -> victim.pause();
-      case CUT -> way.cut();
+      case CUT -> proxy.cut();
     }
     awaitNodes(1);
   }
@@ -113,7 +113,7 @@ final class NodePair implements AutoCloseable {
       case NONE -> {}
       case STOP, KILL -> victim.restart();
       case PAUSE -> victim.resume();
-      case CUT -> way.restore();
+      case CUT -> proxy.restore();
     }
     awaitNodes(2);
   }
@@ -123,7 +123,7 @@ final class NodePair implements AutoCloseable {
         .ignoreExceptions()
         .atMost(TestTimeout.AFTER)
         .until(() ->
-            ClusterNodes.members(strong).stream().filter(m -> m.state().equals("up")).count()
+            ClusterNodes.members(survivor).stream().filter(m -> m.state().equals("up")).count()
                 == count);
   }
 
@@ -131,18 +131,18 @@ final class NodePair implements AutoCloseable {
   String logs() {
     victim.resume();
     victim.dumpThreads();
-    strong.dumpThreads();
-    return "--- weak%n%s--- strong%n%s".formatted(victim.log(), strong.log());
+    survivor.dumpThreads();
+    return "--- weak%n%s--- strong%n%s".formatted(victim.log(), survivor.log());
   }
 
   @Override
   public void close() {
-    way.restore();
+    proxy.restore();
     try {
       victim.close();
-      strong.close();
+      survivor.close();
     } finally {
-      way.close();
+      proxy.close();
       zookeeper.close();
     }
   }

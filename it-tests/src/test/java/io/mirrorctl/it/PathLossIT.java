@@ -4,8 +4,8 @@ import static io.mirrorctl.it.ClusterNodes.awaitExport;
 import static io.mirrorctl.it.ClusterNodes.awaitInSync;
 import static io.mirrorctl.it.ClusterNodes.connect;
 import static io.mirrorctl.it.ClusterNodes.detail;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static io.mirrorctl.it.ClusterNodes.slots;
-import static io.mirrorctl.it.ClusterNodes.soon;
 import static io.mirrorctl.it.ClusterNodes.states;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -30,11 +30,11 @@ import org.junit.jupiter.api.io.TempDir;
  */
 class PathLossIT {
   private static final long DISK_BYTES = 32 << 20;
-  private static final long PART = 4 << 20;
-  private static final long ENOUGH = 100;
+  private static final long REGION_BYTES = 4 << 20;
+  private static final long MIN_WRITES = 100;
 
   @TempDir Path directory;
-  private final List<Background> ways = new ArrayList<>();
+  private final List<Background> diskServers = new ArrayList<>();
   private ClusterNodes nodes;
   private List<Path> disks;
 
@@ -47,22 +47,22 @@ class PathLossIT {
   @AfterEach
   void stop() {
     nodes.close();
-    ways.forEach(Background::kill);
+    diskServers.forEach(Background::kill);
   }
 
   private Path socket(String node) {
     return directory.resolve(node + ".disk");
   }
 
-  private Background way(String node) throws IOException {
+  private Background startDiskServer(String node) throws IOException {
     Files.deleteIfExists(socket(node));
-    Background way =
+    Background server =
         Background.start(
             List.of("nbdkit", "-f", "-U", socket(node).toString(), "file", disks.get(1).toString()),
             directory.resolve(node + ".nbdkit"));
-    ways.add(way);
-    way.await("socket", () -> Files.exists(socket(node)));
-    return way;
+    diskServers.add(server);
+    server.await("socket", () -> Files.exists(socket(node)));
+    return server;
   }
 
   private NodeProcess node(String name, Object... more) {
@@ -72,25 +72,28 @@ class PathLossIT {
     return nodes.start(name, arguments.toArray());
   }
 
-  private void endCleanly() throws IOException, InterruptedException {
+  private void stopCleanly() throws IOException, InterruptedException {
     nodes.stopCleanly();
-    ways.forEach(Background::kill);
+    diskServers.forEach(Background::kill);
   }
 
   @Test
   void aNodeWhosePathIsCutLeavesTheArrayAndReturnsWithoutAffectingTheOther() throws Exception {
-    var _ = way("n1");
-    Background cut = way("n2");
+    var _ = startDiskServer("n1");
+    Background cut = startDiskServer("n2");
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(first), 0);
-        SequenceNumberWriter loses = SequenceNumberWriter.start(connect(second), PART)) {
-      soon("both write", () -> goesOn.count() > ENOUGH && loses.count() > ENOUGH);
+    try (SequenceNumberWriter survivingWriter = SequenceNumberWriter.start(connect(first), 0);
+        SequenceNumberWriter disconnectedWriter =
+            SequenceNumberWriter.start(connect(second), REGION_BYTES)) {
+      eventually(
+          "both write",
+          () -> survivingWriter.count() > MIN_WRITES && disconnectedWriter.count() > MIN_WRITES);
 
       cut.kill();
 
-      soon("it leaves", () -> slots(first).equals(List.of("n1 active")));
-      Optional<IOException> failure = loses.ended().join();
+      eventually("it leaves", () -> slots(first).equals(List.of("n1 active")));
+      Optional<IOException> failure = disconnectedWriter.completion().join();
       assertThat(failure).isPresent();
       await()
           .untilAsserted(() ->
@@ -100,47 +103,48 @@ class PathLossIT {
                   .hasMessageContaining("but node n1 can"));
       assertThatThrownBy(() -> connect(second).close()).isInstanceOf(IOException.class);
       assertThat(states(first)).containsExactly("in-sync", "in-sync");
-      long before = goesOn.count();
-      soon("writes go on", () -> goesOn.count() > before + ENOUGH);
+      long before = survivingWriter.count();
+      eventually("writes go on", () -> survivingWriter.count() > before + MIN_WRITES);
 
-      var _ = way("n2");
+      var _ = startDiskServer("n2");
 
-      soon("it is back", () -> slots(first).equals(List.of("n1 active", "n2 active")));
-      soon("it serves", () -> states(second).equals(List.of("in-sync", "in-sync")));
+      eventually("it is back", () -> slots(first).equals(List.of("n1 active", "n2 active")));
+      eventually("it serves", () -> states(second).equals(List.of("in-sync", "in-sync")));
       awaitExport(second);
-      assertThat(goesOn.stop()).isEmpty();
+      assertThat(survivingWriter.stop()).isEmpty();
       for (NodeProcess node : List.of(first, second)) {
         try (NbdDevice reader = connect(node)) {
-          goesOn.check(reader);
-          loses.check(reader);
+          survivingWriter.check(reader);
+          disconnectedWriter.check(reader);
         }
       }
     }
     assertThat(second.log()).contains("path-lost").doesNotContain("halted");
     awaitInSync(first);
-    endCleanly();
+    stopCleanly();
     MemberFiles.assertEqualAndClean(disks);
   }
 
   @Tag("slow")
   @Test
   void withOnPathLossFailTheDiskIsFailedOnAllNodesAndTheNodeKeepsRunning() throws Exception {
-    var _ = way("n1");
-    Background cut = way("n2");
+    var _ = startDiskServer("n1");
+    Background cut = startDiskServer("n2");
     NodeProcess first = node("n1");
     NodeProcess second = node("n2", "--on-path-loss", "fail");
-    try (SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(second), PART)) {
-      soon("it writes", () -> goesOn.count() > ENOUGH);
+    try (SequenceNumberWriter survivingWriter =
+        SequenceNumberWriter.start(connect(second), REGION_BYTES)) {
+      eventually("it writes", () -> survivingWriter.count() > MIN_WRITES);
       cut.kill();
-      soon("it is failed", () -> states(first).equals(List.of("in-sync", "faulty")));
-      long before = goesOn.count();
-      soon("writes go on", () -> goesOn.count() > before + ENOUGH);
-      assertThat(goesOn.stop()).isEmpty();
+      eventually("it is failed", () -> states(first).equals(List.of("in-sync", "faulty")));
+      long before = survivingWriter.count();
+      eventually("writes go on", () -> survivingWriter.count() > before + MIN_WRITES);
+      assertThat(survivingWriter.stop()).isEmpty();
       try (NbdDevice reader = connect(first)) {
-        goesOn.check(reader);
+        survivingWriter.check(reader);
       }
     }
     assertThat(slots(first)).containsExactly("n1 active", "n2 active");
-    endCleanly();
+    stopCleanly();
   }
 }

@@ -88,7 +88,7 @@ class PortGroupsIT {
 
   /** Returns the outcome of a command that transfers no data, after any pending unit attentions. */
   private static String outcome(LibiscsiSession session, String cdb) throws IOException {
-    LibiscsiSession.Answer answer;
+    LibiscsiSession.Response answer;
     do {
       answer = session.command(0, cdb, new byte[0], 0);
     } while (answer.sense().startsWith("6/"));
@@ -148,7 +148,7 @@ class PortGroupsIT {
       byte[] data = new byte[4096];
       Arrays.fill(data, (byte) 7);
       assertThat(both.write(8192, data, true)).isEqualTo(GOOD);
-      assertThat(both.moves()).isZero();
+      assertThat(both.pathSwitches()).isZero();
 
       assertThat(outcome(chooser, READY)).isEqualTo("2/040b");
       byte[] secondOptimized = {0, 0, 0, 0, 0, 0, 0, 2};
@@ -157,7 +157,7 @@ class PortGroupsIT {
       byte[] found = new byte[4096];
       assertThat(both.read(8192, found)).isEqualTo(GOOD);
       assertThat(found).isEqualTo(data);
-      assertThat(both.moves()).isOne();
+      assertThat(both.pathSwitches()).isOne();
     }
   }
 }

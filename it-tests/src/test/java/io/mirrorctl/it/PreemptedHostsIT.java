@@ -20,7 +20,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class PreemptedHostsIT {
-  private static final List<HeadFault> TROUBLES =
+  private static final List<HeadFault> FAULTS =
       List.of(
           HeadFault.KILLED,
           HeadFault.STOPPED,
@@ -41,14 +41,14 @@ class PreemptedHostsIT {
   @Tag("nightly")
   @Test
   void noPreemptedWriteLandsInManyRounds() throws IOException, InterruptedException {
-    var troubles = new ArrayList<HeadFault>();
+    var faults = new ArrayList<HeadFault>();
     for (int i = 0; i < Integer.getInteger("crash.rounds", 100); i++) {
-      troubles.add(TROUBLES.get(random.nextInt(TROUBLES.size())));
+      faults.add(FAULTS.get(random.nextInt(FAULTS.size())));
     }
-    run(troubles);
+    run(faults);
   }
 
-  private void run(List<HeadFault> troubles) throws IOException, InterruptedException {
+  private void run(List<HeadFault> faults) throws IOException, InterruptedException {
     var luns = new ArrayList<ReservedLun>();
     List<IscsiTargetMultipathMode> modes =
         List.of(
@@ -59,13 +59,13 @@ class PreemptedHostsIT {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(ReservedLun.connect(heads, lun));
       }
-      for (int round = 0; round < troubles.size(); round++) {
+      for (int round = 0; round < faults.size(); round++) {
         int victim = round % 2;
         System.out.printf(
-            "PreemptedHostsIT: round %d, n%d %s%n", round + 1, victim + 1, troubles.get(round));
+            "PreemptedHostsIT: round %d, n%d %s%n", round + 1, victim + 1, faults.get(round));
         ReservedLun last = luns.get((round + 1) % luns.size());
         Set<ReservedLun> before = Sets.difference(Set.copyOf(luns), Set.of(last));
-        round(heads, luns, before, troubles.get(round), victim);
+        round(heads, luns, before, faults.get(round), victim);
       }
       heads.stopAndVerify();
     } finally {
@@ -83,7 +83,7 @@ class PreemptedHostsIT {
       MultiHeadFixture heads,
       List<ReservedLun> luns,
       Set<ReservedLun> before,
-      HeadFault trouble,
+      HeadFault fault,
       int victim)
       throws IOException, InterruptedException {
     for (ReservedLun lun : luns) {
@@ -94,16 +94,16 @@ class PreemptedHostsIT {
     for (ReservedLun lun : before) {
       lun.preempt();
     }
-    List<CompletableFuture<Void>> answers =
+    List<CompletableFuture<Void>> preemptions =
         luns.stream()
             .filter(lun -> !before.contains(lun))
             .map(lun -> CompletableFuture.runAsync(() -> preempt(lun)))
             .toList();
     Thread.sleep(random.nextInt(50));
-    trouble.inject(heads, victim);
-    answers.forEach(CompletableFuture::join);
-    trouble.end(heads, victim);
-    luns.forEach(ReservedLun::hurry);
+    fault.inject(heads, victim);
+    preemptions.forEach(CompletableFuture::join);
+    fault.end(heads, victim);
+    luns.forEach(ReservedLun::speedUp);
     heads.awaitAllUp();
     for (ReservedLun lun : luns) {
       lun.stopAndCheck();

@@ -57,13 +57,13 @@ final class QemuIo implements AutoCloseable {
   /** Runs a command, which must succeed. A read with {@code -P} must also match the pattern. */
   void run(String command) throws IOException, InterruptedException {
     input.write(command + "\n");
-    List<String> said = outputUpTo(MARK + ++commands);
-    String all = String.join("\n", said);
+    List<String> printed = outputUpTo(MARK + ++commands);
+    String all = String.join("\n", printed);
     if (all.contains("failed") || all.contains("error") || all.contains("not found")) {
       throw new AssertionError("%s: %s".formatted(command, all));
     }
-    boolean moves = command.startsWith("write") || command.startsWith("read");
-    if (moves && !all.contains("bytes at offset")) {
+    boolean transfersData = command.startsWith("write") || command.startsWith("read");
+    if (transfersData && !all.contains("bytes at offset")) {
       throw new AssertionError("%s did nothing: %s".formatted(command, all));
     }
   }
@@ -73,7 +73,7 @@ final class QemuIo implements AutoCloseable {
    * unknown commands. It may also process buffered input only when more input arrives.
    */
   private List<String> outputUpTo(String mark) throws IOException, InterruptedException {
-    List<String> said = new ArrayList<>();
+    List<String> printed = new ArrayList<>();
     long since = System.nanoTime();
     while (System.nanoTime() - since < TIMEOUT_NANOS) {
       input.write(mark + "\n");
@@ -81,17 +81,17 @@ final class QemuIo implements AutoCloseable {
       String line = output.poll(50, TimeUnit.MILLISECONDS);
       for (; line != null; line = output.poll()) {
         if (line.equals(END)) {
-          throw new AssertionError("qemu-io has ended: " + said);
+          throw new AssertionError("qemu-io has ended: " + printed);
         }
         if (line.contains("\"" + mark + "\"")) {
-          return said;
+          return printed;
         }
         if (!line.contains(MARK)) {
-          said.add(line);
+          printed.add(line);
         }
       }
     }
-    throw new AssertionError("qemu-io does not answer: " + said);
+    throw new AssertionError("qemu-io does not answer: " + printed);
   }
 
   /** Closes the disk as a guest does when it shuts down. */

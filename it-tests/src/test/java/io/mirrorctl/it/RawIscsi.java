@@ -36,24 +36,24 @@ final class RawIscsi implements RawDisk {
   private static final int FINAL = 0x80;
 
   private final SocketChannel socket;
-  private final boolean dataComesLater;
+  private final boolean solicitedDataOnly;
   private final Map<Integer, Task> inFlight = new ConcurrentHashMap<>();
-  private final Object sending = new Object();
+  private final Object sendLock = new Object();
   private int commandNumber = 1;
 
   /** The maximum number of bytes of immediate data in a command. */
   private int maxImmediateBytes;
 
   private volatile int expectedStatus;
-  private volatile IOException lost;
+  private volatile IOException connectionFailure;
   private int blockSize;
   private long size;
   private boolean thin;
 
   /** The response to a command. The data has the requested length, or contains the sense data. */
-  record Answer(int status, ByteBuffer data) {}
+  record Response(int status, ByteBuffer data) {}
 
-  private record Task(ByteBuffer out, ByteBuffer in, CompletableFuture<Answer> answer) {}
+  private record Task(ByteBuffer out, ByteBuffer in, CompletableFuture<Response> response) {}
 
   private record Message(ByteBuffer header, ByteBuffer data) {
     int opcode() {
@@ -65,29 +65,29 @@ final class RawIscsi implements RawDisk {
     }
   }
 
-  private RawIscsi(SocketChannel socket, boolean dataComesLater) {
+  private RawIscsi(SocketChannel socket, boolean solicitedDataOnly) {
     this.socket = socket;
-    this.dataComesLater = dataComesLater;
+    this.solicitedDataOnly = solicitedDataOnly;
   }
 
   /**
    * Logs in, and consumes the unit attentions that the target reports to new sessions.
    *
    * @param isid distinguishes the sessions of one initiator
-   * @param dataComesLater whether write data is sent only when the target requests it
+   * @param solicitedDataOnly whether write data is sent only when the target requests it
    */
   static RawIscsi login(
-      String portal, String target, String initiator, int isid, boolean dataComesLater)
+      String portal, String target, String initiator, int isid, boolean solicitedDataOnly)
       throws IOException {
     HostAndPort address = HostAndPort.fromString(portal);
     var session =
         new RawIscsi(
             SocketChannel.open(new InetSocketAddress(address.getHost(), address.getPort())),
-            dataComesLater);
+            solicitedDataOnly);
     try {
       session.socket.setOption(StandardSocketOptions.TCP_NODELAY, true);
       session.negotiate(target, initiator, isid);
-      Thread.ofPlatform().daemon().name("raw-iscsi").start(session::readAnswers);
+      Thread.ofPlatform().daemon().name("raw-iscsi").start(session::readResponses);
       session.awaitReady();
       session.readCapacity();
     } catch (IOException | RuntimeException | Error e) {
@@ -98,8 +98,8 @@ final class RawIscsi implements RawDisk {
   }
 
   private void negotiate(String target, String initiator, int isid) throws IOException {
-    String solicited = dataComesLater ? "Yes" : "No";
-    String immediate = dataComesLater ? "No" : "Yes";
+    String solicited = solicitedDataOnly ? "Yes" : "No";
+    String immediate = solicitedDataOnly ? "No" : "Yes";
     byte[] keys =
         String.join(
                 "\0",
@@ -117,29 +117,29 @@ final class RawIscsi implements RawDisk {
     ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
     header.putLong(8, (long) isid << 16).putInt(24, commandNumber);
     send(header, ByteBuffer.wrap(keys), 0, keys.length);
-    Message answer = receive();
-    int status = Short.toUnsignedInt(answer.header.getShort(36));
+    Message response = receive();
+    int status = Short.toUnsignedInt(response.header.getShort(36));
     if (status != 0) {
       throw new IOException("the target refuses the login: %04x".formatted(status));
     }
-    expectedStatus = answer.header.getInt(24) + 1;
-    String agreed = UTF_8.decode(answer.data).toString();
+    expectedStatus = response.header.getInt(24) + 1;
+    String agreed = UTF_8.decode(response.data).toString();
     maxImmediateBytes =
-        dataComesLater
+        solicitedDataOnly
             ? 0
             : Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
   }
 
   private void awaitReady() throws IOException {
-    for (int told = 0; told < 8; told++) {
-      Answer answer = command(cdb(6), new byte[0], 0);
-      if (answer.status == GOOD) {
+    for (int attempt = 0; attempt < 8; attempt++) {
+      Response response = command(cdb(6), new byte[0], 0);
+      if (response.status == GOOD) {
         return;
       }
-      int key = answer.data.get(2) & 0xf;
-      if (answer.status != CHECK_CONDITION || key != UNIT_ATTENTION) {
+      int key = response.data.get(2) & 0xf;
+      if (response.status != CHECK_CONDITION || key != UNIT_ATTENTION) {
         throw new AssertionError(
-            "the LUN is not ready: status %x, sense key %x".formatted(answer.status, key));
+            "the LUN is not ready: status %x, sense key %x".formatted(response.status, key));
       }
     }
     throw new AssertionError("the target has one unit attention after the other");
@@ -160,11 +160,11 @@ final class RawIscsi implements RawDisk {
 
   @Override
   public int read(long offset, byte[] into) throws IOException {
-    Answer answer = command(blocks(0x88, 0, offset, into.length), new byte[0], into.length);
-    if (answer.status == GOOD) {
-      answer.data.get(into);
+    Response response = command(blocks(0x88, 0, offset, into.length), new byte[0], into.length);
+    if (response.status == GOOD) {
+      response.data.get(into);
     }
-    return answer.status;
+    return response.status;
   }
 
   @Override
@@ -201,11 +201,11 @@ final class RawIscsi implements RawDisk {
    * @param out the data to send to the target
    * @param inLength the maximum number of bytes to receive
    */
-  Answer command(ByteBuffer cdb, byte[] out, int inLength) throws IOException {
+  Response command(ByteBuffer cdb, byte[] out, int inLength) throws IOException {
     int tag;
     var task =
         new Task(ByteBuffer.wrap(out), ByteBuffer.allocate(inLength), new CompletableFuture<>());
-    synchronized (sending) {
+    synchronized (sendLock) {
       tag = commandNumber++;
       inFlight.put(tag, task);
       int direction = inLength > 0 ? 0x40 : out.length > 0 ? 0x20 : 0;
@@ -215,10 +215,10 @@ final class RawIscsi implements RawDisk {
       send(header, task.out, 0, Math.min(maxImmediateBytes, out.length));
     }
     try {
-      if (lost != null) {
-        throw lost;
+      if (connectionFailure != null) {
+        throw connectionFailure;
       }
-      return task.answer.join();
+      return task.response.join();
     } catch (CompletionException e) {
       throw new IOException("the connection is lost", e.getCause());
     } finally {
@@ -226,18 +226,18 @@ final class RawIscsi implements RawDisk {
     }
   }
 
-  private void readAnswers() {
+  private void readResponses() {
     try {
       while (true) {
-        answered(receive());
+        onMessage(receive());
       }
     } catch (IOException e) {
-      lost = e;
-      inFlight.values().forEach(task -> task.answer.completeExceptionally(e));
+      connectionFailure = e;
+      inFlight.values().forEach(task -> task.response.completeExceptionally(e));
     }
   }
 
-  private void answered(Message message) throws IOException {
+  private void onMessage(Message message) throws IOException {
     if (message.opcode() == NOP_IN) {
       pong(message.header);
       return;
@@ -251,12 +251,12 @@ final class RawIscsi implements RawDisk {
       case DATA_IN -> {
         task.in.put(message.header.getInt(40), message.data, 0, message.data.remaining());
         if ((message.header.get(1) & 1) != 0) {
-          end(task, message.header, task.in);
+          complete(task, message.header, task.in);
         }
       }
       case RESPONSE -> {
         boolean hasSense = message.data.hasRemaining();
-        end(
+        complete(
             task,
             message.header,
             hasSense ? message.data.slice(2, message.data.limit() - 2) : task.in);
@@ -265,9 +265,9 @@ final class RawIscsi implements RawDisk {
     }
   }
 
-  private void end(Task task, ByteBuffer header, ByteBuffer data) {
+  private void complete(Task task, ByteBuffer header, ByteBuffer data) {
     expectedStatus = header.getInt(24) + 1;
-    task.answer.complete(new Answer(Byte.toUnsignedInt(header.get(3)), data));
+    task.response.complete(new Response(Byte.toUnsignedInt(header.get(3)), data));
   }
 
   private void sendData(ByteBuffer ready, ByteBuffer data) throws IOException {
@@ -280,7 +280,7 @@ final class RawIscsi implements RawDisk {
   /** Responds to a ping. A target starts no writes while its ping is unanswered. */
   private void pong(ByteBuffer ping) throws IOException {
     if (ping.getInt(20) != -1) {
-      synchronized (sending) {
+      synchronized (sendLock) {
         ByteBuffer header = header(IMMEDIATE | NOP_OUT, FINAL, -1);
         header.putLong(8, ping.getLong(8)).putInt(20, ping.getInt(20)).putInt(24, commandNumber);
         send(header, ByteBuffer.allocate(0), 0, 0);
@@ -299,7 +299,7 @@ final class RawIscsi implements RawDisk {
   private void send(ByteBuffer header, ByteBuffer data, int offset, int length) throws IOException {
     ByteBuffer message = ByteBuffer.allocate(HEADER + length + (-length & 3));
     message.put(header.putInt(4, length)).put(data.slice(offset, length)).rewind();
-    synchronized (sending) {
+    synchronized (sendLock) {
       while (message.hasRemaining()) {
         socket.write(message);
       }

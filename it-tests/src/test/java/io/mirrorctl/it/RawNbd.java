@@ -37,12 +37,12 @@ final class RawNbd implements RawDisk {
   private final SocketChannel socket;
   private final AtomicLong cookies = new AtomicLong();
   private final Map<Long, Request> inFlight = new ConcurrentHashMap<>();
-  private final Object sending = new Object();
-  private volatile IOException lost;
+  private final Object sendLock = new Object();
+  private volatile IOException connectionFailure;
   private long size;
   private int flags;
 
-  private record Request(Optional<ByteBuffer> into, CompletableFuture<Integer> answer) {}
+  private record Request(Optional<ByteBuffer> into, CompletableFuture<Integer> reply) {}
 
   private RawNbd(SocketChannel socket) {
     this.socket = socket;
@@ -136,7 +136,7 @@ final class RawNbd implements RawDisk {
     var request = new Request(into, new CompletableFuture<>());
     inFlight.put(cookie, request);
     try {
-      synchronized (sending) {
+      synchronized (sendLock) {
         send(
             ByteBuffer.allocate(28 + payload.length)
                 .putInt(REQUEST_MAGIC)
@@ -147,10 +147,10 @@ final class RawNbd implements RawDisk {
                 .putInt(length)
                 .put(payload));
       }
-      if (lost != null) {
-        throw lost;
+      if (connectionFailure != null) {
+        throw connectionFailure;
       }
-      return request.answer.join();
+      return request.reply.join();
     } catch (CompletionException e) {
       throw new IOException("the connection is lost", e.getCause());
     } finally {
@@ -185,11 +185,11 @@ final class RawNbd implements RawDisk {
         if (error == 0 && request.into.isPresent()) {
           request.into.get().put(receive(request.into.get().remaining()));
         }
-        request.answer.complete(error);
+        request.reply.complete(error);
       }
     } catch (IOException e) {
-      lost = e;
-      inFlight.values().forEach(request -> request.answer.completeExceptionally(e));
+      connectionFailure = e;
+      inFlight.values().forEach(request -> request.reply.completeExceptionally(e));
     }
   }
 

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.it.LibiscsiSession.Answer;
+import io.mirrorctl.it.LibiscsiSession.Response;
 import io.mirrorctl.it.MultiHeadFixture.Lun;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -45,11 +45,11 @@ final class ReservedLun implements AutoCloseable {
   /** An initiator that keeps writing regardless of the responses. */
   private static final class Victim {
     private final MultipathDisk disk;
-    private final SyncRateLimiter pace =
-        new SyncRateLimiter(Duration.ofMillis(2), Duration.ofMillis(50));
+    private final RequestPacer pacer =
+        new RequestPacer(Duration.ofMillis(2), Duration.ofMillis(50));
     private final AtomicLong written = new AtomicLong();
     private final AtomicLong refused = new AtomicLong();
-    private CompletableFuture<Void> end = CompletableFuture.completedFuture(null);
+    private CompletableFuture<Void> completion = CompletableFuture.completedFuture(null);
     private volatile boolean stopped;
 
     private Victim(MultipathDisk disk) {
@@ -58,7 +58,7 @@ final class ReservedLun implements AutoCloseable {
 
     private void start() {
       stopped = false;
-      end = new CompletableFuture<>();
+      completion = new CompletableFuture<>();
       Thread.ofPlatform()
           .daemon()
           .start(() -> {
@@ -66,9 +66,9 @@ final class ReservedLun implements AutoCloseable {
               for (int block = 0; !stopped; block = (block + 1) % BLOCKS) {
                 write(block);
               }
-              end.complete(null);
+              completion.complete(null);
             } catch (IOException | AssertionError e) {
-              end.completeExceptionally(e);
+              completion.completeExceptionally(e);
             }
           });
     }
@@ -77,16 +77,16 @@ final class ReservedLun implements AutoCloseable {
       int status = disk.write((long) block * BLOCK, filled(1, VICTIM)).status();
       assertThat(status).isIn(RawIscsi.GOOD, RawIscsi.RESERVATION_CONFLICT, TASK_ABORTED);
       (status == RawIscsi.GOOD ? written : refused).incrementAndGet();
-      pace.rest();
+      pacer.pause();
     }
 
     /** Waits until several more writes have ended with the outcome that this counter tracks. */
     private void awaitMore(AtomicLong count) {
-      pace.hurry();
+      pacer.speedUp();
       long before = count.get();
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> end.isCompletedExceptionally() || count.get() >= before + 10);
+          .until(() -> completion.isCompletedExceptionally() || count.get() >= before + 10);
     }
   }
 
@@ -130,7 +130,7 @@ final class ReservedLun implements AutoCloseable {
    * Returns whether a change was rejected. The retry of a change that succeeded but whose response
    * was lost is also rejected.
    */
-  private static boolean isRefused(Answer answer) {
+  private static boolean isRefused(Response answer) {
     assertThat(answer.status())
         .as(answer.sense())
         .isIn(RawIscsi.GOOD, RawIscsi.RESERVATION_CONFLICT);
@@ -139,13 +139,13 @@ final class ReservedLun implements AutoCloseable {
 
   /** Registers all initiators. Both heads must be up. */
   void reserve() throws IOException {
-    survivor.commandByEach(out(REGISTER), keys(0, SURVIVOR));
+    survivor.commandOnEachPath(out(REGISTER), keys(0, SURVIVOR));
     if (isRefused(survivor.command(out(CLEAR), keys(SURVIVOR, 0), 0))) {
       assertThat(keys(READ_KEYS)).isEmpty();
     }
-    survivor.commandByEach(out(REGISTER), keys(0, SURVIVOR));
+    survivor.commandOnEachPath(out(REGISTER), keys(0, SURVIVOR));
     for (Victim victim : victims) {
-      victim.disk.commandByEach(out(REGISTER), keys(0, VICTIM));
+      victim.disk.commandOnEachPath(out(REGISTER), keys(0, VICTIM));
       victim.disk.failBack(); // One victim is connected to each head.
     }
     if (isRefused(victims.getFirst().disk.command(out(RESERVE), keys(VICTIM, 0), 0))) {
@@ -163,13 +163,13 @@ final class ReservedLun implements AutoCloseable {
   }
 
   /** Speeds up the writes, so that the next event coincides with many of them. */
-  void hurry() {
-    victims.forEach(victim -> victim.pace.hurry());
+  void speedUp() {
+    victims.forEach(victim -> victim.pacer.speedUp());
   }
 
   /** Preempts the victims, and overwrites all blocks once the preemption has completed. */
   void preempt() throws IOException {
-    hurry();
+    speedUp();
     if (isRefused(survivor.command(out(PREEMPT), keys(SURVIVOR, VICTIM), 0))) {
       assertThat(keys(READ_KEYS)).isNotEmpty().containsOnly((long) SURVIVOR);
     }
@@ -196,7 +196,7 @@ final class ReservedLun implements AutoCloseable {
   void stopAndCheck() throws IOException {
     victims.forEach(victim -> victim.awaitMore(victim.refused));
     victims.forEach(victim -> victim.stopped = true);
-    victims.forEach(victim -> victim.end.join());
+    victims.forEach(victim -> victim.completion.join());
     byte[] found = new byte[BLOCKS * BLOCK];
     assertThat(survivor.read(0, found)).isZero();
     assertThat(found).as(lun.array()).containsOnly(SURVIVOR);

@@ -72,7 +72,7 @@ final class RollingReboot {
 
   private void awaitWrites(SequenceNumberWriter writer) throws InterruptedException {
     long goal = writer.count() + SequenceNumberWriter.BLOCKS;
-    nodes.await("the client writes", () -> writer.count() >= goal || writer.ended().isDone());
-    assertThat(writer.ended()).isNotDone();
+    nodes.await("the client writes", () -> writer.count() >= goal || writer.completion().isDone());
+    assertThat(writer.completion()).isNotDone();
   }
 }

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.it.LibiscsiSession.Answer;
+import io.mirrorctl.it.LibiscsiSession.Response;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -80,7 +80,7 @@ class SanitizeFailoverIT {
 
   /** Returns the progress from REQUEST SENSE, as a fraction of 0x10000. */
   private static int progress(LibiscsiSession session) throws IOException {
-    Answer answer = session.command(0, "03 00 0000 12 00", NOTHING, 18);
+    Response answer = session.command(0, "03 00 0000 12 00", NOTHING, 18);
     assertThat(answer.data().getShort(12)).isEqualTo((short) 0x041b);
     return Short.toUnsignedInt(answer.data().getShort(16));
   }

@@ -20,18 +20,19 @@ import java.util.List;
  * </ul>
  *
  * @param name the name of the equivalent script in md's cluster tests
- * @param about how this scenario differs from others for the same script
+ * @param description how this scenario differs from others for the same script
  */
-record Scenario(String name, String about, List<String> lines) {
+record Scenario(String name, String description, List<String> lines) {
   Scenario {
     lines = List.copyOf(lines);
     if (lines.stream().filter(line -> line.startsWith("lose ")).count() != 1) {
-      throw new IllegalArgumentException("%s, %s: who is lost, and when?".formatted(name, about));
+      throw new IllegalArgumentException(
+          "%s, %s: who is lost, and when?".formatted(name, description));
     }
   }
 
-  static Scenario of(String name, String about, String text) {
-    return new Scenario(name, about, text.lines().map(String::strip).toList());
+  static Scenario of(String name, String description, String text) {
+    return new Scenario(name, description, text.lines().map(String::strip).toList());
   }
 
   /** Returns the name of the node that is lost. */
@@ -45,6 +46,6 @@ record Scenario(String name, String about, List<String> lines) {
 
   @Override
   public String toString() {
-    return name + ", " + about;
+    return name + ", " + description;
   }
 }

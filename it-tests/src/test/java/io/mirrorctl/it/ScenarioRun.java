@@ -33,19 +33,19 @@ final class ScenarioRun {
   private static final Duration POLL = Duration.ofMillis(300);
 
   private static final String SLOW = "100K";
-  private static final long PART = 4 << 20;
-  private static final long PART_OF_A_LIFE =
+  private static final long REGION_BYTES = 4 << 20;
+  private static final long BYTES_PER_WRITER =
       (long) SequenceNumberWriter.BLOCKS * SequenceNumberWriter.BLOCK;
-  private static final Duration REST = Duration.ofMillis(50);
+  private static final Duration WRITE_INTERVAL = Duration.ofMillis(50);
 
   private final Scenario scenario;
   private final String array;
   private final Path directory;
   private final NodePair pair;
   private final Loss loss;
-  private final Phaser turns;
+  private final Phaser phases;
   private final List<Client> clients = new ArrayList<>();
-  private final List<Client> bereft = new ArrayList<>();
+  private final List<Client> disconnectedClients = new ArrayList<>();
   private String diskSize = "24M";
 
   /** The nodes that are using the array. */
@@ -59,16 +59,16 @@ final class ScenarioRun {
    *
    * @param array the name of the array on the nodes
    * @param directory the directory for the disks
-   * @param turns advances before and after the node is lost, and before and after it returns
+   * @param phases advances before and after the node is lost, and before and after it returns
    */
   ScenarioRun(
-      Scenario scenario, String array, Path directory, NodePair pair, Loss loss, Phaser turns) {
+      Scenario scenario, String array, Path directory, NodePair pair, Loss loss, Phaser phases) {
     this.scenario = scenario;
     this.array = array;
     this.directory = directory;
     this.pair = pair;
     this.loss = loss;
-    this.turns = turns;
+    this.phases = phases;
   }
 
   /** Runs the scenario. An {@link AssertionError} names the step that failed. */
@@ -80,12 +80,12 @@ final class ScenarioRun {
         step(List.of(line.split(" ", -1)));
       }
       at = "the end";
-      end();
+      recoverAndVerify();
     } catch (IOException | InterruptedException | RuntimeException | AssertionError e) {
       throw new AssertionError(
           "%s, at \"%s\": %s%n%s".formatted(array, at, e.getMessage(), describeState()), e);
     } finally {
-      turns.arriveAndDeregister();
+      phases.arriveAndDeregister();
       for (Client client : clients) {
         close(client);
       }
@@ -94,17 +94,17 @@ final class ScenarioRun {
 
   /** Returns the state of the array as the nodes report it, for a failure message. */
   private String describeState() {
-    var said = new StringBuilder();
+    var output = new StringBuilder();
     for (NodeProcess node : users) {
       for (String command : List.of("detail", "why")) {
         try {
-          said.append(command(node, List.of(command)));
+          output.append(command(node, List.of(command)));
         } catch (IOException | AssertionError e) {
-          said.append(e.getMessage());
+          output.append(e.getMessage());
         }
       }
     }
-    return said.toString();
+    return output.toString();
   }
 
   private static void close(Client client) {
@@ -131,7 +131,7 @@ final class ScenarioRun {
   }
 
   private NodeProcess node(String name) {
-    return name.equals(scenario.lost()) ? pair.victim() : pair.strong();
+    return name.equals(scenario.lost()) ? pair.victim() : pair.survivor();
   }
 
   private void create(List<String> words) {
@@ -161,45 +161,46 @@ final class ScenarioRun {
     if (disconnects) {
       clients.forEach(client -> assertThat(client.writer().stop()).isEmpty());
     }
-    String said = mirrorctl(command);
+    String output = mirrorctl(command);
     if (words.getFirst().equals("assemble") || disconnects) {
       // Slow the sync down, so that the test can observe what is copied.
       var _ = command(node, List.of("sync", "--max", SLOW));
       users.add(node);
       write(node);
     }
-    return said;
+    return output;
   }
 
   private static String mirrorctl(List<String> command) {
-    var said = new StringWriter();
-    var printer = new PrintWriter(said);
+    var output = new StringWriter();
+    var printer = new PrintWriter(output);
     int status =
         Mirrorctl.commandLineFor(command.getFirst())
             .setOut(printer)
             .setErr(printer)
             .execute(command.toArray(String[]::new));
-    assertThat(status).as("mirrorctl %s%n%s", String.join(" ", command), said).isZero();
-    return said.toString();
+    assertThat(status).as("mirrorctl %s%n%s", String.join(" ", command), output).isZero();
+    return output.toString();
   }
 
   private void write(NodeProcess node) throws IOException {
-    long start = (node == pair.victim() ? 0 : PART) + clients.size() * PART_OF_A_LIFE;
+    long start = (node == pair.victim() ? 0 : REGION_BYTES) + clients.size() * BYTES_PER_WRITER;
     clients.add(
         new Client(
-            node, SequenceNumberWriter.start(ClusterNodes.connect(node, array), start, REST)));
+            node,
+            SequenceNumberWriter.start(ClusterNodes.connect(node, array), start, WRITE_INTERVAL)));
   }
 
   private ArrayDetail detail(NodeProcess node) throws IOException, InterruptedException {
     return ClusterNodes.detail(node, array);
   }
 
-  private void soon(String what, Callable<Boolean> condition) {
+  private void eventually(String what, Callable<Boolean> condition) {
     Awaitility.await(what).ignoreExceptions().pollInterval(POLL).atMost(TIMEOUT).until(condition);
   }
 
   private void expect(List<String> words) {
-    soon(
+    eventually(
         String.join(" ", words),
         () -> {
           List<ArrayDetail> seen = new ArrayList<>();
@@ -235,30 +236,31 @@ final class ScenarioRun {
    * Raises the write rate, so that the loss of a node hits many writes. Call this only while the
    * scenario is waiting for that loss.
    */
-  void hurry() {
+  void speedUp() {
     clients.forEach(client -> client.writer().count());
   }
 
   private void lose() throws IOException {
     List<Client> writing =
         clients.stream()
-            .filter(client -> client.node() == pair.victim() && !client.writer().ended().isDone())
+            .filter(
+                client -> client.node() == pair.victim() && !client.writer().completion().isDone())
             .toList();
-    turns.arriveAndAwaitAdvance();
-    turns.arriveAndAwaitAdvance();
+    phases.arriveAndAwaitAdvance();
+    phases.arriveAndAwaitAdvance();
     if (loss == Loss.NONE) {
       return;
     }
     users.remove(pair.victim());
-    bereft.addAll(writing);
-    soon("takeover", () -> isSharedBy(pair.strong(), 1));
-    try (NbdDevice reader = ClusterNodes.connect(pair.strong(), array)) {
+    disconnectedClients.addAll(writing);
+    eventually("takeover", () -> isSharedBy(pair.survivor(), 1));
+    try (NbdDevice reader = ClusterNodes.connect(pair.survivor(), array)) {
       for (Client client : clients) {
         if (client.node() == pair.victim()) {
           client.writer().check(reader);
-        } else if (!client.writer().ended().isDone()) {
+        } else if (!client.writer().completion().isDone()) {
           long before = client.writer().count();
-          soon("writes go on", () -> client.writer().count() > before);
+          eventually("writes go on", () -> client.writer().count() > before);
         }
       }
     }
@@ -269,12 +271,12 @@ final class ScenarioRun {
     return slots.size() == count && slots.stream().allMatch(s -> s.state().equals("active"));
   }
 
-  private void end() throws IOException, InterruptedException {
-    turns.arriveAndAwaitAdvance();
-    turns.arriveAndAwaitAdvance();
+  private void recoverAndVerify() throws IOException, InterruptedException {
+    phases.arriveAndAwaitAdvance();
+    phases.arriveAndAwaitAdvance();
     if (loss.endsTheProcess()) {
       var disks = new ArrayList<>(List.of("assemble", array));
-      detail(pair.strong()).members().stream()
+      detail(pair.survivor()).members().stream()
           .filter(member -> !member.state().equals("faulty"))
           .map(ArrayDetail.Member::path)
           .forEach(disks::add);
@@ -283,7 +285,7 @@ final class ScenarioRun {
     }
     users.add(pair.victim());
     for (NodeProcess node : users) {
-      soon("both have it in use", () -> isSharedBy(node, 2));
+      eventually("both have it in use", () -> isSharedBy(node, 2));
     }
     if (loss != Loss.NONE) {
       write(pair.victim());
@@ -296,8 +298,8 @@ final class ScenarioRun {
           command(
               node, List.of("wait", "--for", "in-sync", "--timeout", TIMEOUT.toSeconds() + "s"));
     }
-    assertAllIsThere();
-    List<String> members = members(detail(pair.strong()), "in-sync");
+    assertNoWriteLost();
+    List<String> members = members(detail(pair.survivor()), "in-sync");
     for (NodeProcess node : users) {
       command(node, List.of("stop"));
     }
@@ -309,9 +311,9 @@ final class ScenarioRun {
     }
   }
 
-  private void assertAllIsThere() throws IOException {
+  private void assertNoWriteLost() throws IOException {
     for (Client client : clients) {
-      boolean wasLost = bereft.contains(client);
+      boolean wasLost = disconnectedClients.contains(client);
       assertThat(client.writer().stop().isPresent())
           .as("a client lost its node")
           .isEqualTo(wasLost);

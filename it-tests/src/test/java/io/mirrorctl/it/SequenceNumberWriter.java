@@ -25,37 +25,37 @@ final class SequenceNumberWriter implements AutoCloseable {
   private static final int SECTOR = 512;
 
   /** The pause after each write, which leaves CPU time for concurrent tests. */
-  private static final Duration REST = Duration.ofMillis(2);
+  private static final Duration WRITE_INTERVAL = Duration.ofMillis(2);
 
-  private static final int SLOWER = 20;
+  private static final int SLOWDOWN_FACTOR = 20;
 
   private final NbdDevice client;
   private final long start;
-  private final SyncRateLimiter pace;
+  private final RequestPacer pacer;
   private final AtomicLongArray sent = new AtomicLongArray(BLOCKS);
   private final AtomicLongArray acknowledged = new AtomicLongArray(BLOCKS);
-  private final CompletableFuture<Optional<IOException>> ended;
+  private final CompletableFuture<Optional<IOException>> completion;
   private volatile long count;
   private volatile boolean stopped;
 
-  private SequenceNumberWriter(NbdDevice client, long start, Duration rest) {
+  private SequenceNumberWriter(NbdDevice client, long start, Duration interval) {
     this.client = client;
     this.start = start;
-    this.pace = new SyncRateLimiter(rest, rest.multipliedBy(SLOWER));
-    this.ended = CompletableFuture.supplyAsync(this::writeUntilTheEnd, Env.system().io());
+    this.pacer = new RequestPacer(interval, interval.multipliedBy(SLOWDOWN_FACTOR));
+    this.completion = CompletableFuture.supplyAsync(this::writeUntilStopped, Env.system().io());
   }
 
   /** Starts writing at the given offset. */
   static SequenceNumberWriter start(NbdDevice client, long start) {
-    return start(client, start, REST);
+    return start(client, start, WRITE_INTERVAL);
   }
 
   /** Starts writing at the given offset, with the given pause after each write. */
-  static SequenceNumberWriter start(NbdDevice client, long start, Duration rest) {
-    return new SequenceNumberWriter(client, start, rest);
+  static SequenceNumberWriter start(NbdDevice client, long start, Duration interval) {
+    return new SequenceNumberWriter(client, start, interval);
   }
 
-  private Optional<IOException> writeUntilTheEnd() {
+  private Optional<IOException> writeUntilStopped() {
     try {
       for (long number = 1; !stopped; number++) {
         int block = (int) (number * 7 % BLOCKS);
@@ -63,7 +63,7 @@ final class SequenceNumberWriter implements AutoCloseable {
         write(client, start, block, number);
         acknowledged.set(block, number);
         count = number;
-        pace.rest();
+        pacer.pause();
       }
       return Optional.empty();
     } catch (IOException e) {
@@ -82,21 +82,21 @@ final class SequenceNumberWriter implements AutoCloseable {
 
   /** Returns the number of acknowledged writes. */
   long count() {
-    pace.hurry();
+    pacer.speedUp();
     return count;
   }
 
   /**
    * Returns a future that completes when the writer stops, with the error that stopped it, if any.
    */
-  CompletableFuture<Optional<IOException>> ended() {
-    return ended;
+  CompletableFuture<Optional<IOException>> completion() {
+    return completion;
   }
 
   /** Completes the write in flight and stops writing. */
   Optional<IOException> stop() {
     stopped = true;
-    return ended.join();
+    return completion.join();
   }
 
   /**

@@ -2,9 +2,9 @@ package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ClusterNodes.awaitInSync;
 import static io.mirrorctl.it.ClusterNodes.connect;
+import static io.mirrorctl.it.ClusterNodes.eventually;
 import static io.mirrorctl.it.ClusterNodes.members;
 import static io.mirrorctl.it.ClusterNodes.slots;
-import static io.mirrorctl.it.ClusterNodes.soon;
 import static io.mirrorctl.it.ClusterNodes.states;
 import static io.mirrorctl.it.MemberFiles.mirrorctl;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -34,7 +34,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 class ServeDiskIT {
   private static final long DISK_BYTES = 32 << 20;
-  private static final long ENOUGH = 200;
+  private static final long MIN_WRITES = 200;
 
   /** A value higher than any that a writer's counter reaches. */
   private static final long NEWER = 1L << 40;
@@ -67,9 +67,9 @@ class ServeDiskIT {
   }
 
   /** Returns the identity of the current incarnation of the node with the given number. */
-  private NodeIdentity identity(NodeProcess asked, int number) throws Exception {
+  private NodeIdentity identity(NodeProcess observer, int number) throws Exception {
     long incarnation =
-        members(asked).stream()
+        members(observer).stream()
             .filter(node -> node.number() == number)
             .findFirst()
             .orElseThrow()
@@ -78,8 +78,8 @@ class ServeDiskIT {
     return new NodeIdentity(UUID.fromString(cluster), number, incarnation);
   }
 
-  private void endCleanlyWithEqualMembers(NodeProcess asked) throws Exception {
-    awaitInSync(asked);
+  private void stopAndCompareMembers(NodeProcess observer) throws Exception {
+    awaitInSync(observer);
     nodes.stopCleanly();
     for (DiskServerProcess disk : disks) {
       assertThat(disk.terminate()).as(disk.log()).isZero();
@@ -93,32 +93,32 @@ class ServeDiskIT {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     NodeIdentity victim = identity(first, 2);
-    var inItsName = NbdClientConfig.DEFAULT.withNode(victim).withRetryLimit(Duration.ZERO);
+    var victimConfig = NbdClientConfig.DEFAULT.withNode(victim).withRetryLimit(Duration.ZERO);
     try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
-        NbdDevice ghost =
-            NbdDevice.connect(NbdUri.parse(disks.getFirst().url()), inItsName, Env.system())) {
-      soon("it writes", () -> killed.count() > ENOUGH);
-      SequenceNumberWriter.read(ghost, DISK_BYTES / 2, 0);
+        NbdDevice staleClient =
+            NbdDevice.connect(NbdUri.parse(disks.getFirst().url()), victimConfig, Env.system())) {
+      eventually("it writes", () -> killed.count() > MIN_WRITES);
+      SequenceNumberWriter.read(staleClient, DISK_BYTES / 2, 0);
 
       nodes.kill(second);
 
-      soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
       for (DiskServerProcess disk : disks) {
         assertThat(disk.fenced(2))
             .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
         assertThatIOException()
-            .isThrownBy(
-                () -> NbdDevice.connect(NbdUri.parse(disk.url()), inItsName, Env.system()).close())
+            .isThrownBy(() ->
+                NbdDevice.connect(NbdUri.parse(disk.url()), victimConfig, Env.system()).close())
             .withMessageContaining("fenced");
       }
       assertThatIOException()
-          .isThrownBy(() -> SequenceNumberWriter.write(ghost, DISK_BYTES / 2, 0, NEWER));
-      assertThat(killed.ended().join()).isPresent();
+          .isThrownBy(() -> SequenceNumberWriter.write(staleClient, DISK_BYTES / 2, 0, NEWER));
+      assertThat(killed.completion().join()).isPresent();
       try (NbdDevice reader = connect(first)) {
         killed.check(reader);
       }
     }
-    endCleanlyWithEqualMembers(first);
+    stopAndCompareMembers(first);
   }
 
   @Tag("slow")
@@ -128,23 +128,23 @@ class ServeDiskIT {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     NodeIdentity victim = identity(first, 2);
-    List<SequenceNumberWriter> asleep = new ArrayList<>();
+    List<SequenceNumberWriter> suspended = new ArrayList<>();
     for (int i = 0; i < 8; i++) {
-      asleep.add(SequenceNumberWriter.start(connect(second), i << 20));
+      suspended.add(SequenceNumberWriter.start(connect(second), i << 20));
     }
-    for (SequenceNumberWriter each : asleep) {
-      soon("all write", () -> each.count() > ENOUGH);
+    for (SequenceNumberWriter each : suspended) {
+      eventually("all write", () -> each.count() > MIN_WRITES);
     }
 
     second.pause();
-    soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+    eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
     for (DiskServerProcess disk : disks) {
       assertThat(disk.fenced(2))
           .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
     }
     try (NbdDevice writer = connect(first)) {
-      for (int i = 0; i < asleep.size(); i++) {
-        asleep.get(i).check(writer);
+      for (int i = 0; i < suspended.size(); i++) {
+        suspended.get(i).check(writer);
         for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
           SequenceNumberWriter.write(writer, i << 20, block, NEWER + block);
         }
@@ -152,14 +152,14 @@ class ServeDiskIT {
     }
     second.resume();
 
-    for (SequenceNumberWriter each : asleep) {
-      assertThat(each.ended().join()).isPresent();
+    for (SequenceNumberWriter each : suspended) {
+      assertThat(each.completion().join()).isPresent();
       each.close();
     }
-    soon("it is back", () -> slots(second).equals(List.of("n1 active", "n2 active")));
+    eventually("it is back", () -> slots(second).equals(List.of("n1 active", "n2 active")));
     for (NodeProcess node : List.of(first, second)) {
       try (NbdDevice reader = connect(node)) {
-        for (int i = 0; i < asleep.size(); i++) {
+        for (int i = 0; i < suspended.size(); i++) {
           for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
             assertThat(SequenceNumberWriter.read(reader, i << 20, block).getLong())
                 .isEqualTo(NEWER + block);
@@ -167,7 +167,7 @@ class ServeDiskIT {
         }
       }
     }
-    endCleanlyWithEqualMembers(first);
+    stopAndCompareMembers(first);
   }
 
   @Tag("slow")
@@ -181,15 +181,15 @@ class ServeDiskIT {
     try (SequenceNumberWriter one = SequenceNumberWriter.start(connect(first), 0);
         SequenceNumberWriter other = SequenceNumberWriter.start(connect(second), 4 << 20)) {
       for (int round = 0; round < 2; round++) {
-        long soFar = one.count() + ENOUGH;
-        long otherSoFar = other.count() + ENOUGH;
-        soon("both write", () -> one.count() > soFar && other.count() > otherSoFar);
+        long goal = one.count() + MIN_WRITES;
+        long otherGoal = other.count() + MIN_WRITES;
+        eventually("both write", () -> one.count() > goal && other.count() > otherGoal);
         disks.getFirst().kill();
         disks.getFirst().restart();
       }
-      long soFar = one.count() + ENOUGH;
-      long otherSoFar = other.count() + ENOUGH;
-      soon("both write", () -> one.count() > soFar && other.count() > otherSoFar);
+      long goal = one.count() + MIN_WRITES;
+      long otherGoal = other.count() + MIN_WRITES;
+      eventually("both write", () -> one.count() > goal && other.count() > otherGoal);
       assertThat(one.stop()).isEmpty();
       assertThat(other.stop()).isEmpty();
       try (NbdDevice reader = connect(first)) {
@@ -199,7 +199,7 @@ class ServeDiskIT {
     }
     assertThat(states(first)).containsExactly("in-sync", "in-sync");
     assertThat(first.log() + second.log()).doesNotContain("unflushed-writes-lost");
-    endCleanlyWithEqualMembers(first);
+    stopAndCompareMembers(first);
   }
 
   @Tag("slow")
@@ -209,20 +209,20 @@ class ServeDiskIT {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
-        SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(first), 4 << 20)) {
-      soon("both write", () -> killed.count() > ENOUGH && goesOn.count() > ENOUGH);
+        SequenceNumberWriter survivor = SequenceNumberWriter.start(connect(first), 4 << 20)) {
+      eventually("both write", () -> killed.count() > MIN_WRITES && survivor.count() > MIN_WRITES);
 
       disks.getFirst().kill();
       nodes.kill(second);
 
-      soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+      eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
       assertThat(disks.get(1).fenced(2)).isPresent();
-      long before = goesOn.count();
-      soon("writes go on", () -> goesOn.count() > before + ENOUGH);
-      assertThat(goesOn.stop()).isEmpty();
+      long before = survivor.count();
+      eventually("writes go on", () -> survivor.count() > before + MIN_WRITES);
+      assertThat(survivor.stop()).isEmpty();
       try (NbdDevice reader = connect(first)) {
         killed.check(reader);
-        goesOn.check(reader);
+        survivor.check(reader);
       }
     }
     assertThat(states(first)).containsExactlyInAnyOrder("faulty", "in-sync");
@@ -267,27 +267,27 @@ class ServeDiskIT {
   @Tag("slow")
   @Test
   void nodesReachADiskServerOverTls() throws Exception {
-    LibnbdCertificates tls = LibnbdCertificates.make(directory.resolve("tls"));
+    LibnbdCertificates tls = LibnbdCertificates.create(directory.resolve("tls"));
     List<Path> files =
         MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
     List<String> urls = new ArrayList<>();
     for (Path file : files) {
       var options = new ArrayList<Object>(List.of("--nbd", "127.0.0.1:0"));
-      options.addAll(tls.ofNode());
+      options.addAll(tls.serverOptions());
       DiskServerProcess disk = DiskServerProcess.start(file, options.toArray());
       disks.add(disk);
       String port = disk.field("nbd").substring("127.0.0.1:".length());
       urls.add("nbds://localhost:%s/%s".formatted(port, file.getFileName()));
     }
     var options = new ArrayList<Object>(List.of("--assemble", "m=" + String.join(",", urls)));
-    options.addAll(tls.ofDisks());
+    options.addAll(tls.diskClientOptions());
     NodeProcess first = nodes.start("n1", options.toArray());
     NodeProcess second = nodes.start("n2", options.toArray());
     NodeIdentity victim = identity(first, 2);
 
     nodes.kill(second);
 
-    soon("takeover", () -> slots(first).equals(List.of("n1 active")));
+    eventually("takeover", () -> slots(first).equals(List.of("n1 active")));
     for (DiskServerProcess disk : disks) {
       assertThat(disk.fenced(2))
           .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
@@ -300,20 +300,20 @@ class ServeDiskIT {
     serveDisks();
     NodeProcess node = node("n1");
     try (SequenceNumberWriter writer = SequenceNumberWriter.start(connect(node), 0)) {
-      soon("it writes", () -> writer.count() > ENOUGH);
+      eventually("it writes", () -> writer.count() > MIN_WRITES);
       assertThat(disks.getFirst().terminate()).isZero();
-      soon("the disk is released", () -> states(node).contains("faulty"));
+      eventually("the disk is released", () -> states(node).contains("faulty"));
       mirrorctl("sync", "m", "--pause", "--socket", node.ready().socket()).run();
       disks.getFirst().restart();
-      soon("the disk returns", () -> states(node).contains("recovering"));
+      eventually("the disk returns", () -> states(node).contains("recovering"));
 
       var exit = CompletableFuture.supplyAsync(disks.getLast()::terminate, Env.system().io());
-      soon("the server waits", () -> disks.getLast().log().contains("only in-sync disk"));
+      eventually("the server waits", () -> disks.getLast().log().contains("only in-sync disk"));
       assertThat(exit).isNotDone();
       mirrorctl("sync", "m", "--resume", "--socket", node.ready().socket()).run();
       assertThat(exit.join()).isZero();
 
-      soon("the other disk is released", () -> states(node).contains("faulty"));
+      eventually("the other disk is released", () -> states(node).contains("faulty"));
       assertThat(writer.stop()).isEmpty();
       try (NbdDevice reader = connect(node)) {
         writer.check(reader);
@@ -329,7 +329,7 @@ class ServeDiskIT {
     List<Path> files =
         MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
     disks.add(DiskServerProcess.start(files.getFirst()));
-    disks.add(DiskServerProcess.startBy(released.command(), files.getLast()));
+    disks.add(DiskServerProcess.startWith(released.command(), files.getLast()));
     NodeProcess node = node("n1");
     List<String> command =
         released.command(
@@ -341,15 +341,16 @@ class ServeDiskIT {
             "--assemble=m=%s,%s".formatted(disks.getFirst().url(), disks.getLast().url()));
     try (var _ = NodeProcess.ofCommand(directory.resolve("old.log"), command);
         SequenceNumberWriter writer = SequenceNumberWriter.start(connect(node), 0)) {
-      soon("it writes", () -> writer.count() > ENOUGH);
+      eventually("it writes", () -> writer.count() > MIN_WRITES);
       for (int i = 0; i < disks.size(); i++) {
         assertThat(disks.get(i).terminate()).isZero();
         // The servers swap releases, so each reads the state file of the other release.
         disks.set(
             i,
-            DiskServerProcess.startBy(i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
+            DiskServerProcess.startWith(
+                i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
         long before = writer.count();
-        soon("it writes again", () -> writer.count() > before + ENOUGH);
+        eventually("it writes again", () -> writer.count() > before + MIN_WRITES);
         assertThat(states(node)).containsOnly("in-sync");
       }
       assertThat(writer.stop()).isEmpty();

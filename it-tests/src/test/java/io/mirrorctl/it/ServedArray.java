@@ -45,7 +45,7 @@ final class ServedArray implements AutoCloseable {
   }
 
   /** Starts a node like {@link #start}, but with another command in place of {@code mirrorctl}. */
-  static ServedArray startBy(List<String> program, Path directory, List<?> disks) {
+  static ServedArray startWith(List<String> program, Path directory, List<?> disks) {
     List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + state(directory)));
     command.addAll(program);
     command.add("node");

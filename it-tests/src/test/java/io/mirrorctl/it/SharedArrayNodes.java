@@ -22,16 +22,16 @@ final class SharedArrayNodes extends SoakNodeConnections {
 
   private final Path directory;
   private final List<Path> disks;
-  private final Duration session;
+  private final Duration sessionTimeout;
   private final EmbeddedZooKeeper zookeeper;
   private final List<NodeProcess> nodes = new ArrayList<>();
 
   private SharedArrayNodes(
-      Path directory, List<Path> disks, Duration session, EmbeddedZooKeeper zookeeper) {
+      Path directory, List<Path> disks, Duration sessionTimeout, EmbeddedZooKeeper zookeeper) {
     super(ARRAY, Env.system());
     this.directory = directory;
     this.disks = disks;
-    this.session = session;
+    this.sessionTimeout = sessionTimeout;
     this.zookeeper = zookeeper;
   }
 
@@ -41,9 +41,10 @@ final class SharedArrayNodes extends SoakNodeConnections {
    * @param directory the directory for sockets, logs and ZooKeeper's data; its path must be short
    *     enough for a socket
    */
-  static SharedArrayNodes start(Path directory, List<Path> disks, Duration session, int count) {
+  static SharedArrayNodes start(
+      Path directory, List<Path> disks, Duration sessionTimeout, int count) {
     EmbeddedZooKeeper zookeeper = zookeeper(directory.resolve("zk"));
-    var nodes = new SharedArrayNodes(directory, disks, session, zookeeper);
+    var nodes = new SharedArrayNodes(directory, disks, sessionTimeout, zookeeper);
     try {
       for (int node = 0; node < count; node++) {
         nodes.nodes.add(nodes.process(node));
@@ -74,7 +75,7 @@ final class SharedArrayNodes extends SoakNodeConnections {
         "--zookeeper",
         zookeeper.connectString(),
         "--session-timeout",
-        session.toSeconds() + "s",
+        sessionTimeout.toSeconds() + "s",
         "--socket",
         controlSocket(node),
         "--nbd",

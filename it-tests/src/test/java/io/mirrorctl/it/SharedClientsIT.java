@@ -36,7 +36,7 @@ class SharedClientsIT {
     nodes.close();
   }
 
-  private void endWithEqualMembers() {
+  private void stopAndCompareMembers() {
     for (int node = 0; node < nodes.count(); node++) {
       assertThat(nodes.node(node).terminate()).as(nodes.node(node).log()).isZero();
     }
@@ -69,7 +69,7 @@ class SharedClientsIT {
       back.run("read -P 0 2M 1M");
       back.run("read -P 0x77 3M 512k");
     }
-    endWithEqualMembers();
+    stopAndCompareMembers();
   }
 
   @Test
@@ -84,7 +84,7 @@ class SharedClientsIT {
     Tool.of("qemu-img", "convert", "-f", "raw", "-O", "qcow2", nodes.uri(1), back).run();
 
     Tool.of("qemu-img", "compare", "-f", "raw", "-F", "qcow2", image, back).run();
-    endWithEqualMembers();
+    stopAndCompareMembers();
   }
 
   @Test
@@ -114,6 +114,6 @@ class SharedClientsIT {
       }
       mount.unmount();
     }
-    endWithEqualMembers();
+    stopAndCompareMembers();
   }
 }

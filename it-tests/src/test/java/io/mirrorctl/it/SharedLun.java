@@ -12,18 +12,20 @@ import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Three initiators that use a LUN through both heads concurrently. One writes through the master, one writes through the first head, and one reads through the second. Each fails over if its path is lost.
+ * Three initiators that use a LUN through both heads concurrently. One writes through the master,
+ * one writes through the first head, and one reads through the second. Each fails over if its path
+ * is lost.
  */
 final class SharedLun implements AutoCloseable {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
   private static final int MAX_BLOCKS = 16;
 
   private final Lun lun;
-  private final List<MultipathDisk> writing;
-  private final MultipathDisk reading;
+  private final List<MultipathDisk> writerDisks;
+  private final MultipathDisk readerDisk;
   private final WriteLedger ledger;
-  private final SyncRateLimiter pace =
-      new SyncRateLimiter(Duration.ofMillis(20), Duration.ofMillis(400));
+  private final RequestPacer pacer =
+      new RequestPacer(Duration.ofMillis(20), Duration.ofMillis(400));
   private CrashWriters writers;
   private CompletableFuture<Void> reader;
   private volatile boolean stopped;
@@ -36,8 +38,8 @@ final class SharedLun implements AutoCloseable {
       this.disk = disk;
     }
 
-    private int think(int result) throws IOException {
-      pace.rest();
+    private int pauseAfter(int result) throws IOException {
+      pacer.pause();
       return result;
     }
 
@@ -48,22 +50,22 @@ final class SharedLun implements AutoCloseable {
 
     @Override
     public int read(long offset, byte[] into) throws IOException {
-      return think(disk.read(offset, into));
+      return pauseAfter(disk.read(offset, into));
     }
 
     @Override
     public int write(long offset, byte[] data, boolean durable) throws IOException {
-      return think(disk.write(offset, data, durable));
+      return pauseAfter(disk.write(offset, data, durable));
     }
 
     @Override
     public int writeZeroes(long offset, int length) throws IOException {
-      return think(disk.writeZeroes(offset, length));
+      return pauseAfter(disk.writeZeroes(offset, length));
     }
 
     @Override
     public int flush() throws IOException {
-      return think(disk.flush());
+      return pauseAfter(disk.flush());
     }
 
     @Override
@@ -72,11 +74,11 @@ final class SharedLun implements AutoCloseable {
     }
   }
 
-  private SharedLun(Lun lun, List<MultipathDisk> writing, MultipathDisk reading) {
+  private SharedLun(Lun lun, List<MultipathDisk> writerDisks, MultipathDisk readerDisk) {
     this.lun = lun;
-    this.writing = writing;
-    this.reading = reading;
-    this.ledger = new WriteLedger(reading.size());
+    this.writerDisks = writerDisks;
+    this.readerDisk = readerDisk;
+    this.ledger = new WriteLedger(readerDisk.size());
   }
 
   static SharedLun connect(MultiHeadFixture heads, Lun lun) throws IOException {
@@ -91,10 +93,10 @@ final class SharedLun implements AutoCloseable {
 
   void start(SplittableRandom random) {
     stopped = false;
-    hurry();
+    speedUp();
     writers =
         CrashWriters.start(
-            writing.stream().<RawDisk>map(ThrottledDisk::new).toList(), ledger, random.split());
+            writerDisks.stream().<RawDisk>map(ThrottledDisk::new).toList(), ledger, random.split());
     SplittableRandom own = random.split();
     reader = new CompletableFuture<>();
     Thread.ofPlatform()
@@ -112,16 +114,16 @@ final class SharedLun implements AutoCloseable {
   }
 
   /** Raises the request rate, so that the next fault coincides with many requests. */
-  void hurry() {
-    pace.hurry();
+  void speedUp() {
+    pacer.speedUp();
   }
 
   private void read(SplittableRandom random) throws IOException {
     byte[] data = new byte[(1 + random.nextInt(MAX_BLOCKS)) * WriteLedger.BLOCK];
     int first = random.nextInt(ledger.blocks() - MAX_BLOCKS);
-    long since = ledger.reading();
-    assertThat(new ThrottledDisk(reading).read((long) first * WriteLedger.BLOCK, data)).isZero();
-    assertThat(ledger.misread(since, first, data)).as("read from %s", lun.array()).isEmpty();
+    long since = ledger.beforeRead();
+    assertThat(new ThrottledDisk(readerDisk).read((long) first * WriteLedger.BLOCK, data)).isZero();
+    assertThat(ledger.readViolations(since, first, data)).as("read from %s", lun.array()).isEmpty();
   }
 
   /** Waits until ten more writes are acknowledged as durable, or the reader fails. */
@@ -137,19 +139,19 @@ final class SharedLun implements AutoCloseable {
     stopped = true;
     writers.stop();
     reader.join();
-    long since = ledger.flushing();
-    assertThat(writing.getFirst().flush()).isZero();
+    long since = ledger.beforeFlush();
+    assertThat(writerDisks.getFirst().flush()).isZero();
     ledger.flushed(since);
-    long[] found = CrashRounds.contents(reading);
+    long[] found = CrashRounds.contents(readerDisk);
     assertThat(ledger.violations(found)).as("broken promises in %s", lun.array()).isEmpty();
-    assertThat(CrashRounds.contents(writing.getFirst())).isEqualTo(found);
-    ledger.settle(found);
+    assertThat(CrashRounds.contents(writerDisks.getFirst())).isEqualTo(found);
+    ledger.resetBaseline(found);
   }
 
   @Override
   public void close() {
     stopped = true;
-    writing.forEach(MultipathDisk::close);
-    reading.close();
+    writerDisks.forEach(MultipathDisk::close);
+    readerDisk.close();
   }
 }

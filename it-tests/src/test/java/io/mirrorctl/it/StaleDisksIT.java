@@ -55,7 +55,7 @@ class StaleDisksIT {
       ClusterNodes.ask(old, STOP);
 
       command(returning, "assemble", "m", a, "--run").run();
-      ChecksumArrays.assertHolds(returning, 0, 'x');
+      ChecksumArrays.assertFilledWith(returning, 0, 'x');
     }
   }
 
@@ -79,7 +79,7 @@ class StaleDisksIT {
       assertThat(ClusterNodes.states(current)).containsExactly("in-sync");
 
       ClusterNodes.ask(old, STOP);
-      ClusterNodes.soon(
+      ClusterNodes.eventually(
           "the re-add", () -> ClusterNodes.states(current).equals(List.of("in-sync", "in-sync")));
       command(current, "re-add", "m", b).run();
       assertThat(MemberFiles.sameData(a, b)).isTrue();
@@ -87,7 +87,7 @@ class StaleDisksIT {
   }
 
   private static void awaitNotice(NodeProcess node, String text) {
-    ClusterNodes.soon(
+    ClusterNodes.eventually(
         text,
         () ->
             ClusterNodes.detail(node).notices().stream().anyMatch(notice -> notice.contains(text)));

@@ -36,7 +36,7 @@ class TlsIT {
 
   @BeforeEach
   void makeCertificates() {
-    tls = LibnbdCertificates.make(directory.resolve("tls"));
+    tls = LibnbdCertificates.create(directory.resolve("tls"));
   }
 
   @AfterEach
@@ -63,7 +63,7 @@ class TlsIT {
         MemberFiles.create(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
     var arguments = new ArrayList<Object>(List.of("--nbd", "127.0.0.1:0"));
     arguments.addAll(List.of("--assemble", MemberFiles.assemble("m", disks)));
-    arguments.addAll(tls.ofNode());
+    arguments.addAll(tls.serverOptions());
     return node("server", arguments);
   }
 
@@ -119,7 +119,7 @@ class TlsIT {
     String stranger =
         uri(server)
             + "?tls-certificates="
-            + LibnbdCertificates.make(directory.resolve("strangers")).directory();
+            + LibnbdCertificates.create(directory.resolve("strangers")).directory();
     assertThat(Tool.of("nbdinfo", stranger).runUnchecked().status()).isNotZero();
     assertThat(Tool.of("nbdinfo", "--size", known).run().status()).isZero();
     assertThat(server.terminate()).isZero();
@@ -177,9 +177,9 @@ class TlsIT {
    * URL.
    */
   private void assertServedAsMember(String url, Path file) throws Exception {
-    Tool.Output created = command(tls.ofDisks(), "create", "outer", file, url);
+    Tool.Output created = command(tls.diskClientOptions(), "create", "outer", file, url);
     assertThat(created.status()).as(created.toString()).isZero();
-    assertThat(command(tls.ofDisks(), "examine", url).out()).contains("outer");
+    assertThat(command(tls.diskClientOptions(), "examine", url).out()).contains("outer");
     NodeProcess node = outer(url, file);
     var client = new NodeClient(node.ready().socket());
     ArrayDetail array =
@@ -202,12 +202,12 @@ class TlsIT {
             OptionalLong.of(TestTimeout.AFTER.toMillis())));
     assertThat(node.terminate()).isZero();
 
-    Tool.Output compared = command(tls.ofDisks(), "compare", file, url);
+    Tool.Output compared = command(tls.diskClientOptions(), "compare", file, url);
     assertThat(compared.status()).as(compared.toString()).isZero();
   }
 
   private NodeProcess outer(String url, Path file) {
-    var arguments = new ArrayList<>(tls.ofDisks());
+    var arguments = new ArrayList<>(tls.diskClientOptions());
     arguments.addAll(List.of("--nbd", "unix:" + directory.resolve("outer.nbd")));
     arguments.addAll(List.of("--assemble", "outer=%s,%s".formatted(file, url)));
     return node("outer", arguments);
@@ -217,7 +217,7 @@ class TlsIT {
   @Test
   void theReasonForRejectingAServerIsReported() throws Exception {
     String url = uri(server());
-    LibnbdCertificates strangers = LibnbdCertificates.make(directory.resolve("strangers"));
+    LibnbdCertificates strangers = LibnbdCertificates.create(directory.resolve("strangers"));
     List<Object> trusting = List.of("--disk-tls-ca", tls.authority());
 
     assertRefused(
@@ -228,7 +228,7 @@ class TlsIT {
         "the Java runtime",
         "--disk-tls-ca");
     assertRefused(
-        command(strangers.ofDisks(), "examine", url),
+        command(strangers.diskClientOptions(), "examine", url),
         1,
         url,
         "certificate is not trusted",
@@ -264,7 +264,7 @@ class TlsIT {
         "--disk-tls-cert and --disk-tls-key must be used together");
     assertThat(
             command(
-                    tls.ofDisks(),
+                    tls.diskClientOptions(),
                     "examine",
                     url.replace("localhost", "127.0.0.1") + "?tls-hostname=localhost")
                 .err())

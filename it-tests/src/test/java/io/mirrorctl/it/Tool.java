@@ -180,7 +180,7 @@ public final class Tool {
    * @param err the standard error
    */
   public record Output(List<String> command, int status, String out, String err) {
-    private static final int LONGEST_ARGUMENT = 200;
+    private static final int MAX_ARGUMENT_LENGTH = 200;
 
     @Override
     public String toString() {
@@ -190,7 +190,7 @@ public final class Tool {
     /** Returns an abbreviated command line, because a class path would obscure everything else. */
     private String commandLine() {
       return command.stream()
-          .map(argument -> argument.length() > LONGEST_ARGUMENT ? "..." : argument)
+          .map(argument -> argument.length() > MAX_ARGUMENT_LENGTH ? "..." : argument)
           .collect(Collectors.joining(" "));
     }
   }

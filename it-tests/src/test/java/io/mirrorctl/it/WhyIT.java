@@ -43,7 +43,8 @@ class WhyIT {
     return Stream.concat(Stream.of(waiter), waiter.because().stream().flatMap(WhyIT::chain));
   }
 
-  private static Optional<BlockedOperation> whoBegins(List<BlockedOperation> waiters, String who) {
+  private static Optional<BlockedOperation> findByPrefix(
+      List<BlockedOperation> waiters, String who) {
     return waiters.stream().filter(waiter -> waiter.who().startsWith(who)).findFirst();
   }
 
@@ -79,7 +80,7 @@ class WhyIT {
       String answer = "n2 to acknowledge a message";
       Awaitility.await()
           .ignoreExceptions()
-          .until(() -> leadsTo(whoBegins(why(nodes), "the command fail m"), answer));
+          .until(() -> leadsTo(findByPrefix(why(nodes), "the command fail m"), answer));
       FutureTask<Object> write =
           begin(() -> {
             client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
@@ -90,7 +91,7 @@ class WhyIT {
           .ignoreExceptions()
           .untilAsserted(() -> {
             List<BlockedOperation> waiters = why(nodes);
-            Optional<BlockedOperation> request = whoBegins(waiters, "a client request");
+            Optional<BlockedOperation> request = findByPrefix(waiters, "a client request");
             assertThat(leadsTo(request, "a member change to finish")).isTrue();
             assertThat(request.stream().flatMap(WhyIT::chain).toList())
                 .anySatisfy(one -> {

@@ -26,7 +26,7 @@ import tools.jackson.databind.json.JsonMapper;
 class WithoutAioIT {
   private static final long MEMBER_BYTES = 16 << 20;
   private static final int WRITERS = 4;
-  private static final int SOME = 100;
+  private static final int MIN_WRITES = 100;
 
   @TempDir Path directory;
 
@@ -36,7 +36,7 @@ class WithoutAioIT {
         .atMost(TestTimeout.AFTER)
         .until(() -> {
           for (int i = 0; i < WRITERS; i++) {
-            if (writers.get(i).count() < before.get(i) + SOME) {
+            if (writers.get(i).count() < before.get(i) + MIN_WRITES) {
               return false;
             }
           }
@@ -59,7 +59,7 @@ class WithoutAioIT {
             arguments(
                 "io_setup=ENOSYS,io_submit=ENOSYS,io_getevents=ENOSYS",
                 "io_setup: Function not implemented"))
-        .limit(Seeds.areAll() ? Long.MAX_VALUE : 2);
+        .limit(Seeds.isFullRun() ? Long.MAX_VALUE : 2);
   }
 
   @ParameterizedTest
@@ -71,7 +71,8 @@ class WithoutAioIT {
         TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     List<SequenceNumberWriter> writers = new ArrayList<>();
     try (var pulled = FuseFaultyFile.inFrontOf(files.get(1), directory.resolve("pulled"));
-        var array = ServedArray.startBy(program, directory, List.of(files.get(0), pulled.path()));
+        var array =
+            ServedArray.startWith(program, directory, List.of(files.get(0), pulled.path()));
         NbdDevice client = ClusterNodes.connect(array.node(), ServedArray.NAME)) {
       for (int i = 0; i < WRITERS; i++) {
         long part = (long) i * SequenceNumberWriter.BLOCKS * SequenceNumberWriter.BLOCK;
@@ -81,7 +82,7 @@ class WithoutAioIT {
       awaitWrites(writers);
       client.flush();
       assertThat(array.detail().state()).isNotEqualTo("degraded");
-      pulled.vanish();
+      pulled.unplug();
       awaitWrites(writers);
       client.flush();
 
@@ -92,11 +93,11 @@ class WithoutAioIT {
       }
       assertThat(array.member(pulled.path()).state()).isEqualTo("faulty");
       assertThat(array.node().log()).contains("uses threads", why);
-      assertToldOf(array, why);
+      assertReasonReported(array, why);
     }
   }
 
-  private static void assertToldOf(ServedArray array, String why) throws Exception {
+  private static void assertReasonReported(ServedArray array, String why) throws Exception {
     Path socket = array.node().ready().socket();
     assertThat(MemberFiles.mirrorctl("status", "--socket", socket).run().out())
         .contains("disk I/O uses threads", why);

@@ -86,15 +86,15 @@ final class WriteLedger {
 
   /** Registers a write. Call this before the write is sent. */
   Write write(int first, int count) {
-    return enter(sequence.incrementAndGet(), first, count);
+    return register(sequence.incrementAndGet(), first, count);
   }
 
   /** Registers a write of zeros. Call this before the request is sent. */
   Write zero(int first, int count) {
-    return enter(ZERO, first, count);
+    return register(ZERO, first, count);
   }
 
-  private Write enter(long content, int first, int count) {
+  private Write register(long content, int first, int count) {
     Write write;
     synchronized (this) {
       write = new Write(content, first, count, clock.incrementAndGet());
@@ -112,7 +112,7 @@ final class WriteLedger {
   }
 
   /** Returns the value to pass to {@link #flushed}. Call this before a flush is sent. */
-  long flushing() {
+  long beforeFlush() {
     return clock.incrementAndGet();
   }
 
@@ -161,8 +161,8 @@ final class WriteLedger {
     return violations;
   }
 
-  /** Returns the value to pass to {@link #misread}. Call this before a read is sent. */
-  long reading() {
+  /** Returns the value to pass to {@link #readViolations}. Call this before a read is sent. */
+  long beforeRead() {
     return clock.incrementAndGet();
   }
 
@@ -170,7 +170,7 @@ final class WriteLedger {
    * Returns the errors in the data of a read. Only blocks that were not written during the read are
    * checked. They must contain the last acknowledged write, whether or not it is durable.
    */
-  synchronized List<String> misread(long since, int first, byte[] data) {
+  synchronized List<String> readViolations(long since, int first, byte[] data) {
     var wrong = new ArrayList<String>();
     for (int at = 0; at < data.length / BLOCK; at++) {
       int block = first + at;
@@ -190,22 +190,23 @@ final class WriteLedger {
   }
 
   private boolean isLast(int block, int sector, long content) {
-    List<Write> here = writes.get(block);
-    return here.isEmpty()
+    List<Write> blockWrites = writes.get(block);
+    return blockWrites.isEmpty()
         ? content == base[sector]
-        : here.stream()
+        : blockWrites.stream()
             .filter(write -> write.content == content)
-            .anyMatch(write -> here.stream().noneMatch(other -> write.completed < other.sent));
+            .anyMatch(
+                write -> blockWrites.stream().noneMatch(other -> write.completed < other.sent));
   }
 
   private boolean isAcceptable(int block, int sector, long content) {
-    List<Write> here = writes.get(block);
-    boolean asBefore = content == base[sector] && here.stream().noneMatch(this::isDurable);
+    List<Write> blockWrites = writes.get(block);
+    boolean asBefore = content == base[sector] && blockWrites.stream().noneMatch(this::isDurable);
     return asBefore
-        || here.stream()
+        || blockWrites.stream()
             .filter(write -> write.content == content)
-            .anyMatch(
-                write -> here.stream().noneMatch(w -> isDurable(w) && write.completed < w.sent));
+            .anyMatch(write ->
+                blockWrites.stream().noneMatch(w -> isDurable(w) && write.completed < w.sent));
   }
 
   private List<String> history(int block) {
@@ -221,7 +222,7 @@ final class WriteLedger {
   }
 
   /** Accepts the given content as the durable baseline, and discards earlier writes. */
-  synchronized void settle(long[] contents) {
+  synchronized void resetBaseline(long[] contents) {
     System.arraycopy(contents, 0, base, 0, base.length);
     writes.forEach(List::clear);
   }

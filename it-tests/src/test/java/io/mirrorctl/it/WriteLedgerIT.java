@@ -27,7 +27,7 @@ class WriteLedgerIT {
   @Test
   void aWriteThatCompletedBeforeAFlushWasSentMustBeThere() {
     ledger.completed(ledger.write(0, 1), false);
-    ledger.flushed(ledger.flushing());
+    ledger.flushed(ledger.beforeFlush());
 
     assertThat(ledger.violations(found)).hasSize(1);
   }
@@ -35,7 +35,7 @@ class WriteLedgerIT {
   @Test
   void aWriteThatCompletedWhileAFlushWasInFlightMayBeLost() {
     var write = ledger.write(0, 1);
-    long flush = ledger.flushing();
+    long flush = ledger.beforeFlush();
     ledger.completed(write, false);
     ledger.flushed(flush);
 
@@ -45,7 +45,7 @@ class WriteLedgerIT {
   @Test
   void aFlushThatDidNotCompletePromisesNothing() {
     ledger.completed(ledger.write(0, 1), false);
-    ledger.flushing();
+    ledger.beforeFlush();
 
     assertThat(ledger.violations(found)).isEmpty();
   }
@@ -75,7 +75,7 @@ class WriteLedgerIT {
   @Test
   void settledContentMustBePreserved() {
     var write = ledger.write(0, 1);
-    ledger.settle(holding(write));
+    ledger.resetBaseline(holding(write));
 
     assertThat(ledger.violations(found)).hasSize(1);
     assertThat(ledger.violations(holding(write))).isEmpty();
@@ -83,7 +83,7 @@ class WriteLedgerIT {
 
   @Test
   void zeroingCountsAsAWrite() {
-    ledger.settle(holding(ledger.write(0, 1)));
+    ledger.resetBaseline(holding(ledger.write(0, 1)));
     ledger.completed(ledger.zero(0, 1), true);
 
     assertThat(ledger.violations(found)).isEmpty();

@@ -54,8 +54,8 @@ final class WriteLog {
 
   /** A callback that inspects the disk in the state that it had at one point in the log. */
   @FunctionalInterface
-  interface Moment {
-    void look() throws Exception;
+  interface CrashPointCheck {
+    void verify() throws Exception;
   }
 
   /**
@@ -64,8 +64,8 @@ final class WriteLog {
    *
    * @return the number of times that the callback was invoked
    */
-  int replay(Path disk, Moment moment) throws Exception {
-    int moments = 0;
+  int replay(Path disk, CrashPointCheck check) throws Exception {
+    int crashPoints = 0;
     for (Entry entry : entries) {
       try (var channel = FileChannel.open(disk, StandardOpenOption.WRITE)) {
         ByteBuffer data = entry.data().duplicate();
@@ -75,10 +75,10 @@ final class WriteLog {
         }
       }
       if (entry.durable()) {
-        moments++;
-        moment.look();
+        crashPoints++;
+        check.verify();
       }
     }
-    return moments;
+    return crashPoints;
   }
 }

@@ -42,11 +42,11 @@ class WriteLogIT {
     Files.copy(disk, before);
     Path log = Files.createFile(directory.resolve("writes"));
     try (var _ = daemon(disk, log)) {
-      work();
+      runWorkload();
     }
 
     var newest = new AtomicInteger();
-    int moments =
+    int crashPoints =
         WriteLog.read(log)
             .replay(
                 before,
@@ -57,7 +57,7 @@ class WriteLogIT {
 
     assertThat(newest).as("writes that were there in the end").hasValue(WRITES);
     assertThat(Files.mismatch(before, disk)).as("replayed and real disk").isEqualTo(-1);
-    System.out.printf("%d moments at which something had become durable%n", moments);
+    System.out.printf("%d moments at which something had become durable%n", crashPoints);
   }
 
   private static void join(List<Path> members, Path disk) throws IOException {
@@ -111,7 +111,7 @@ class WriteLogIT {
    * Runs the workload. Each write is made durable, by FUA or by a flush, before the next one
    * starts.
    */
-  private void work() throws IOException, InterruptedException {
+  private void runWorkload() throws IOException, InterruptedException {
     List<String> disks =
         List.of("nbd+unix:///m0?socket=" + socket(), "nbd+unix:///m1?socket=" + socket());
     try (var array = ServedArray.start(directory, disks)) {
@@ -141,20 +141,20 @@ class WriteLogIT {
   /**
    * Verifies the array on the given members.
    *
-   * @param least the newest write that was present at the previous check
+   * @param previousNewest the newest write that was present at the previous check
    * @return the newest write that is present now
    */
-  private static int check(List<Path> members, int least) throws Exception {
+  private static int check(List<Path> members, int previousNewest) throws Exception {
     int newest = 0;
     try (LocalMirror mirror = LocalMirror.assemble(members.toArray(Path[]::new))) {
       byte[][] found = new byte[WRITES + 1][];
       for (int write = 1; write <= WRITES; write++) {
         found[write] = read(mirror, write);
-        newest = isThere(found[write], write) ? write : newest;
+        newest = holdsWrite(found[write], write) ? write : newest;
       }
-      assertThat(newest).as("newest write").isGreaterThanOrEqualTo(least);
+      assertThat(newest).as("newest write").isGreaterThanOrEqualTo(previousNewest);
       for (int write = 1; write < newest; write++) {
-        assertThat(isThere(found[write], write))
+        assertThat(holdsWrite(found[write], write))
             .as("write %d was durable before %d began", write, newest)
             .isTrue();
       }
@@ -175,7 +175,7 @@ class WriteLogIT {
     return data;
   }
 
-  private static boolean isThere(byte[] data, int write) {
+  private static boolean holdsWrite(byte[] data, int write) {
     for (byte one : data) {
       if (one != write) {
         return false;

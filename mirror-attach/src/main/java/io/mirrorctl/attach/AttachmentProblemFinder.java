@@ -6,7 +6,7 @@ import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -44,7 +44,7 @@ public final class AttachmentProblemFinder {
       Await.Task<List<String>> arrays)
       throws IOException {
     List<Problem> all = attachments.stream().flatMap(one -> problem(one, node).stream()).toList();
-    if (all.isEmpty() || socket.equals(Optional.of(ControlSocket.SERVICE_PATH))) {
+    if (all.isEmpty() || socket.equals(Optional.of(ControlSocketFile.SERVICE_PATH))) {
       return all;
     }
     List<String> own = arrays.run();

@@ -45,10 +45,10 @@ public record AttachmentStatus(String array, State state, Instant since, String 
   public static List<AttachmentStatus> ofThisHost() throws IOException {
     List<AttachmentStatus> all = new ArrayList<>();
     try {
-      for (String name : AttachedArray.names()) {
+      for (String name : AttachmentStateRecord.names()) {
         try {
 
-          AttachedArray.find(name).ifPresent(found -> all.add(found.status()));
+          AttachmentStateRecord.find(name).ifPresent(found -> all.add(found.status()));
         } catch (NoSuchFileException e) {
           // The array has been detached.
         }

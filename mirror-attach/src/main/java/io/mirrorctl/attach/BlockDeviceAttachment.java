@@ -155,7 +155,7 @@ public final class BlockDeviceAttachment implements Closeable {
     supervisor =
         new AttachWorkerSupervisor(
             config,
-            AttachedArray.directory(request.array()),
+            AttachmentStateRecord.directory(request.array()),
             workerState,
             new SupervisedDevice(),
             env);
@@ -191,13 +191,14 @@ public final class BlockDeviceAttachment implements Closeable {
       Request request, Consumer<BlockDeviceAttachment> onCreated, Env env) throws IOException {
     String name = request.array();
     Path _ = createDirectory(name);
-    LockFile lock = AttachedArray.tryLock(name).orElseThrow(() -> alreadyAttached(name, SEE_LIST));
+    LockFile lock =
+        AttachmentStateRecord.tryLock(name).orElseThrow(() -> alreadyAttached(name, SEE_LIST));
     BlockDeviceAttachment attachment = null;
     boolean done = false;
     disableOomKiller();
     ReloadSignalHandler.install(() -> {}); // There is no worker to replace yet.
     try {
-      Optional<AttachedArray> leftover = AttachedArray.find(name);
+      Optional<AttachmentStateRecord> leftover = AttachmentStateRecord.find(name);
       if (leftover.isPresent()) { // A process that was killed has left this attachment behind.
         leftover.get().unmount(env);
         leftover.get().disconnect(false, env);
@@ -220,7 +221,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   static Path createDirectory(String name) throws IOException {
-    Path directory = AttachedArray.directory(name);
+    Path directory = AttachmentStateRecord.directory(name);
     Files.createDirectories(
         directory,
         PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
@@ -235,9 +236,10 @@ public final class BlockDeviceAttachment implements Closeable {
    *     that mounts it at that directory
    */
   public static void checkNotAttached(String name, Optional<Path> mountPoint) throws IOException {
-    Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
+    Optional<AttachmentStateRecord> found =
+        AttachmentStateRecord.find(name).filter(AttachmentStateRecord::isServed);
     if (found.isPresent()) {
-      AttachedArray attached = found.get();
+      AttachmentStateRecord attached = found.get();
       String advice = SEE_LIST;
       if (mountPoint.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
         String directory = ShellQuoter.quote(mountPoint.get().toString());
@@ -337,7 +339,7 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private void createDevice() throws IOException {
     String name = request.array();
-    Path directory = AttachedArray.directory(name);
+    Path directory = AttachmentStateRecord.directory(name);
     Path disk =
         request
             .via()
@@ -349,8 +351,8 @@ public final class BlockDeviceAttachment implements Closeable {
     device = Optional.of(disk);
     listed = true;
     save();
-    Files.deleteIfExists(AttachedArray.link(name));
-    Files.createSymbolicLink(AttachedArray.link(name), disk);
+    Files.deleteIfExists(AttachmentStateRecord.link(name));
+    Files.createSymbolicLink(AttachmentStateRecord.link(name), disk);
     writebackSocket =
         WritebackRequestSocket.listen(
             directory.resolve(WritebackRequestSocket.NAME),
@@ -368,7 +370,7 @@ public final class BlockDeviceAttachment implements Closeable {
       return;
     }
     try {
-      if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
+      if (!request.via().owns(AttachmentStateRecord.directory(request.array()), disk)) {
         onDeviceDisconnected();
       }
       List<Path> swap = ActiveSwapDetector.swapAreasOn(disk);
@@ -465,7 +467,9 @@ public final class BlockDeviceAttachment implements Closeable {
       if (device.isPresent()
           && !disconnecting
           && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
-        request.via().grow(AttachedArray.directory(request.array()), device.get(), newBytes);
+        request
+            .via()
+            .grow(AttachmentStateRecord.directory(request.array()), device.get(), newBytes);
         LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), newBytes);
       }
     } catch (IOException e) {
@@ -495,7 +499,7 @@ public final class BlockDeviceAttachment implements Closeable {
           request.array());
       try {
         // The kernel may give the device to another array.
-        Files.deleteIfExists(AttachedArray.link(request.array()));
+        Files.deleteIfExists(AttachmentStateRecord.link(request.array()));
       } catch (IOException e) {
         LOG.log(
             Level.WARNING, "{0}: cannot remove the link to the device: {1}", request.array(), e);
@@ -575,10 +579,10 @@ public final class BlockDeviceAttachment implements Closeable {
     record().deleteFiles();
   }
 
-  private AttachedArray record() {
-    return new AttachedArray(
+  private AttachmentStateRecord record() {
+    return new AttachmentStateRecord(
         request.array(),
-        AttachedArray.processIdentity(ProcessHandle.current().pid()),
+        AttachmentStateRecord.processIdentity(ProcessHandle.current().pid()),
         request.via(),
         device,
         state.node(),
@@ -626,7 +630,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private void tearDown() throws IOException {
     try {
       if (device.isPresent()) {
-        AttachedArray attached = record().withoutLostDevice();
+        AttachmentStateRecord attached = record().withoutLostDevice();
         retryWhileBusy(() -> attached.unmount(env));
         disconnecting = true;
         retryWhileBusy(() -> attached.disconnect(false, env));

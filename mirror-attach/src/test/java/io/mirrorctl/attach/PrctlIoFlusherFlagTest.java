@@ -19,7 +19,7 @@ class PrctlIoFlusherFlagTest {
   /** The bit {@code PF_MEMALLOC_NOIO} in the kernel's task flags, which {@code /proc} shows. */
   private static final long NO_IO = 0x80000;
 
-  private static final int FLAGS = 9;
+  private static final int FLAGS_FIELD = 9;
 
   @TempDir Path directory;
 
@@ -27,7 +27,7 @@ class PrctlIoFlusherFlagTest {
   static final class Twice {
     public static void main(String[] arguments) throws IOException {
       Path file = Path.of(arguments[0]);
-      boolean again = Files.exists(file);
+      boolean reExecuted = Files.exists(file);
       Files.writeString(
           file,
           "%d %s%n".formatted(ProcessHandle.current().pid(), arguments[1]),
@@ -35,9 +35,9 @@ class PrctlIoFlusherFlagTest {
           StandardOpenOption.APPEND);
       // Like the port of a JMX agent, this one must be free again after the restart.
       Path portFile = file.resolveSibling("port");
-      int port = again ? Integer.parseInt(Files.readString(portFile)) : 0;
+      int port = reExecuted ? Integer.parseInt(Files.readString(portFile)) : 0;
       try (var agent = new ServerSocket(port, 1, InetAddress.ofLiteral("127.0.57.1"))) {
-        if (!again) {
+        if (!reExecuted) {
           Files.writeString(portFile, Integer.toString(agent.getLocalPort()));
           PrctlIoFlusherFlag.reExecute();
         }
@@ -49,7 +49,7 @@ class PrctlIoFlusherFlagTest {
   @Test
   void aProcessReExecutesItselfWithTheSameArguments() throws IOException {
     Path file = directory.resolve("seen");
-    String said =
+    String output =
         ExternalProgramRunner.run(
             Path.of(System.getProperty("java.home"), "bin", "java").toString(),
             "--enable-native-access=ALL-UNNAMED",
@@ -59,7 +59,7 @@ class PrctlIoFlusherFlagTest {
             file.toString(),
             "two  words, and \"more\"");
 
-    assertThat(said).isEqualTo("said");
+    assertThat(output).isEqualTo("said");
     List<String> seen = Files.readAllLines(file);
     assertThat(seen).hasSize(2).allMatch(line -> line.endsWith(" two  words, and \"more\""));
     assertThat(seen.getFirst()).isEqualTo(seen.getLast());
@@ -71,7 +71,7 @@ class PrctlIoFlusherFlagTest {
     HostPrerequisites.require(PrctlIoFlusherFlag.markCurrentThread(), "CAP_SYS_RESOURCE");
 
     assertThat(PrctlIoFlusherFlag.isCurrentThreadMarked()).isTrue();
-    String[] ofProgram = ExternalProgramRunner.run("cat", "/proc/self/stat").split(" ", -1);
-    assertThat(Long.parseLong(ofProgram[FLAGS - 1]) & NO_IO).isNotZero();
+    String[] childStat = ExternalProgramRunner.run("cat", "/proc/self/stat").split(" ", -1);
+    assertThat(Long.parseLong(childStat[FLAGS_FIELD - 1]) & NO_IO).isNotZero();
   }
 }

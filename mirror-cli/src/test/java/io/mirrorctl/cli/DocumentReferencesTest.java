@@ -28,7 +28,7 @@ class DocumentReferencesTest {
   private static final Pattern HEADING = Pattern.compile("(?m)^#+ (.*)$");
 
   /** Names that appear in backquotes but are not classes of this project. */
-  private static final Set<String> OTHERS =
+  private static final Set<String> EXTERNAL_NAMES =
       Set.of(
           "FileChannel",
           "HashMap",
@@ -42,9 +42,9 @@ class DocumentReferencesTest {
           "MirrorSumsMarks",
           "MirrorSumsValue");
 
-  private static Stream<Path> files(Path directory, String end) {
+  private static Stream<Path> files(Path directory, String suffix) {
     try (Stream<Path> all = Files.walk(directory)) {
-      return all.filter(file -> file.toString().endsWith(end)).sorted().toList().stream();
+      return all.filter(file -> file.toString().endsWith(suffix)).sorted().toList().stream();
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -101,7 +101,7 @@ class DocumentReferencesTest {
                 && (name.group(2) == null || source.matches("(?s).*\\b" + name.group(2) + "\\b.*"));
         if (exists) {
           found++;
-        } else if (!OTHERS.contains(name.group(1))) {
+        } else if (!EXTERNAL_NAMES.contains(name.group(1))) {
           missing.add(PROJECT.relativize(page) + ": " + name.group());
         }
       }

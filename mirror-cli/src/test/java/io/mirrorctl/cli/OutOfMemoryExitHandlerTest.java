@@ -22,19 +22,19 @@ class OutOfMemoryExitHandlerTest {
 
     public static void main(String[] args) throws InterruptedException {
       OutOfMemoryExitHandler.install();
-      Thread eater =
+      Thread allocator =
           Thread.ofPlatform()
               .start(() -> {
-                List<byte[]> eaten = new ArrayList<>();
+                List<byte[]> allocated = new ArrayList<>();
                 while (true) {
                   try {
-                    eaten.add(new byte[1 << 20]);
+                    allocated.add(new byte[1 << 20]);
                   } catch (OutOfMemoryError e) {
-                    System.err.println("caught with " + eaten.size() + " MiB");
+                    System.err.println("caught with " + allocated.size() + " MiB");
                   }
                 }
               });
-      eater.join();
+      allocator.join();
     }
   }
 

@@ -43,7 +43,7 @@ final class ArrayRules {
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
               + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
-              + "|PostLeaseWriteImpact|PostLeaseWriteRange|SingleNodeCoordinator"
+              + "|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 

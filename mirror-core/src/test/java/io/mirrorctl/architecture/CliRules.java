@@ -35,8 +35,8 @@ public final class CliRules {
                 .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
         CoreRules.noCycles(root, "cli"),
         EnvRules.time(root, "cli"),
-        EnvRules.chance(root, "cli"),
+        EnvRules.randomness(root, "cli"),
         EnvRules.time(root, "attach"),
-        EnvRules.chance(root, "attach"));
+        EnvRules.randomness(root, "attach"));
   }
 }

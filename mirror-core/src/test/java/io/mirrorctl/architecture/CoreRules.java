@@ -110,7 +110,7 @@ public final class CoreRules {
                     .resideInAPackage("java.nio.channels..")))
         .add(EnvRules.time(root, "core"))
         .add(EnvRules.parking(root, "core"))
-        .add(EnvRules.chance(root, "core"))
+        .add(EnvRules.randomness(root, "core"))
         .add(EnvRules.threads(root, "core"))
         .build();
   }

@@ -110,7 +110,7 @@ public final class DlmRules {
         CoreRules.noCycles(root, "dlm"),
         EnvRules.time(root, "dlm"),
         EnvRules.parking(root, "dlm"),
-        EnvRules.chance(root, "dlm", "dlm.simulation"),
+        EnvRules.randomness(root, "dlm", "dlm.simulation"),
         EnvRules.threads(root, "dlm", "dlm.zookeeper", "dlm.simulation"));
   }
 }

@@ -91,7 +91,7 @@ final class EnvRules {
         source(LockSupport.class, "parkNanos", "parkUntil"));
   }
 
-  static Rule chance(String root, String module, String... exempt) {
+  static Rule randomness(String root, String module, String... exempt) {
     return rule(
         "chance in " + module + " comes from Env",
         root,

@@ -82,10 +82,10 @@ public final class NodeRules {
                     .resideInAPackage(node)),
             CoreRules.noCycles(root, "node"),
             EnvRules.time(root, "node"),
-            EnvRules.chance(root, "node")));
+            EnvRules.randomness(root, "node")));
     for (String name : SERVERS.keySet()) {
       rules.add(EnvRules.time(root, name));
-      rules.add(EnvRules.chance(root, name));
+      rules.add(EnvRules.randomness(root, name));
     }
     return rules;
   }

@@ -32,7 +32,7 @@ class RuleViolationDetectionTest {
   }
 
   /** Returns the violations that each rule has to find, as they appear in its report. */
-  private static Map<String, List<String>> culprits() {
+  private static Map<String, List<String>> expectedViolations() {
     var found = new LinkedHashMap<String, List<String>>();
     for (int i = 0; i < CoreRules.LAYERS.size() - 1; i++) {
       String part = part("core", CoreRules.LAYERS.get(i));
@@ -145,8 +145,8 @@ class RuleViolationDetectionTest {
     };
   }
 
-  private static List<String> methodsOf(String sins) {
-    return FIXTURE.get(ROOT + ".core.array." + sins).getMethods().stream()
+  private static List<String> methodsOf(String fixtureClass) {
+    return FIXTURE.get(ROOT + ".core.array." + fixtureClass).getMethods().stream()
         .filter(method -> !method.getName().startsWith("lambda$"))
         .map(method -> "<" + method.getFullName() + ">")
         .toList();
@@ -154,8 +154,10 @@ class RuleViolationDetectionTest {
 
   @Test
   void everyRuleHasAViolatingFixture() {
-    assertThat(rules()).extracting(Rule::name).containsExactlyElementsOf(culprits().keySet());
-    assertThat(culprits().values()).noneMatch(List::isEmpty);
+    assertThat(rules())
+        .extracting(Rule::name)
+        .containsExactlyElementsOf(expectedViolations().keySet());
+    assertThat(expectedViolations().values()).noneMatch(List::isEmpty);
   }
 
   @ParameterizedTest
@@ -164,7 +166,7 @@ class RuleViolationDetectionTest {
     String report =
         String.join("\n", rule.rule().evaluate(FIXTURE).getFailureReport().getDetails());
 
-    assertThat(report).contains(culprits().get(rule.name()));
+    assertThat(report).contains(expectedViolations().get(rule.name()));
   }
 
   @ParameterizedTest

@@ -8,7 +8,7 @@ import java.util.stream.LongStream;
  */
 public final class Seeds {
   /** The full seed counts are divided by this number. */
-  private static final int PART = Integer.getInteger("test.part", 12);
+  private static final int DIVISOR = Integer.getInteger("test.part", 12);
 
   private static final long FIRST = Long.getLong("test.firstSeed", 0);
 
@@ -16,7 +16,7 @@ public final class Seeds {
 
   /** Returns how many repetitions this build runs, given the full count. */
   public static int count(int all) {
-    return Math.ceilDiv(all, PART);
+    return Math.ceilDiv(all, DIVISOR);
   }
 
   /** Returns the first seed of this build. */
@@ -30,7 +30,7 @@ public final class Seeds {
   }
 
   /** Returns whether this build runs the full counts. */
-  public static boolean areAll() {
-    return PART == 1;
+  public static boolean isFullRun() {
+    return DIVISOR == 1;
   }
 }

@@ -26,10 +26,10 @@ import org.jspecify.annotations.Nullable;
  * requests.
  *
  * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible
- * with each other. Second, the process holds the {@link ProcessSharedClusterLock} in a mode at
- * least as strong as that of every local holder. After every event, {@link #advance} downgrades the
- * {@link ProcessSharedClusterLock} to the mode that the local holders still need. The next request
- * is submitted only after that downgrade. If the cluster grants a request that has already been
+ * with each other. Second, the process holds the {@link PerProcessClusterLock} in a mode at least
+ * as strong as that of every local holder. After every event, {@link #advance} downgrades the
+ * {@link PerProcessClusterLock} to the mode that the local holders still need. The next request is
+ * submitted only after that downgrade. If the cluster grants a request that has already been
  * withdrawn, the next downgrade releases the unwanted grant.
  *
  * <p>A new request queues behind other processes even if this process already holds the lock in a
@@ -42,7 +42,7 @@ final class LocalLockQueue {
   private static final Duration DEADLOCK_RETRY_DELAY = Duration.ofMillis(100);
 
   private final String name;
-  private final ProcessSharedClusterLock clusterLock;
+  private final PerProcessClusterLock clusterLock;
   private final Loop loop;
   private final Env env;
   private final Set<LockHandle> holders = new HashSet<>();
@@ -73,7 +73,7 @@ final class LocalLockQueue {
   private boolean advancing;
   private boolean ended;
 
-  LocalLockQueue(String name, ProcessSharedClusterLock clusterLock, Loop loop, Env env) {
+  LocalLockQueue(String name, PerProcessClusterLock clusterLock, Loop loop, Env env) {
     this.name = name;
     this.clusterLock = clusterLock;
     this.loop = loop;

@@ -11,7 +11,7 @@ import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.Arbiter;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.JoinResult;
@@ -69,7 +69,7 @@ import org.jspecify.annotations.Nullable;
  * completion.
  */
 public final class LockManager implements AutoCloseable {
-  private static final System.Logger LOG = DlmLogger.of(LockManager.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(LockManager.class);
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** The earlier incarnations of all nodes in this process. */

@@ -135,7 +135,7 @@ final class LockSession {
               _ ->
                   new LocalLockQueue(
                       name,
-                      new ProcessSharedClusterLock(
+                      new PerProcessClusterLock(
                           lockspace, LockNameAndValueCodec.encodeName(name), loop),
                       loop,
                       env));

@@ -336,7 +336,8 @@ class ClusterLunAdmissionGateTest {
   }
 
   private static boolean hasRecord(SimulatedHead head) throws Exception {
-    return head.call(() -> new ClusterLunStore(head.gates, SimulatedHead.ARRAY).load().isPresent());
+    return head.call(
+        () -> new ClusterLunRecordStore(head.gates, SimulatedHead.ARRAY).load().isPresent());
   }
 
   @Test

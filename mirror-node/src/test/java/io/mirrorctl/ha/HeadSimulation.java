@@ -227,7 +227,7 @@ final class HeadSimulation {
   private Void lead(SimulatedHead head) throws InterruptedException {
     while (!head.isOver()) {
       try {
-        head.unit.look();
+        head.unit.refresh();
       } catch (IOException e) {
         // The servers are unreachable, or this node has left the cluster.
         check(!calm, "%s: %s", head, e);

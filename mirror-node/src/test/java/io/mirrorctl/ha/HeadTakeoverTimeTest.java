@@ -53,7 +53,7 @@ class HeadTakeoverTimeTest {
     var _ =
         head.begin(() -> {
           while (!head.isOver()) {
-            head.unit.look();
+            head.unit.refresh();
             head.env.sleep(Duration.ofMillis(100));
           }
           return head;

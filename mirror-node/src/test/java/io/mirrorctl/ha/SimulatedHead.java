@@ -117,7 +117,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Creates the record of the LUN if there is none. */
   void map() throws IOException {
-    var _ = new ClusterLunStore(gates, ARRAY).restore(LunRecord.initial(IDENTITY));
+    var _ = new ClusterLunRecordStore(gates, ARRAY).restore(LunRecord.initial(IDENTITY));
   }
 
   /** Serves the LUN if it has a record. */

@@ -25,11 +25,11 @@ class ArrayStateAtEventsTest {
   /** The thread that assembles the array, while the assembly is in progress. */
   private volatile Thread assembling;
 
-  private int seen;
+  private int checkCount;
 
   private Instant checkAndGetTime() {
     if (Thread.currentThread().equals(assembling) && isVisible()) {
-      seen++;
+      checkCount++;
       assertThatCode(() -> connect().close()).doesNotThrowAnyException();
     }
     return Instant.now();
@@ -63,6 +63,6 @@ class ArrayStateAtEventsTest {
       assembling = null;
       node.close();
     }
-    assertThat(seen).isPositive();
+    assertThat(checkCount).isPositive();
   }
 }

@@ -46,9 +46,10 @@ class AttachedAfterRestartTest {
   }
 
   private static NbdDevice attach(
-      Endpoint node, ExclusiveClientAttachLock.Client client, boolean returns) throws IOException {
+      Endpoint node, ExclusiveClientAttachLock.Client client, boolean reconnecting)
+      throws IOException {
     var uri = new NbdUri(false, node, "vol", Optional.empty());
-    return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, client, returns, Env.system());
+    return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, client, reconnecting, Env.system());
   }
 
   /** Otherwise the host would overwrite the other host's data with old data. */

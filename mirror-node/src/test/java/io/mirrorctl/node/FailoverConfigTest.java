@@ -30,10 +30,10 @@ class FailoverConfigTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void anOutdatedFileChangesNothingUntilItIsEdited(boolean joint) throws Exception {
-    TargetConfig outdated = config(joint, TargetChangeRequest.ANY);
+  void anOutdatedFileChangesNothingUntilItIsEdited(boolean multiHead) throws Exception {
+    TargetConfig outdated = config(multiHead, TargetChangeRequest.ANY);
     try (var hosts = new IscsiHosts(directory, true)) {
-      Host a = hosts.start("a", config(joint, HOST, IscsiHosts.map()));
+      Host a = hosts.start("a", config(multiHead, HOST, IscsiHosts.map()));
       Host b = hosts.start("b", outdated);
       assertThat(b.node.execute(new NodeRequest.Config()).get("targets"))
           .isNotNull()
@@ -48,7 +48,7 @@ class FailoverConfigTest {
       assertServesOnly(restarted, HOST);
 
       restarted.node.close();
-      Host edited = hosts.start("b", config(joint, HOST + "2", IscsiHosts.map()));
+      Host edited = hosts.start("b", config(multiHead, HOST + "2", IscsiHosts.map()));
       await().atMost(TestTimeout.AFTER).untilAsserted(() -> assertServesOnly(edited, HOST + "2"));
     }
   }
@@ -62,11 +62,11 @@ class FailoverConfigTest {
   }
 
   private static TargetConfig config(
-      boolean joint, String initiator, TargetChangeRequest.Map... luns) {
+      boolean multiHead, String initiator, TargetChangeRequest.Map... luns) {
     var target =
         new WantedTarget(
             TARGET,
-            joint ? Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE) : Optional.empty(),
+            multiHead ? Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE) : Optional.empty(),
             List.of(luns),
             List.of(new TargetChangeRequest.Allow(TARGET, initiator)));
     return new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(target));

@@ -67,13 +67,13 @@ class FailoverHeadsTest {
   }
 
   /** Starts the first node, with a target that all initiators may use. */
-  private Host head() throws Exception {
+  private Host startFirstHead() throws Exception {
     return hosts.startWithTarget(Optional.empty());
   }
 
   @Test
   void theNextHeadHasTargetsReservationsAndDataOfOneThatDied() throws Exception {
-    Host a = head();
+    Host a = startFirstHead();
     Host b = hosts.start("b");
     assertThat(b.node.iscsiAddresses()).isEmpty();
     assertThat(b.node.readyLine()).contains("iscsi= iscsi-head=a");
@@ -116,7 +116,7 @@ class FailoverHeadsTest {
   /** Sends commands to one head repeatedly, over a single session for as long as that lasts. */
   private static final class Prober implements AutoCloseable {
     private final Host host;
-    private final AtomicBoolean ends = new AtomicBoolean();
+    private final AtomicBoolean stopping = new AtomicBoolean();
     private final Thread thread;
 
     /**
@@ -124,7 +124,7 @@ class FailoverHeadsTest {
      */
     private final AtomicLong lastSent = new AtomicLong(Long.MIN_VALUE);
 
-    private final AtomicLong firstAnswered = new AtomicLong(Long.MAX_VALUE);
+    private final AtomicLong firstResponseAt = new AtomicLong(Long.MAX_VALUE);
 
     Prober(Host host) {
       this.host = host;
@@ -132,17 +132,17 @@ class FailoverHeadsTest {
     }
 
     private void run() {
-      while (!ends.get()) {
+      while (!stopping.get()) {
         pause();
         List<Endpoint> portals = host.node.iscsiAddresses();
         if (portals.isEmpty()) {
           continue;
         }
         try (PlainInitiator initiator = PlainInitiator.login(portals.getFirst())) {
-          while (!ends.get()) {
+          while (!stopping.get()) {
             long sent = System.nanoTime();
             initiator.testReady();
-            firstAnswered.compareAndSet(Long.MAX_VALUE, System.nanoTime());
+            firstResponseAt.compareAndSet(Long.MAX_VALUE, System.nanoTime());
             lastSent.set(sent);
             pause();
           }
@@ -156,13 +156,13 @@ class FailoverHeadsTest {
       Uninterruptibles.sleepUninterruptibly(Duration.ofMillis(1));
     }
 
-    void awaitAnswer() {
-      await().atMost(TestTimeout.AFTER).until(() -> firstAnswered.get() != Long.MAX_VALUE);
+    void awaitResponse() {
+      await().atMost(TestTimeout.AFTER).until(() -> firstResponseAt.get() != Long.MAX_VALUE);
     }
 
     @Override
     public void close() {
-      ends.set(true);
+      stopping.set(true);
       Uninterruptibles.joinUninterruptibly(thread);
     }
   }
@@ -171,15 +171,15 @@ class FailoverHeadsTest {
    * Injects a fault into the active head, and checks that it gives no response once the other head
    * has responded.
    */
-  private static void handOver(Host from, Host to, Runnable fault, Runnable end) {
+  private static void handOver(Host from, Host to, Runnable fault, Runnable heal) {
     try (var old = new Prober(from);
         var next = new Prober(to)) {
-      old.awaitAnswer();
+      old.awaitResponse();
       fault.run();
-      next.awaitAnswer();
-      end.run();
+      next.awaitResponse();
+      heal.run();
       await().atMost(TestTimeout.AFTER).until(() -> hasRejoined(from));
-      assertThat(old.lastSent.get()).isLessThan(next.firstAnswered.get());
+      assertThat(old.lastSent.get()).isLessThan(next.firstResponseAt.get());
     }
   }
 
@@ -194,7 +194,7 @@ class FailoverHeadsTest {
   @Tag("slow")
   @Test
   void onlyOneHeadServesAtATime() throws Exception {
-    Host a = head();
+    Host a = startFirstHead();
     Host b = hosts.start("b");
 
     handOver(a, b, a.link::cut, a.link::restore);
@@ -224,7 +224,7 @@ class FailoverHeadsTest {
   @Tag("slow")
   @Test
   void nbdClientsCannotWriteToALunMappedWhileTheirNodeWasHalted() throws Exception {
-    Host a = head();
+    Host a = startFirstHead();
     a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     Host b = hosts.start("b");
     Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
@@ -253,7 +253,7 @@ class FailoverHeadsTest {
 
   @Test
   void aNodeThatWaitsForTheArrayOfALunCanBeStopped() throws Exception {
-    head().node.close();
+    startFirstHead().node.close();
     var nbd = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
     NodeConfig withoutArrays =
         NodeConfig.of(ClusterConfig.of("test", "b", hosts.zookeeper()))
@@ -269,7 +269,7 @@ class FailoverHeadsTest {
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void aHeadThatLeavesItsClusterFailsNoCommand(boolean shutdown) throws Exception {
-    Host a = head();
+    Host a = startFirstHead();
     Host b = hosts.start("b");
     try (PlainInitiator initiator = PlainInitiator.login(a.awaitPortal())) {
       initiator.write(0, 1);
@@ -278,7 +278,7 @@ class FailoverHeadsTest {
       assertThatThrownBy(
               () -> {
                 while (true) {
-                  writeOrBeBusy(initiator);
+                  writeIgnoringBusy(initiator);
                 }
               })
           .isInstanceOf(IOException.class)
@@ -293,7 +293,7 @@ class FailoverHeadsTest {
 
   @Test
   void theArrayOfALunIsNotStoppedForAChangeWhileInitiatorsAreConnected() throws Exception {
-    Host a = head();
+    Host a = startFirstHead();
     var bitmap =
         new NodeRequest.ChangeBitmap(
             "vol", BitmapKind.INTERNAL, OptionalLong.empty(), OptionalInt.empty(), false);
@@ -309,7 +309,7 @@ class FailoverHeadsTest {
   }
 
   /** BUSY asks the initiator to send the command again. */
-  private static void writeOrBeBusy(PlainInitiator initiator) throws IOException {
+  private static void writeIgnoringBusy(PlainInitiator initiator) throws IOException {
     try {
       initiator.write(0, 1);
     } catch (IOException e) {

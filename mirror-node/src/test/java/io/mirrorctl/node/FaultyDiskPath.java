@@ -65,7 +65,7 @@ final class FaultyDiskPath implements Closeable {
       super(disk);
     }
 
-    private void pass() throws DeviceException {
+    private void applyPathFault() throws DeviceException {
       if (cut) {
         throw new DeviceException(IoFailure.OTHER, name() + " is not reached");
       }
@@ -74,19 +74,19 @@ final class FaultyDiskPath implements Closeable {
 
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
-      pass();
+      applyPathFault();
       super.read(offset, into);
     }
 
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      pass();
+      applyPathFault();
       super.write(offset, from, options);
     }
 
     @Override
     public void flush() throws IOException {
-      pass();
+      applyPathFault();
       super.flush();
     }
   }

@@ -60,7 +60,7 @@ class HeadsWithArbiterTest {
     return status.luns().getFirst().master();
   }
 
-  private static void accuse(Host by, String other) {
+  private static void reportUnreachable(Host by, String other) {
     try {
       var _ = by.node.execute(new NodeRequest.Unreachable(other));
     } catch (IOException e) {
@@ -71,8 +71,8 @@ class HeadsWithArbiterTest {
   @Test
   void theHeadThatTheArbiterChoosesKeepsServingWithAllAcknowledgedWrites() throws Exception {
     Files.createFile(directory.resolve("may-b"));
-    String mayGoOn = "test -e '%s'$MIRRORCTL_BY".formatted(directory.resolve("may-"));
-    try (var hosts = new IscsiHosts(directory, true).withArbiter(mayGoOn)) {
+    String arbiterCommand = "test -e '%s'$MIRRORCTL_BY".formatted(directory.resolve("may-"));
+    try (var hosts = new IscsiHosts(directory, true).withArbiter(arbiterCommand)) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       var byA = new Counter(a, 3);
@@ -80,9 +80,9 @@ class HeadsWithArbiterTest {
       await().atMost(TestTimeout.AFTER).until(() -> master(b).equals(Optional.of("a")));
       await().atMost(TestTimeout.AFTER).until(() -> byA.acknowledged > 0 && byB.acknowledged > 0);
 
-      var accused = CompletableFuture.runAsync(() -> accuse(a, "b"));
-      accuse(b, "a");
-      accused.join();
+      var reported = CompletableFuture.runAsync(() -> reportUnreachable(a, "b"));
+      reportUnreachable(b, "a");
+      reported.join();
 
       await().atMost(TestTimeout.AFTER).until(() -> byA.end.isDone() || byB.end.isDone());
       await().atMost(TestTimeout.AFTER).until(() -> master(b).equals(Optional.of("b")));

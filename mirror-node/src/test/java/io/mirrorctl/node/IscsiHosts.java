@@ -52,7 +52,7 @@ final class IscsiHosts implements Closeable {
   private final List<Path> disks;
   private final boolean coherent;
   private final List<Host> hosts = new ArrayList<>();
-  private Duration session = SESSION_TIMEOUT;
+  private Duration sessionTimeout = SESSION_TIMEOUT;
   private Optional<String> fence = Optional.empty();
   private Optional<String> arbiter = Optional.empty();
 
@@ -90,7 +90,7 @@ final class IscsiHosts implements Closeable {
     zookeeper.close();
   }
 
-  void startZooKeeperAgain() throws StoreException {
+  void restartZooKeeper() throws StoreException {
     zookeeper = EmbeddedZooKeeper.start(options);
   }
 
@@ -108,7 +108,8 @@ final class IscsiHosts implements Closeable {
       link = new TcpProxy(all.zookeeper.connectString());
       disk = all.disk == null ? Optional.empty() : Optional.of(new FaultyDiskPath(all.disk));
       ClusterConfig cluster =
-          ClusterConfig.of("test", name, link.connectString()).withSessionTimeout(all.session);
+          ClusterConfig.of("test", name, link.connectString())
+              .withSessionTimeout(all.sessionTimeout);
       node =
           NodeDaemon.start(
               NodeConfig.of(all.withFenceAndArbiter(cluster))
@@ -151,8 +152,8 @@ final class IscsiHosts implements Closeable {
    * Sets the time between the end of the lease and the end of the session, for nodes started from
    * now on.
    */
-  IscsiHosts withTimeBehindLeases(Duration time) {
-    session = time.multipliedBy(3);
+  IscsiHosts withLeaseMargin(Duration time) {
+    sessionTimeout = time.multipliedBy(3);
     return this;
   }
 

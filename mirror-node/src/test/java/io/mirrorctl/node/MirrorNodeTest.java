@@ -85,17 +85,18 @@ class MirrorNodeTest {
       var _ = node.assemble("vol", disks);
       await().until(() -> events.contains("vol array-assembled"));
       node.stop("vol");
-      await().until(() -> events.contains("vol array-stopped")); }
- var later = new CopyOnWriteArrayList<String>();
- try (var _ = node.onEvent(event -> later.add(event.event()))) {
-  var _ = node.assemble("vol", disks);
-  node.stop("vol");
-  await().until(() -> later.contains("array-stopped"));
- }
- assertThat(events).containsOnlyOnce("vol array-assembled");
- }
+      await().until(() -> events.contains("vol array-stopped"));
+    }
+    var later = new CopyOnWriteArrayList<String>();
+    try (var _ = node.onEvent(event -> later.add(event.event()))) {
+      var _ = node.assemble("vol", disks);
+      node.stop("vol");
+      await().until(() -> later.contains("array-stopped"));
+    }
+    assertThat(events).containsOnlyOnce("vol array-assembled");
+  }
 
- private void onEvent(NodeEvent event) {
+  private void onEvent(NodeEvent event) {
     events.add(event.array() + " " + event.event());
     if (event.event().equals("array-assembled")) {
       throw new IllegalStateException("a listener's failure is its own");

@@ -37,8 +37,8 @@ class MultiHeadFaultsTest {
   @TempDir private Path directory;
 
   /** Returns the LUN's access state through a head, as reported by the same or another head. */
-  private static Optional<String> state(Host asked, String head) throws IOException {
-    IscsiHeadsStatus status = asked.node.execute(new NodeRequest.Heads());
+  private static Optional<String> state(Host observer, String head) throws IOException {
+    IscsiHeadsStatus status = observer.node.execute(new NodeRequest.Heads());
     return status.heads().stream()
         .filter(one -> one.node().equals(head))
         .findFirst()
@@ -50,18 +50,18 @@ class MultiHeadFaultsTest {
     return state(host, self).filter(now -> now.startsWith("active")).isPresent();
   }
 
-  private static Optional<String> master(Host asked) throws IOException {
-    return asked.node.execute(new NodeRequest.Heads()).luns().getFirst().master();
+  private static Optional<String> master(Host observer) throws IOException {
+    return observer.node.execute(new NodeRequest.Heads()).luns().getFirst().master();
   }
 
-  private static void awaitState(String state, String head, Host... asked) {
-    for (Host one : asked) {
+  private static void awaitState(String state, String head, Host... observers) {
+    for (Host one : observers) {
       await().atMost(TestTimeout.AFTER).until(() -> state(one, head).equals(Optional.of(state)));
     }
   }
 
-  private static void awaitMaster(String head, Host... asked) {
-    for (Host one : asked) {
+  private static void awaitMaster(String head, Host... observers) {
+    for (Host one : observers) {
       await().atMost(TestTimeout.AFTER).until(() -> master(one).equals(Optional.of(head)));
     }
   }
@@ -143,7 +143,7 @@ class MultiHeadFaultsTest {
 
   /** A command that an initiator sends to a disk. */
   private interface Command {
-    void ask() throws IOException;
+    void send() throws IOException;
   }
 
   /**
@@ -155,7 +155,7 @@ class MultiHeadFaultsTest {
         .atMost(TestTimeout.AFTER)
         .until(() -> {
           try {
-            command.ask();
+            command.send();
             return true;
           } catch (IOException e) {
             assertThat(e).hasMessage("status 8");
@@ -371,7 +371,7 @@ class MultiHeadFaultsTest {
 
   @Test
   void aHeadDoesNotRespondWithoutItsLeaseAndResumesWhenItIsRenewed() throws Exception {
-    try (var hosts = new IscsiHosts(directory, true).withTimeBehindLeases(Duration.ofSeconds(10))) {
+    try (var hosts = new IscsiHosts(directory, true).withLeaseMargin(Duration.ofSeconds(10))) {
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
         initiator.write(3, 1);
@@ -383,19 +383,19 @@ class MultiHeadFaultsTest {
         var answer = new FutureTask<>(() -> initiator.read(3));
         Thread _ = Thread.ofVirtual().start(answer);
 
-        hosts.startZooKeeperAgain();
+        hosts.restartZooKeeper();
 
         assertThat(answer.get()).as("by the same connection").isEqualTo(1);
       }
     }
   }
 
-  private static void reassemble(Host host, NodeRequest.Assemble how) throws IOException {
+  private static void reassemble(Host host, NodeRequest.Assemble request) throws IOException {
     await()
         .atMost(TestTimeout.AFTER)
         .ignoreExceptionsInstanceOf(CommandException.class) // A session has not ended yet.
         .until(() -> host.node.execute(new NodeRequest.Stop("vol")) != null);
-    var _ = host.node.execute(how);
+    var _ = host.node.execute(request);
   }
 
   @Test
@@ -429,11 +429,11 @@ class MultiHeadFaultsTest {
   @Test
   void withoutTheInterlinkTheMasterContinuesAndTheOtherPathIsUnavailable() throws Exception {
     Path pki = directory.resolve("pki");
-    Path kept = Files.createDirectory(directory.resolve("kept"));
+    Path backup = Files.createDirectory(directory.resolve("kept"));
     Path foreign = directory.resolve("foreign");
     new Certificates(foreign, "a").sign("b", "ec", "DNS:b");
     try (var hosts = new IscsiHosts(directory, false).withInterlink(pki)) {
-      copyFiles("b", pki, kept);
+      copyFiles("b", pki, backup);
       copyFiles("b", foreign, pki); // No node trusts this certificate.
       Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
@@ -444,7 +444,7 @@ class MultiHeadFaultsTest {
         assertThat(awaitFailure(byB)).hasMessage(UNAVAILABLE);
         awaitMaster("a", a, b);
 
-        copyFiles("b", kept, pki);
+        copyFiles("b", backup, pki);
 
         awaitState("active/non-optimized", "b", a, b);
         assertThat(byB.read(3)).isEqualTo(1);

@@ -96,7 +96,7 @@ class NbdWritersTest {
         });
   }
 
-  private boolean isMapped() throws IOException {
+  private boolean tryMap() throws IOException {
     try {
       a.change(IscsiHosts.map());
       return true;
@@ -120,7 +120,7 @@ class NbdWritersTest {
       connect().close();
     }
     // This holds once the other node has noticed that the clients have disconnected.
-    await().until(this::isMapped);
+    await().until(this::tryMap);
     assertThat(connectIfWritable()).isEmpty();
     try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
       initiator.write(0, 1);
@@ -147,7 +147,7 @@ class NbdWritersTest {
           });
       Thread _ = Thread.ofVirtual().start(client);
       begin.await();
-      boolean mapped = isMapped();
+      boolean mapped = tryMap();
       Optional<NbdDevice> writer = client.get();
       assertThat(mapped && writer.isPresent()).as("both, in round %d", i).isFalse();
       if (writer.isPresent()) {
@@ -166,9 +166,9 @@ class NbdWritersTest {
   void aWriterOfADeadNodeDoesNotBlockAMapping(Served served) throws Exception {
     start(served);
     try (NbdDevice _ = connect()) {
-      assertThat(isMapped()).isFalse();
+      assertThat(tryMap()).isFalse();
       b.kill();
-      await().atMost(TestTimeout.AFTER).until(this::isMapped);
+      await().atMost(TestTimeout.AFTER).until(this::tryMap);
     }
     try (PlainInitiator initiator = PlainInitiator.loginWithRetries(a.awaitPortal())) {
       initiator.write(0, 1);

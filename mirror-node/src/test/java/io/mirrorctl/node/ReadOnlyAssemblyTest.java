@@ -65,7 +65,7 @@ class ReadOnlyAssemblyTest {
     return PlainInitiator.loginWithRetries(node.iscsiAddresses().getFirst());
   }
 
-  private boolean isStopped(String name) {
+  private boolean tryStop(String name) {
     try {
       var _ = node.execute(new NodeRequest.Stop(name));
       return true;
@@ -88,14 +88,14 @@ class ReadOnlyAssemblyTest {
       initiator.write(0, 1);
       var _ = node.execute(new NodeRequest.Fail("vol", disks.getFirst()));
       initiator.write(0, 2);
-      assertThat(isStopped("vol")).isFalse();
+      assertThat(tryStop("vol")).isFalse();
     }
     // This holds once the node notices that the array is gone.
-    await().atMost(TestTimeout.AFTER).until(() -> isStopped("vol"));
+    await().atMost(TestTimeout.AFTER).until(() -> tryStop("vol"));
 
     try (PlainInitiator initiator = login()) {
       assertThatThrownBy(() -> initiator.read(0)).hasMessageContaining("status 2");
-      assertThat(isStopped("look")).isTrue();
+      assertThat(tryStop("look")).isTrue();
       assemble("vol", false);
       assertThat(initiator.read(0)).isEqualTo(2);
     }
@@ -110,7 +110,7 @@ class ReadOnlyAssemblyTest {
         .hasMessageContaining("also assembled under the name look; stop it under that name first");
     assertThat(node.execute(new NodeRequest.Detail("vol")).bitmap().kind()).isEqualTo("internal");
 
-    assertThat(isStopped("look")).isTrue();
+    assertThat(tryStop("look")).isTrue();
     var _ = node.execute(change);
   }
 }

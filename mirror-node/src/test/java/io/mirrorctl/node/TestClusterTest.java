@@ -20,7 +20,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests failing nodes within one process, as seen by the other nodes and by their own users. */
 class TestClusterTest {
   /** Long enough that no session expires if the machine stalls for 5 s. */
-  private static final Duration SESSION = Duration.ofSeconds(9);
+  private static final Duration SESSION_TIMEOUT = Duration.ofSeconds(9);
 
   @TempDir private Path directory;
 
@@ -34,7 +34,7 @@ class TestClusterTest {
     return UTF_8.decode(back.flip().limit(3)).toString();
   }
 
-  private static CompletableFuture<Void> writing(BlockDevice device, String text) {
+  private static CompletableFuture<Void> writeAsync(BlockDevice device, String text) {
     return CompletableFuture.runAsync(() -> {
       try {
         write(device, text);
@@ -52,9 +52,9 @@ class TestClusterTest {
   @Test
   void theOthersKeepRunningWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {
     try (TestCluster cluster =
-        TestCluster.start(directory, SESSION, "lives", "killed", "paused", "cut")) {
+        TestCluster.start(directory, SESSION_TIMEOUT, "lives", "killed", "paused", "cut")) {
       cluster.create("vol", 16 << 20);
-      BlockDevice lives = cluster.node("lives").device("vol");
+      BlockDevice survivor = cluster.node("lives").device("vol");
       BlockDevice killed = cluster.node("killed").device("vol");
       BlockDevice paused = cluster.node("paused").device("vol");
       BlockDevice cut = cluster.node("cut").device("vol");
@@ -64,10 +64,10 @@ class TestClusterTest {
       cluster.pause("paused");
       cluster.cut("cut");
       assertThatThrownBy(() -> write(killed, "bad")).isInstanceOf(IOException.class);
-      CompletableFuture<Void> late = writing(paused, "bad");
+      CompletableFuture<Void> late = writeAsync(paused, "bad");
       cluster.awaitUp("lives");
-      assertThat(read(lives)).isEqualTo("one");
-      write(lives, "two");
+      assertThat(read(survivor)).isEqualTo("one");
+      write(survivor, "two");
       assertThat(late).isNotDone();
 
       cluster.resume("paused");

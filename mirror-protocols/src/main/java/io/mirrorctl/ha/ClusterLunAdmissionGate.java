@@ -48,7 +48,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private final IscsiHeadGroupMembership headGroup;
   private final UUID array;
   private final Env env;
-  private final ClusterLunStore store;
+  private final ClusterLunRecordStore store;
   private final LunRecordReplica replica;
   private final LunAdmissionLock lock;
 
@@ -69,7 +69,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
     this.headGroup = headGroup;
     this.array = array;
     this.env = headGroup.env();
-    this.store = new ClusterLunStore(headGroup, array);
+    this.store = new ClusterLunRecordStore(headGroup, array);
     this.replica = new LunRecordReplica(store, identity, env);
     this.lock = new LunAdmissionLock(headGroup, array, this::scheduleYield);
     this.gateMutex = new FairTimedMutex(env);
@@ -206,7 +206,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       } else if (lock.acquireShared(deadline)) {
         replica.serve(store.loadRequired());
       }
-    } catch (ClusterLunStore.RecordLostException e) { // The record was lost in the meantime.
+    } catch (ClusterLunRecordStore.RecordLostException e) { // The record was lost in the meantime.
       lock.downgradeAll();
     }
   }
@@ -334,7 +334,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
         refreshRecord(lock.yieldToExclusive(replica::isStopped));
         reportDeaths(); // The head that made the last change may have died during it.
       }
-    } catch (ClusterLunStore.RecordLostException e) {
+    } catch (ClusterLunRecordStore.RecordLostException e) {
       // The record is lost, and the head that made the last change has died.
       restart();
     } catch (IOException e) {

@@ -102,8 +102,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiResult pieceResult;
 
   /**
-   * The remainder of a command that is executed in several pieces. The {@code pieceResult} field holds the
-   * result of the previous piece.
+   * The remainder of a command that is executed in several pieces. The {@code pieceResult} field
+   * holds the result of the previous piece.
    */
   private @Nullable ScsiCommand remainder;
 

@@ -21,7 +21,7 @@ final class OpcodeTable {
               AtomicWriteCommands.COMMANDS,
               ReadWriteCommands.COMMANDS,
               CacheCommands.COMMANDS,
-              ScsiDiagnostics.COMMANDS,
+              DiagnosticCommands.COMMANDS,
               ExtendedCopy.COMMANDS,
               InquiryAndCapacityCommands.COMMANDS,
               ModeSenseSelectCommands.COMMANDS,

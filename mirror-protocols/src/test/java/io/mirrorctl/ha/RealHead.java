@@ -22,7 +22,7 @@ public final class RealHead implements AutoCloseable {
    * not exist.
    */
   public LunRecordAccessor open(UUID array) throws IOException {
-    var _ = new ClusterLunStore(gates, array).restore(LunRecord.initial(1));
+    var _ = new ClusterLunRecordStore(gates, array).restore(LunRecord.initial(1));
     return ClusterLunAdmissionGate.open(gates, array, 1);
   }
 

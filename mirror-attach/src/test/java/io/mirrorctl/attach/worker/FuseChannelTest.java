@@ -56,7 +56,7 @@ class FuseChannelTest {
             Env.system().io(),
             () -> {
               try (kernel) {
-                while (worker.path.lastReceiveResult()
+                while (worker.forwarder.lastReceiveResult()
                     != KernelBlockRequestChannel.ReceiveResult.CLOSED) {
                   worker.step();
                   LockSupport.parkNanos(200_000);

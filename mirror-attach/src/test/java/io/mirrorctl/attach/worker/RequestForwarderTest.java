@@ -80,12 +80,12 @@ class RequestForwarderTest {
     var write = device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 1);
     device.run(LONG_TIME);
     assertThat(write.done).isFalse();
-    assertThat(device.worker.path.isOutOfSpace()).isTrue();
+    assertThat(device.worker.forwarder.isOutOfSpace()).isTrue();
     assertThat(device.read(1, 1)).containsOnly(0);
 
     nodes.fullForWrites = false;
     assertThat(device.succeeds(write)).isTrue();
-    assertThat(device.worker.path.isOutOfSpace()).isFalse();
+    assertThat(device.worker.forwarder.isOutOfSpace()).isFalse();
     assertThat(nodes.connections).isOne();
   }
 
@@ -141,7 +141,7 @@ class RequestForwarderTest {
     device.write(0, 1, 1);
 
     assertFlushLeaves(1);
-    assertThat(device.worker.path.timeout()).isEqualTo(Timeouts.NODE_REQUEST);
+    assertThat(device.worker.forwarder.timeout()).isEqualTo(Timeouts.NODE_REQUEST);
   }
 
   @Test

@@ -39,7 +39,7 @@ final class SimulatedWorker {
   private boolean alive;
 
   RequestLog log;
-  RequestForwarder path;
+  RequestForwarder forwarder;
   boolean reachable = true;
   boolean holdReadReplies;
   int maxRequestBytes = 1 << 20;
@@ -74,11 +74,11 @@ final class SimulatedWorker {
 
   private void start() {
     try {
-      log = new RequestLog(memory, this::mayBeKilled);
+      log = new RequestLog(memory, this::maybeKill);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    path = new RequestForwarder(log, new KillableChannel(channels.apply(log)), 2, env);
+    forwarder = new RequestForwarder(log, new KillableChannel(channels.apply(log)), 2, env);
     alive = true;
   }
 
@@ -94,18 +94,18 @@ final class SimulatedWorker {
     heldReplies.clear();
   }
 
-  private void mayBeKilled() {
+  private void maybeKill() {
     if (killOneIn > 0 && random.nextInt(killOneIn) == 0) {
       throw new Killed();
     }
   }
 
   synchronized void resized(long bytes) {
-    path.onResized(bytes);
+    forwarder.onResized(bytes);
   }
 
   synchronized void announceSize() throws IOException {
-    path.announceSize();
+    forwarder.announceSize();
   }
 
   /** Runs one turn of the event loop and one action of the node. */
@@ -114,7 +114,7 @@ final class SimulatedWorker {
       if (!alive) {
         start();
       }
-      turn();
+      runIteration();
     } catch (Killed e) {
       kill();
       if (random.nextBoolean()) {
@@ -123,16 +123,16 @@ final class SimulatedWorker {
     }
   }
 
-  private void turn() {
+  private void runIteration() {
     try {
       if (connected) {
         nodes.checkConnected();
       }
-      path.advance(true);
+      forwarder.advance(true);
       if (!connected && reachable) {
         nodes.connect();
         connected = true;
-        path.onConnected(new Connection());
+        forwarder.onConnected(new Connection());
       }
       if (!holdReadReplies) {
         network.addAll(heldReplies);
@@ -144,9 +144,9 @@ final class SimulatedWorker {
         network.remove(random.nextInt(network.size())).run();
       }
     } catch (DeviceException e) {
-      nanos += e.failure() == IoFailure.TIMEOUT ? path.timeout().toNanos() : 0;
+      nanos += e.failure() == IoFailure.TIMEOUT ? forwarder.timeout().toNanos() : 0;
       disconnect();
-      path.onDisconnected(e);
+      forwarder.onDisconnected(e);
     }
   }
 
@@ -160,14 +160,14 @@ final class SimulatedWorker {
     @Override
     public ReceiveResult receive(KernelRequest request) {
       ReceiveResult result = real.receive(request);
-      mayBeKilled();
+      maybeKill();
       return result;
     }
 
     @Override
     public boolean reply(KernelRequest request) {
       boolean sent = real.reply(request);
-      mayBeKilled();
+      maybeKill();
       return sent;
     }
 
@@ -210,7 +210,7 @@ final class SimulatedWorker {
 
     @Override
     public void flush(NonBlockingNbdConnection.Completion completion) {
-      submit(() -> nodes.flush(path.timeout()), completion, network);
+      submit(() -> nodes.flush(forwarder.timeout()), completion, network);
     }
 
     private void submit(

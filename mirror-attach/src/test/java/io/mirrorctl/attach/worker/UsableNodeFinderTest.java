@@ -34,7 +34,7 @@ class UsableNodeFinderTest {
 
   private final SimDisk disk = new SimDisk("disk", BYTES);
   private final TestServer server = TestServer.start().with("vol", disk);
-  private final List<String> obstacles = new ArrayList<>();
+  private final List<String> waitReasons = new ArrayList<>();
 
   @AfterEach
   void stopServer() {
@@ -56,7 +56,7 @@ class UsableNodeFinderTest {
   }
 
   private NonBlockingNbdConnection connect() throws Exception {
-    return finder("vol").reattach(0, BYTES, obstacles::add).connection();
+    return finder("vol").reattach(0, BYTES, waitReasons::add).connection();
   }
 
   @Test
@@ -74,7 +74,7 @@ class UsableNodeFinderTest {
 
   @Test
   void aNodeWithoutTheArrayIsSkipped() throws Exception {
-    var found = finder("missing", "vol").reattach(0, BYTES, obstacles::add);
+    var found = finder("missing", "vol").reattach(0, BYTES, waitReasons::add);
     found.connection().close();
 
     assertThat(found.node()).isOne();
@@ -92,7 +92,9 @@ class UsableNodeFinderTest {
 
     connect().close();
 
-    assertThat(obstacles).filteredOn(reason -> reason.contains("the disks are offline")).hasSize(3);
+    assertThat(waitReasons)
+        .filteredOn(reason -> reason.contains("the disks are offline"))
+        .hasSize(3);
     assertThat(Duration.ofNanos(System.nanoTime() - start))
         .isGreaterThan(Duration.ofMillis(50 + 100 + 200));
   }

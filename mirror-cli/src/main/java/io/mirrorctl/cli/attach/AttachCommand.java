@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.attach.AttachedArray;
 import io.mirrorctl.attach.AttachmentProcessLauncher;
+import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.ExternalProgramRunner;
@@ -16,7 +16,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -122,7 +122,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    AttachedArray.requireRoot();
+    AttachmentStateRecord.requireRoot();
     if (list) {
       console.print(list());
       return ExitCode.DONE;
@@ -183,7 +183,7 @@ public final class AttachCommand extends DiskSubcommand {
     boolean keep = false;
     try {
       if (fileSystem.isPresent()) {
-        Path device = AttachedArray.find(array).orElseThrow().device().orElseThrow();
+        Path device = AttachmentStateRecord.find(array).orElseThrow().device().orElseThrow();
         fileSystem.get().apply(array, device, notes);
         if (directory.isPresent()) {
           ExternalProgramRunner.run(
@@ -197,7 +197,7 @@ public final class AttachCommand extends DiskSubcommand {
       keep = !atBoot;
     } finally {
       if (!keep) {
-        AttachedArray.find(array).orElseThrow().detach(false, notes, Env.system());
+        AttachmentStateRecord.find(array).orElseThrow().detach(false, notes, Env.system());
       }
     }
     if (plan.isPresent()) {
@@ -208,7 +208,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   private static ExitCode printAttached(String array, Optional<Path> directory, Console console)
       throws IOException {
-    AttachedArray attached = AttachedArray.find(array).orElseThrow();
+    AttachmentStateRecord attached = AttachmentStateRecord.find(array).orElseThrow();
     console.print(
         report(attached)
             .line(
@@ -251,7 +251,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   @Override
   protected NodeClient node() {
-    return new NodeClient(socket.orElseGet(ControlSocket::defaultClientPath).toAbsolutePath());
+    return new NodeClient(socket.orElseGet(ControlSocketFile::defaultClientPath).toAbsolutePath());
   }
 
   private DiscoveredNodes nodes(String array, Console console)
@@ -287,7 +287,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   private CommandOutputReport list() throws IOException {
     List<CommandOutputReport> rows = new ArrayList<>();
-    for (AttachedArray attached : AttachedArray.all()) {
+    for (AttachmentStateRecord attached : AttachmentStateRecord.all()) {
       rows.add(report(attached).build());
     }
     var report = CommandOutputReport.builder().table("attached", rows);
@@ -297,7 +297,8 @@ public final class AttachCommand extends DiskSubcommand {
     return report.build();
   }
 
-  private static CommandOutputReport.Builder report(AttachedArray attached) throws IOException {
+  private static CommandOutputReport.Builder report(AttachmentStateRecord attached)
+      throws IOException {
     String device = attached.device().map(Path::toString).orElse(null);
     String state = attached.stateText();
     List<String> mounts = attached.mounts().stream().map(Path::toString).toList();

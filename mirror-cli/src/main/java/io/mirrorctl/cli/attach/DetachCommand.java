@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.attach;
 
-import io.mirrorctl.attach.AttachedArray;
+import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
@@ -35,11 +35,11 @@ public final class DetachCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    AttachedArray.requireRoot();
+    AttachmentStateRecord.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
     boolean removesUnits = forget && boot.exists();
-    Optional<AttachedArray> attached = AttachedArray.find(name);
+    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(name);
     if (attached.isPresent()) {
       attached.get().detach(force, notes, Env.system());
     } else if (!removesUnits) {

@@ -65,7 +65,10 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
         detail = node.call(new NodeRequest.Detail(array.name()));
       } catch (CommandException e) {
         // An array that is waiting or halted here may still be running on other nodes.
-        checkUnreachable(settings, disks, array.name() + " is not running on this host; mirrorctl status shows why");
+        checkUnreachable(
+            settings,
+            disks,
+            array.name() + " is not running on this host; mirrorctl status shows why");
         continue;
       }
       for (ArrayDetail.Member member : detail.members()) {

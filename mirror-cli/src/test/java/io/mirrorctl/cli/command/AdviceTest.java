@@ -42,7 +42,7 @@ class AdviceTest {
     rig.close();
   }
 
-  private Cli.Run done(Object... arguments) {
+  private Cli.Run succeed(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
     return run;
@@ -73,15 +73,15 @@ class AdviceTest {
   void aSlightlyTooSmallDiskCanBeAddedAfterTheArrayShrinks() throws IOException {
     List<Path> disks = rig.mirror();
     Path small = rig.file("small", NodeRig.DISK_BYTES - (1 << 20));
-    done("fail", "m", disks.get(1));
-    done("remove", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
+    succeed("remove", "m", disks.get(1));
 
     String message = refused("add", "m", small);
 
     assertThat(message).containsSubsequence("larger disk", "file system", "is lost", "--force");
     followAdvice(message, "");
 
-    done("add", "m", small, "--wait");
+    succeed("add", "m", small, "--wait");
   }
 
   @Tag("slow")
@@ -89,14 +89,14 @@ class AdviceTest {
   void aBitmapThatHasTooManyChunksGetsLargerOnes() throws IOException {
     List<Path> disks = rig.mirror();
     for (int i = 0; i < 2; i++) {
-      done("replace", "m", disks.get(i), "--with", rig.file("large" + i, 1L << 33), "--wait");
-      done("remove", "m", disks.get(i));
+      succeed("replace", "m", disks.get(i), "--with", rig.file("large" + i, 1L << 33), "--wait");
+      succeed("remove", "m", disks.get(i));
     }
 
     followAdvice(refused("grow", "m", "--size", "max"), "");
 
-    done("grow", "m", "--size", "max", "--assume-clean");
-    assertThat(done("detail", "m").out())
+    succeed("grow", "m", "--size", "max", "--assume-clean");
+    assertThat(succeed("detail", "m").out())
         .doesNotContain(disks.get(0) + "\n")
         .doesNotContainPattern(NOTE);
   }
@@ -104,16 +104,18 @@ class AdviceTest {
   @Test
   void aSmallSpareThatLimitsGrowthIsNamed() throws IOException {
     List<Path> disks = rig.mirror();
-    done("grow", "m", "--size", "4M", "--force");
+    succeed("grow", "m", "--size", "4M", "--force");
     Path spare = rig.file("spare", 6 << 20);
-    done("add", "m", spare);
+    succeed("add", "m", spare);
 
     String message = refused("grow", "m", "--size", "6M");
 
     assertThat(message).contains(spare + ", a spare,");
     followAdvice(message, "");
-    done("grow", "m", "--size", "6M", "--assume-clean");
-    assertThat(done("detail", "m").out()).contains(disks.get(0).toString(), disks.get(1).toString()).doesNotContain(spare.toString());
+    succeed("grow", "m", "--size", "6M", "--assume-clean");
+    assertThat(succeed("detail", "m").out())
+        .contains(disks.get(0).toString(), disks.get(1).toString())
+        .doesNotContain(spare.toString());
   }
 
   @Test
@@ -122,35 +124,35 @@ class AdviceTest {
     for (int i = 0; i < 2; i++) {
       Path large = rig.file("large" + i, 2 * NodeRig.DISK_BYTES);
       followAdvice(refused("grow", "m", "--size", "12M"), large.toString());
-      done("wait", "m");
+      succeed("wait", "m");
     }
 
-    done("grow", "m", "--size", "12M", "--assume-clean");
+    succeed("grow", "m", "--size", "12M", "--assume-clean");
   }
 
   @Test
   void aDiskThatIsMissingIsNamedWithTheReason() throws IOException {
     List<Path> disks = rig.mirror();
-    done("stop", "m");
+    succeed("stop", "m");
     Files.move(disks.get(1), disks.get(1).resolveSibling("away"));
     String missing = disks.get(1) + ": No such file";
 
     assertThat(rig.run("assemble", "m", disks.get(0)).err()).contains(missing);
-    assertThat(done("assemble", "m", disks.get(0), "--run").out()).contains(missing);
-    assertThat(done("detail", "m").out()).contains(missing);
+    assertThat(succeed("assemble", "m", disks.get(0), "--run").out()).contains(missing);
+    assertThat(succeed("detail", "m").out()).contains(missing);
   }
 
   @Test
   void aNoticeAboutADiskDisappearsWhenItIsInSync() throws IOException {
     List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
-    done("assemble", "m", disks.get(0), "--run");
-    done("stop", "m");
-    Cli.Run assembled = done("assemble", "m", disks.get(0), disks.get(1), "--run");
+    succeed("assemble", "m", disks.get(0), "--run");
+    succeed("stop", "m");
+    Cli.Run assembled = succeed("assemble", "m", disks.get(0), disks.get(1), "--run");
     assertThat(assembled.out()).contains("re-add it").containsOnlyOnce(disks.get(1) + ": stale");
 
-    done("re-add", "m", disks.get(1), "--wait");
+    succeed("re-add", "m", disks.get(1), "--wait");
 
-    assertThat(done("detail", "m").out()).doesNotContainPattern(NOTE);
+    assertThat(succeed("detail", "m").out()).doesNotContainPattern(NOTE);
   }
 
   @Test
@@ -158,23 +160,23 @@ class AdviceTest {
     rig.mirror();
     Path spare = rig.file("spare", NodeRig.DISK_BYTES);
 
-    Cli.Run added = done("add", "m", spare);
+    Cli.Run added = succeed("add", "m", spare);
 
     assertThat(added.out()).contains(spare + " is a spare");
     followAdvice(added.out(), "");
-    done("wait", "m", "--for", "in-sync");
-    assertThat(done("status").out()).contains("[3/3] [UUU]");
+    succeed("wait", "m", "--for", "in-sync");
+    assertThat(succeed("status").out()).contains("[3/3] [UUU]");
   }
 
   @Test
   void bothSidesOfASplitBrainCanBeReadBeforeOneIsDiscarded() throws IOException {
     List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
     for (int side = 0; side < 2; side++) {
-      done("assemble", "m", disks.get(side), "--run", "--force");
+      succeed("assemble", "m", disks.get(side), "--run", "--force");
       try (NbdDevice client = connect(NbdClientConfig.DEFAULT)) {
         client.write(0, ByteBuffer.allocate(4096).putInt(0, side + 1), WriteOption.NONE);
       }
-      done("stop", "m");
+      succeed("stop", "m");
     }
 
     assertThat(rig.run("assemble", "m", disks.get(0), disks.get(1)).err())
@@ -182,13 +184,13 @@ class AdviceTest {
 
     for (int side = 0; side < 2; side++) {
       byte[] before = Files.readAllBytes(disks.get(side));
-      done("assemble", "m", disks.get(side), "--readonly", "--run");
+      succeed("assemble", "m", disks.get(side), "--readonly", "--run");
       try (NbdDevice client = connect(NbdClientConfig.DEFAULT.withReadOnly(true))) {
         ByteBuffer block = ByteBuffer.allocate(4096);
         client.read(0, block);
         assertThat(block.getInt(0)).isEqualTo(side + 1);
       }
-      done("stop", "m");
+      succeed("stop", "m");
       assertThat(Files.readAllBytes(disks.get(side))).isEqualTo(before);
     }
   }
@@ -200,26 +202,26 @@ class AdviceTest {
   @Test
   void aFormerMemberWithoutAVacantRoleReturnsAfterTheArrayGrows() throws IOException {
     Path former = rig.mirror().get(1);
-    done("fail", "m", former);
-    done("remove", "m", former);
-    done("add", "m", rig.file("new", NodeRig.DISK_BYTES), "--wait");
+    succeed("fail", "m", former);
+    succeed("remove", "m", former);
+    succeed("add", "m", rig.file("new", NodeRig.DISK_BYTES), "--wait");
 
     assertThat(refused("re-add", "m", former))
         .containsSubsequence("grow --members", "zero-superblock", "are lost");
 
-    done("grow", "m", "--members", 3);
-    done("re-add", "m", former, "--wait");
-    assertThat(done("status").out()).contains("[3/3] [UUU]");
+    succeed("grow", "m", "--members", 3);
+    succeed("re-add", "m", former, "--wait");
+    assertThat(succeed("status").out()).contains("[3/3] [UUU]");
   }
 
   @Test
   void theResultOfADiskOperationIsPrinted() throws IOException {
     Path b = rig.mirror().get(1);
 
-    assertThat(done("fail", "m", b).out()).startsWith(b + " is no longer used; ");
-    assertThat(done("re-add", "m", b, "--wait").out()).startsWith(b + " holds all data\nm: ");
-    done("fail", "m", b);
-    assertThat(done("remove", "m", b).out()).startsWith(b + " is closed and is no longer part");
-    assertThat(done("add", "m", b, "--json").json().get("name").asString()).isEqualTo("m");
+    assertThat(succeed("fail", "m", b).out()).startsWith(b + " is no longer used; ");
+    assertThat(succeed("re-add", "m", b, "--wait").out()).startsWith(b + " holds all data\nm: ");
+    succeed("fail", "m", b);
+    assertThat(succeed("remove", "m", b).out()).startsWith(b + " is closed and is no longer part");
+    assertThat(succeed("add", "m", b, "--json").json().get("name").asString()).isEqualTo("m");
   }
 }

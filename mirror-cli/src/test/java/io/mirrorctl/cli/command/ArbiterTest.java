@@ -35,12 +35,12 @@ class ArbiterTest {
         CommandRig.cluster(zookeeper, name).withArbiter(arbiter), directory, name);
   }
 
-  private static ConditionFactory soon() {
+  private static ConditionFactory eventually() {
     return Awaitility.await().atMost(TestTimeout.AFTER);
   }
 
   private static JsonNode nodes(CommandRig node) {
-    return node.done("nodes", "--json").json();
+    return node.succeed("nodes", "--json").json();
   }
 
   @Tag("slow")
@@ -54,26 +54,26 @@ class ArbiterTest {
                     .withTick(Duration.ofSeconds(1)));
         CommandRig one = start(zookeeper, "n1");
         CommandRig two = start(zookeeper, "n2")) {
-      one.done("assemble", "m", disks.get(0), disks.get(1));
-      two.done("assemble", "m", disks.get(0), disks.get(1));
+      one.succeed("assemble", "m", disks.get(0), disks.get(1));
+      two.succeed("assemble", "m", disks.get(0), disks.get(1));
       assertThat(nodes(one).get("quorum").get("arbiters").toString()).isEqualTo("[\"n1\",\"n2\"]");
 
-      assertThat(two.done("regroup", "--unreachable", "n1").out())
+      assertThat(two.succeed("regroup", "--unreachable", "n1").out())
           .contains("node n1 is being checked to see whether it still responds");
 
-      soon().until(() -> nodes(two).get("state").asString().contains("lost the arbitration"));
-      soon().until(() -> nodes(one).get("nodes").size() == 1);
+      eventually().until(() -> nodes(two).get("state").asString().contains("lost the arbitration"));
+      eventually().until(() -> nodes(one).get("nodes").size() == 1);
       assertThat(nodes(one).get("quorum").get("arbitrationWinner").asString()).isEqualTo("n1");
-      assertThat(one.done("status").out()).contains("m : clean");
-      Path asked = directory.resolve("asked");
-      soon().until(() -> Files.readString(asked).contains("n2: return"));
-      assertThat(Files.readString(asked))
+      assertThat(one.succeed("status").out()).contains("m : clean");
+      Path arbiterLog = directory.resolve("asked");
+      eventually().until(() -> Files.readString(arbiterLog).contains("n2: return"));
+      assertThat(Files.readString(arbiterLog))
           .contains("n1: stay, n1 of n1 n2", "n2: stay, n1 of n1 n2");
       assertThat(nodes(one).get("nodes").size()).isEqualTo(1);
 
       Files.createFile(directory.resolve("may-n2"));
 
-      soon().until(() -> two.run("detail", "m").code() == 0);
+      eventually().until(() -> two.run("detail", "m").code() == 0);
       assertThat(nodes(one).get("nodes").size()).isEqualTo(2);
     }
   }

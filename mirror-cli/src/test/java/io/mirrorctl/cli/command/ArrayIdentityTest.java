@@ -68,12 +68,12 @@ class ArrayIdentityTest {
     return directory.resolve(disk);
   }
 
-  private List<String> all(String... disks) {
+  private List<String> paths(String... disks) {
     return Arrays.stream(disks).map(disk -> at(disk).toString()).toList();
   }
 
   private WantedArray wanted(String name, boolean run, String... disks) {
-    return new WantedArray(name, all(disks), Optional.empty(), run, false, false);
+    return new WantedArray(name, paths(disks), Optional.empty(), run, false, false);
   }
 
   private ScanConfig config(WantedArray... arrays) {
@@ -81,7 +81,7 @@ class ArrayIdentityTest {
   }
 
   /** Starts a node, which remembers the arrays that earlier nodes of the test used. */
-  private void start(ScanConfig scan, NodeRequest.Assemble... typed) throws Exception {
+  private void start(ScanConfig scan, NodeRequest.Assemble... manual) throws Exception {
     if (node != null) {
       node.close();
     }
@@ -89,7 +89,7 @@ class ArrayIdentityTest {
         NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
-                .withArrays(typed)
+                .withArrays(manual)
                 .withScan(scan.withLast(directory.resolve("state/n1.json"))),
             Env.system());
   }
@@ -123,17 +123,17 @@ class ArrayIdentityTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void arraysKeepTheirIdentityWhenTheirDiskNamesAreSwapped(boolean typed) throws Exception {
+  void arraysKeepTheirIdentityWhenTheirDiskNamesAreSwapped(boolean manual) throws Exception {
     create("one", "a", "b");
     create("two", "c", "d");
     rotate("a", "c");
     rotate("b", "d");
 
-    if (typed) {
+    if (manual) {
       start(
           config(),
-          NodeRequest.Assemble.of("one", all("a", "b")),
-          NodeRequest.Assemble.of("two", all("c", "d")));
+          NodeRequest.Assemble.of("one", paths("a", "b")),
+          NodeRequest.Assemble.of("two", paths("c", "d")));
     } else {
       start(config(wanted("one", false, "a", "b"), wanted("two", false, "c", "d")));
     }
@@ -222,8 +222,8 @@ class ArrayIdentityTest {
     assertThat(run("detail", "one").err())
         .contains("belong to array stranger", "one is on %s and %s".formatted(at("c"), at("d")));
     assertThat(run("stop", "one").code()).isZero();
-    Cli.Run typed = run("assemble", "one", at("a"), at("b"));
-    assertThat(typed.code()).as(typed.out()).isEqualTo(4);
+    Cli.Run manual = run("assemble", "one", at("a"), at("b"));
+    assertThat(manual.code()).as(manual.out()).isEqualTo(4);
     Cli.Run corrected = run("assemble", "one", at("c"), at("d"));
     assertThat(corrected.code()).as(corrected.err()).isZero();
     assertThat(served("one")).isEqualTo("one");
@@ -264,10 +264,10 @@ class ArrayIdentityTest {
     assertThat(run("stop", "two").code()).isZero();
     start(config());
 
-    Cli.Run typed = run("assemble", "one", at("c"), at("d"));
+    Cli.Run manual = run("assemble", "one", at("c"), at("d"));
 
-    assertThat(typed.code()).as(typed.out()).isEqualTo(4);
-    assertThat(typed.err()).contains("belong to array two", "one is on " + at("a"));
+    assertThat(manual.code()).as(manual.out()).isEqualTo(4);
+    assertThat(manual.err()).contains("belong to array two", "one is on " + at("a"));
     assertThat(run("assemble", "two", at("c"), at("d")).code()).isZero();
   }
 
@@ -293,13 +293,13 @@ class ArrayIdentityTest {
     assertThat(run("detail", "new").out()).contains("its superblocks record the name old");
     assertThat(run("status").out()).contains("(old in its superblocks)");
     assertThat(run("stop", "new").code()).isZero();
-    Cli.Run typed = run("assemble", "newer", at("a"), at("b"));
-    assertThat(typed.code()).as(typed.err()).isZero();
-    assertThat(typed.out()).contains("its superblocks record the name old");
+    Cli.Run manual = run("assemble", "newer", at("a"), at("b"));
+    assertThat(manual.code()).as(manual.err()).isZero();
+    assertThat(manual.out()).contains("its superblocks record the name old");
   }
 
   /** The node's prior knowledge of the array that the operator inspects. */
-  enum Known {
+  enum PriorKnowledge {
     NOTHING,
     BY_ITS_DISKS,
     BY_ITS_UUID,
@@ -309,7 +309,7 @@ class ArrayIdentityTest {
   /** An operator identifies the correct copy by inspecting both. */
   @ParameterizedTest
   @EnumSource
-  void theCopiesOfAStoppedArrayCanBeInspectedSideBySide(Known known) throws Exception {
+  void theCopiesOfAStoppedArrayCanBeInspectedSideBySide(PriorKnowledge known) throws Exception {
     create("v", "a", "b");
     create("w", "c", "d");
     ScanConfig byDisks = config(wanted("v", false, "a", "b"), wanted("w", false, "c", "d"));
@@ -319,14 +319,17 @@ class ArrayIdentityTest {
             List.of(
                 new WantedArray("v", List.of(), Optional.of(uuid("a")), false, false, false),
                 new WantedArray("w", List.of(), Optional.of(uuid("c")), false, false, false)));
-    start(known == Known.NOTHING ? config() : known == Known.BY_ITS_UUID ? byUuid : byDisks);
-    if (known != Known.NOTHING) {
+    start(
+        known == PriorKnowledge.NOTHING
+            ? config()
+            : known == PriorKnowledge.BY_ITS_UUID ? byUuid : byDisks);
+    if (known != PriorKnowledge.NOTHING) {
       awaitRemembered("\"v\"");
       awaitRemembered("\"w\"");
       assertThat(run("stop", "v").code()).isZero();
       assertThat(run("stop", "w").code()).isZero();
     }
-    if (known == Known.FROM_BEFORE) {
+    if (known == PriorKnowledge.FROM_BEFORE) {
       start(config());
     }
 
@@ -407,7 +410,7 @@ class ArrayIdentityTest {
   }
 
   /** Replaces x1 with x3, while the configuration still lists x1. */
-  private ScanConfig replaced() throws Exception {
+  private ScanConfig replaceFirstDisk() throws Exception {
     create("web", "x1", "x2");
     ScanConfig scan = config(wanted("web", false, "x1", "x2"));
     start(scan);
@@ -426,10 +429,10 @@ class ArrayIdentityTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aReplacementDiskIsFoundAtTheNextStart(boolean oldIsThere) throws Exception {
-    ScanConfig scan = replaced();
+  void aReplacementDiskIsFoundAtTheNextStart(boolean oldDiskPresent) throws Exception {
+    ScanConfig scan = replaceFirstDisk();
     node.close();
-    if (!oldIsThere) {
+    if (!oldDiskPresent) {
       Files.delete(at("x1"));
     }
 
@@ -444,7 +447,7 @@ class ArrayIdentityTest {
   /** The second new disk gets the device number that the first disk had. */
   @Test
   void twoReplacementDisksAreFoundAtTheNextStart() throws Exception {
-    ScanConfig scan = replaced();
+    ScanConfig scan = replaceFirstDisk();
     MemberImages.sparse(at("x4"), 8 << 20);
     Cli.Run second = run("replace", "web", at("x2"), "--with", at("x4"), "--wait");
     assertThat(second.code()).as(second.err()).isZero();
@@ -459,23 +462,25 @@ class ArrayIdentityTest {
   /** This happens on another host, or in a container without persistent state. */
   @Test
   void aNodeWithoutStateReportsTheReplacementAndNeverSuggestsTheOldDisk() throws Exception {
-    ScanConfig scan = replaced();
+    ScanConfig scan = replaceFirstDisk();
     node.close();
     Files.delete(at("state/n1.json"));
 
     start(scan);
 
-    String said = run("detail", "web").err();
-    assertThat(said).contains(at("x3") + " belongs to the array").doesNotContain("re-add", "--run");
-    String[] advice = said.substring(said.indexOf("mirrorctl assemble")).strip().split(" ");
-    Cli.Run typed = run(Arrays.copyOfRange(advice, 1, advice.length, Object[].class));
-    assertThat(typed.code()).as(typed.err()).isZero();
-    assertThat(typed.out()).contains("clean, 2 of 2");
+    String message = run("detail", "web").err();
+    assertThat(message)
+        .contains(at("x3") + " belongs to the array")
+        .doesNotContain("re-add", "--run");
+    String[] advice = message.substring(message.indexOf("mirrorctl assemble")).strip().split(" ");
+    Cli.Run manual = run(Arrays.copyOfRange(advice, 1, advice.length, Object[].class));
+    assertThat(manual.code()).as(manual.err()).isZero();
+    assertThat(manual.out()).contains("clean, 2 of 2");
   }
 
   @Test
   void namingOnlyTheOldDiskSuggestsTheOthers() throws Exception {
-    replaced();
+    replaceFirstDisk();
     assertThat(run("stop", "web").code()).isZero();
     node.close();
     Files.delete(at("state/n1.json"));
@@ -537,8 +542,8 @@ class ArrayIdentityTest {
 
     start(scan);
 
-    String said = run("detail", "v").err();
-    assertThat(said)
+    String message = run("detail", "v").err();
+    assertThat(message)
         .contains("when the array was last in use here, ")
         .contains("had been marked as failed, and the array was running on " + at("b"))
         .doesNotContain("run: true");
@@ -551,7 +556,7 @@ class ArrayIdentityTest {
   }
 
   /** The faults that a disk can have. */
-  enum Wrong {
+  enum DiskFault {
     MISSING,
     WIPED,
     SHORT,
@@ -562,10 +567,10 @@ class ArrayIdentityTest {
 
   @ParameterizedTest
   @EnumSource
-  void withRunTheGoodDiskStartsAndTheOtherIsNamed(Wrong wrong) throws Exception {
+  void withRunTheGoodDiskStartsAndTheOtherIsNamed(DiskFault fault) throws Exception {
     create("v", "a", "b");
     Path b = at("b");
-    switch (wrong) {
+    switch (fault) {
       case MISSING -> Files.delete(b);
       case WIPED -> MemberImages.write(b, MemberImages.SUPERBLOCK, new byte[4096]);
       case SHORT -> {
@@ -583,7 +588,8 @@ class ArrayIdentityTest {
       }
       case IN_USE -> {}
     }
-    try (var _ = wrong == Wrong.IN_USE ? FileDevice.open(b, new DeviceAccess.Exclusive()) : null) {
+    try (var _ =
+        fault == DiskFault.IN_USE ? FileDevice.open(b, new DeviceAccess.Exclusive()) : null) {
       start(config(wanted("v", true, "a", "b")));
       assertThat(run("assemble", "--scan").code()).as("no need to wait for the disk").isZero();
       assertThat(run("status").out()).contains("v : degraded", "[2/1]");
@@ -591,9 +597,9 @@ class ArrayIdentityTest {
       assertThat(served("v")).isEqualTo("v");
       assertThat(run("stop", "v").code()).isZero();
 
-      Cli.Run typed = run("assemble", "v", b, at("a"), "--run");
-      assertThat(typed.code()).as(typed.err()).isZero();
-      assertThat(typed.out()).contains("left out: " + b);
+      Cli.Run manual = run("assemble", "v", b, at("a"), "--run");
+      assertThat(manual.code()).as(manual.err()).isZero();
+      assertThat(manual.out()).contains("left out: " + b);
     }
   }
 

@@ -77,7 +77,7 @@ class AutomaticReAddCommandsTest {
     return Cli.at(node.socket().orElseThrow(), arguments);
   }
 
-  private void done(Object... arguments) {
+  private void succeed(Object... arguments) {
     Cli.Run run = run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
   }
@@ -90,7 +90,7 @@ class AutomaticReAddCommandsTest {
 
   private void startWithoutB() throws IOException {
     Files.move(b, hidden);
-    done("assemble", "m", a, b, "--run");
+    succeed("assemble", "m", a, b, "--run");
     awaitDetail("will be re-added automatically");
   }
 
@@ -99,7 +99,7 @@ class AutomaticReAddCommandsTest {
     startWithoutB();
     Files.move(hidden, b);
     Awaitility.await().atMost(TestTimeout.AFTER).until(() -> run("status").out().contains("[2/2]"));
-    done("re-add", "m", b, "--wait");
+    succeed("re-add", "m", b, "--wait");
   }
 
   @Test
@@ -108,58 +108,58 @@ class AutomaticReAddCommandsTest {
     stop();
     Files.move(hidden, b);
     start(false);
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     awaitDetail("auto-re-add is off");
     stop();
     start();
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     Awaitility.await().atMost(TestTimeout.AFTER).until(() -> run("status").out().contains("[2/2]"));
   }
 
   @Test
   void failCancelsTheReturnOfAMissingDisk() throws Exception {
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
-    done("stop", "m");
+    succeed("stop", "m");
     startWithoutB();
-    done("fail", "m", b);
+    succeed("fail", "m", b);
     stop();
     Files.move(hidden, b);
     start();
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     awaitDetail("an operator failed it");
   }
 
   @Test
   void aDiskThatTheOperatorExcludedIsNotReAdded() {
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
-    done("stop", "m");
-    done("assemble", "m", a, "--run");
+    succeed("stop", "m");
+    succeed("assemble", "m", a, "--run");
     awaitDetail("deliberately started without it");
-    done("re-add", "m", b, "--wait");
+    succeed("re-add", "m", b, "--wait");
   }
 
   @Test
   void aDiskThatWasRemovedFromTheScannedDisksStaysOut() throws Exception {
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
     UUID uuid = MdUuid.parse(run("detail", "m", "--json").json().get("uuid").asString());
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .until(() ->
             Files.exists(directory.resolve("state/n.json.failures").resolve(uuid.toString())));
-    done("stop", "m");
+    succeed("stop", "m");
     stop();
     // A start by UUID would also use the disks that the array had last.
     Files.delete(directory.resolve("state/n.json"));
     var wanted = new WantedArray("m", List.of(), Optional.of(uuid), true, false, false);
     start(true, new ScanConfig(List.of(a.toString()), List.of(wanted)));
 
-    done("assemble", "--scan");
+    succeed("assemble", "--scan");
 
     awaitDetail("deliberately started without it");
   }
@@ -223,8 +223,8 @@ class AutomaticReAddCommandsTest {
 
   @Test
   void addReplacesAFaultyMemberAtTheSameAddress() throws IOException {
-    done("assemble", "m", a, b);
-    done("fail", "m", b);
+    succeed("assemble", "m", a, b);
+    succeed("fail", "m", b);
     Files.move(
         CommandRig.disks(directory, BitmapKind.INTERNAL, "c", "d").getFirst(),
         b,
@@ -234,7 +234,7 @@ class AutomaticReAddCommandsTest {
 
     Files.write(b, new byte[(int) Files.size(a)]);
     assertThat(run("add", "m", b, "--dry-run").out()).contains("would be overwritten");
-    done("add", "m", b, "--wait");
+    succeed("add", "m", b, "--wait");
     assertThat(run("status").out()).contains("[2/2]");
     assertThat(run("detail", "m").out()).doesNotContain("faulty");
   }

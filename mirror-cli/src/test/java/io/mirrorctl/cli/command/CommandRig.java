@@ -20,7 +20,7 @@ public final class CommandRig implements AutoCloseable {
   private static final long DISK_BYTES = 8 << 20;
 
   /** A session timeout that survives a 5-second stall of the machine. */
-  private static final Duration SESSION = Duration.ofSeconds(9);
+  private static final Duration SESSION_TIMEOUT = Duration.ofSeconds(9);
 
   private final Path directory;
   private final NodeDaemon node;
@@ -38,28 +38,29 @@ public final class CommandRig implements AutoCloseable {
   /**
    * Starts a node.
    *
-   * @param place the base name of the node's sockets
+   * @param directoryName the base name of the node's sockets
    */
   public static CommandRig start(
-      EmbeddedZooKeeper zookeeper, Path directory, String name, String place)
+      EmbeddedZooKeeper zookeeper, Path directory, String name, String directoryName)
       throws IOException, InterruptedException {
-    return start(cluster(zookeeper, name), directory, place);
+    return start(cluster(zookeeper, name), directory, directoryName);
   }
 
   /** Returns the cluster configuration for a node with the given name. */
   public static ClusterConfig cluster(EmbeddedZooKeeper zookeeper, String name) {
-    return ClusterConfig.of("c", name, zookeeper.connectString()).withSessionTimeout(SESSION);
+    return ClusterConfig.of("c", name, zookeeper.connectString())
+        .withSessionTimeout(SESSION_TIMEOUT);
   }
 
-  public static CommandRig start(ClusterConfig cluster, Path directory, String place)
+  public static CommandRig start(ClusterConfig cluster, Path directory, String directoryName)
       throws IOException, InterruptedException {
-    Path own = directory.resolve(place);
+    Path nodeDirectory = directory.resolve(directoryName);
     return new CommandRig(
-        own,
+        nodeDirectory,
         NodeDaemon.start(
             NodeConfig.of(cluster)
-                .withSocket(own.resolve("node.sock"))
-                .withNbd(new Endpoint.Unix(own.resolve("nbd.sock")))
+                .withSocket(nodeDirectory.resolve("node.sock"))
+                .withNbd(new Endpoint.Unix(nodeDirectory.resolve("nbd.sock")))
                 .withHttp(HttpAddress.parse(":0")),
             Env.system()));
   }
@@ -78,7 +79,7 @@ public final class CommandRig implements AutoCloseable {
   }
 
   /** Runs a command that must succeed. */
-  public Cli.Run done(Object... arguments) {
+  public Cli.Run succeed(Object... arguments) {
     Cli.Run run = run(arguments);
     if (run.code() != 0) {
       throw new AssertionError(run.err());

@@ -47,7 +47,7 @@ class ConnectedInitiatorTest {
   }
 
   /** Makes the program execute a command, and returns the line that reports the result. */
-  private static String ask(Process program, BufferedReader output, String command)
+  private static String execute(Process program, BufferedReader output, String command)
       throws IOException {
     program.getOutputStream().write((command + "\n").getBytes(UTF_8));
     program.getOutputStream().flush();
@@ -74,8 +74,8 @@ class ConnectedInitiatorTest {
       Process program = connect(node, HOST);
       try (BufferedReader output =
           new BufferedReader(new InputStreamReader(program.getInputStream(), UTF_8))) {
-        assertThat(ask(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
-        assertThat(ask(program, output, "read -P 7 1M 64k")).contains("read 65536/65536");
+        assertThat(execute(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
+        assertThat(execute(program, output, "read -P 7 1M 64k")).contains("read 65536/65536");
 
         assertThat(sessions(node)).isOne();
         assertThat(node.run("status").out()).contains("LUN 0 of " + DISKS + ", 1 session");
@@ -120,7 +120,7 @@ class ConnectedInitiatorTest {
       Process program = connect(node, guest);
       try (BufferedReader output =
           new BufferedReader(new InputStreamReader(program.getInputStream(), UTF_8))) {
-        assertThat(ask(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
+        assertThat(execute(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
       } finally {
         program.destroyForcibly().waitFor();
       }

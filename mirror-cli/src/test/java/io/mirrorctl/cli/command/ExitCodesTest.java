@@ -50,7 +50,7 @@ class ExitCodesTest {
     return rig.run(List.of(command.replace("./", directory + "/").split(" ")).toArray());
   }
 
-  private void done(String command) {
+  private void succeed(String command) {
     Cli.Run run = run(command);
     assertThat(run.code()).as("%s: %s", command, run.err()).isZero();
   }
@@ -104,14 +104,14 @@ class ExitCodesTest {
   void theTestOptionReportsHealthInTheExitStatus() throws IOException {
     rig.mirror();
     rig.members(BitmapKind.INTERNAL, "c", "d");
-    done("wait m");
-    done("status --test");
-    done("check m --test");
+    succeed("wait m");
+    succeed("status --test");
+    succeed("check m --test");
 
-    done("fail m ./b");
+    succeed("fail m ./b");
     assertThat(run("status --test").code()).isEqualTo(1);
     assertThat(run("status --test").out()).contains("m : degraded");
-    done("status"); // Without --test, the command succeeds as usual.
+    succeed("status"); // Without --test, the command succeeds as usual.
 
     assertThat(run("check n --test").code()).isEqualTo(5);
     assertThat(run("status --test --watch").code()).isEqualTo(2);
@@ -175,15 +175,15 @@ class ExitCodesTest {
         add m ./c --dry-run
         grow m --size 2M --dry-run\
         """);
-    done("fail m ./b");
+    succeed("fail m ./b");
     assertExitCodes(4, "fail m ./a"); // This is the last member.
 
-    done("assemble n ./c --run");
-    done("stop n");
+    succeed("assemble n ./c --run");
+    succeed("stop n");
     assertExitCodes(4, "assemble n ./d --run"); // This disk lacks the later writes.
-    done("assemble n ./d --run --force");
+    succeed("assemble n ./d --run --force");
     assertExitCodes(4, "add n ./c"); // Both disks have been used separately.
-    done("stop n");
+    succeed("stop n");
     assertExitCodes(4, "assemble n ./c ./d");
   }
 }

@@ -52,7 +52,7 @@ class FencingOutageTest {
               directory,
               name);
       nodes.add(node);
-      node.done("assemble", "m", disks.get(0), disks.get(1));
+      node.succeed("assemble", "m", disks.get(0), disks.get(1));
     }
   }
 
@@ -65,7 +65,7 @@ class FencingOutageTest {
     }
   }
 
-  private static ConditionFactory soon() {
+  private static ConditionFactory eventually() {
     return Awaitility.await().atMost(TestTimeout.AFTER);
   }
 
@@ -73,21 +73,21 @@ class FencingOutageTest {
     return node.run("detail", "m").code() == 0;
   }
 
-  private void outage(Runnable meanwhile) throws StoreException {
+  private void outage(Runnable duringOutage) throws StoreException {
     zookeeper.close();
-    soon().until(() -> nodes.stream().noneMatch(FencingOutageTest::hasArray));
-    meanwhile.run();
+    eventually().until(() -> nodes.stream().noneMatch(FencingOutageTest::hasArray));
+    duringOutage.run();
     zookeeper = EmbeddedZooKeeper.start(options());
   }
 
   @Test
   void onlyANodeThatDiedDuringTheOutageIsFenced() throws Exception {
     outage(() -> {});
-    soon().until(() -> nodes.stream().allMatch(FencingOutageTest::hasArray));
+    eventually().until(() -> nodes.stream().allMatch(FencingOutageTest::hasArray));
     assertThat(fenced).isEmptyFile();
 
     outage(() -> nodes.getLast().node().kill());
-    soon().until(() -> nodes.subList(0, 2).stream().allMatch(FencingOutageTest::hasArray));
+    eventually().until(() -> nodes.subList(0, 2).stream().allMatch(FencingOutageTest::hasArray));
     assertThat(Files.readAllLines(fenced)).isNotEmpty().containsOnly("n3");
   }
 }

@@ -48,9 +48,9 @@ class ForeignServersTest {
   }
 
   /** Starts nbdkit with a filter that determines whether it gives that guarantee. */
-  private String nbdkit(String name, boolean promises) throws Exception {
+  private String nbdkit(String name, boolean multiConn) throws Exception {
     Path socket = directory.resolve(name);
-    String mode = "multi-conn-mode=" + (promises ? "unsafe" : "disable");
+    String mode = "multi-conn-mode=" + (multiConn ? "unsafe" : "disable");
     try {
       servers.add(
           new ProcessBuilder(
@@ -79,7 +79,7 @@ class ForeignServersTest {
   }
 
   /** Returns the disk address that a refusal suggests using instead. */
-  private static String advised(Cli.Run refused) {
+  private static String suggestedUri(Cli.Run refused) {
     assertThat(refused.code()).as(refused.err()).isEqualTo(4);
     Matcher advice = ADVICE.matcher(refused.err());
     assertThat(advice.find()).as(refused.err()).isTrue();
@@ -95,11 +95,11 @@ class ForeignServersTest {
   @Test
   void sharedArraysAreNotCreatedOnAForeignServerUnlessOverridden() throws Exception {
     String disk = nbdkit("a", false);
-    String advised = advised(create(disk, "--cluster", "c"));
+    String suggested = suggestedUri(create(disk, "--cluster", "c"));
     assertThat(create(disk).code()).as("one for a single node").isZero();
     assertThat(create(disk, "--cluster", "c", "--force").code()).isZero();
     assertThat(Cli.run("zero-superblock", disk).code()).isZero();
-    assertThat(create(advised, "--cluster", "c").code()).isZero();
+    assertThat(create(suggested, "--cluster", "c").code()).isZero();
     assertThat(create(nbdkit("b", true), "--cluster", "c").code()).isZero();
   }
 
@@ -107,24 +107,24 @@ class ForeignServersTest {
   void sharedArraysAreNotAssembledOnAForeignServer() throws Exception {
     String disk = nbdkit("a", false);
     assertThat(create(disk, "--cluster", "c", "--force").code()).isZero();
-    String advised = advised(node.run("assemble", "m", disk));
-    node.done("assemble", "m", advised);
-    node.done("stop", "m");
-    node.done("assemble", "m", disk, "--force");
-    node.done("stop", "m");
+    String suggested = suggestedUri(node.run("assemble", "m", disk));
+    node.succeed("assemble", "m", suggested);
+    node.succeed("stop", "m");
+    node.succeed("assemble", "m", disk, "--force");
+    node.succeed("stop", "m");
   }
 
   @Test
   void aDiskOnAForeignServerIsNotAddedToASharedArray() throws Exception {
     assertThat(create(nbdkit("a", true), "--cluster", "c").code()).isZero();
-    node.done("assemble", "m", nbdkitUri("a"));
+    node.succeed("assemble", "m", nbdkitUri("a"));
     String disk = nbdkit("b", false);
-    String advised = advised(node.run("add", "m", disk));
-    advised(node.run("add", "m", disk, "--dry-run"));
-    node.done("add", "m", advised);
+    String suggested = suggestedUri(node.run("add", "m", disk));
+    suggestedUri(node.run("add", "m", disk, "--dry-run"));
+    node.succeed("add", "m", suggested);
     String third = nbdkit("c", false);
-    advised(node.run("replace", "m", nbdkitUri("a"), "--with", third));
-    node.done("add", "m", third, "--force");
+    suggestedUri(node.run("replace", "m", nbdkitUri("a"), "--with", third));
+    node.succeed("add", "m", third, "--force");
   }
 
   private String nbdkitUri(String name) {
@@ -135,13 +135,13 @@ class ForeignServersTest {
   void anArrayOnAForeignServerCannotBecomeShared() throws Exception {
     String disk = nbdkit("a", false);
     assertThat(create(disk, "--assume-clean").code()).isZero();
-    node.done("assemble", "m", disk);
-    advised(node.run("grow", "m", "--bitmap", "clustered", "--dry-run"));
-    advised(node.run("grow", "m", "--bitmap", "clustered"));
-    assertThat(node.done("detail", "m", "--json").json().get("bitmap").get("kind").asString())
+    node.succeed("assemble", "m", disk);
+    suggestedUri(node.run("grow", "m", "--bitmap", "clustered", "--dry-run"));
+    suggestedUri(node.run("grow", "m", "--bitmap", "clustered"));
+    assertThat(node.succeed("detail", "m", "--json").json().get("bitmap").get("kind").asString())
         .isEqualTo("internal");
-    node.done("grow", "m", "--bitmap", "clustered", "--force");
-    assertThat(node.done("detail", "m", "--json").json().get("bitmap").get("kind").asString())
+    node.succeed("grow", "m", "--bitmap", "clustered", "--force");
+    assertThat(node.succeed("detail", "m", "--json").json().get("bitmap").get("kind").asString())
         .isEqualTo("clustered");
   }
 }

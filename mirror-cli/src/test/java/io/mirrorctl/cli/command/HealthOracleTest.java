@@ -67,7 +67,7 @@ class HealthOracleTest {
     }
   }
 
-  private <T extends AutoCloseable> T own(T resource) {
+  private <T extends AutoCloseable> T closeAfterTest(T resource) {
     resources.push(resource);
     return resource;
   }
@@ -85,13 +85,16 @@ class HealthOracleTest {
   }
 
   private String zookeeper() throws Exception {
-    return own(EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk"))))
+    return closeAfterTest(
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk"))))
         .connectString();
   }
 
   private List<UnreliableDisk> disks(BitmapKind kind) throws IOException {
     List<Path> files = CommandRig.disks(directory, kind, "a", "b");
-    return List.of(own(new UnreliableDisk(files.get(0))), own(new UnreliableDisk(files.get(1))));
+    return List.of(
+        closeAfterTest(new UnreliableDisk(files.get(0))),
+        closeAfterTest(new UnreliableDisk(files.get(1))));
   }
 
   private void hang(UnreliableDisk disk) {
@@ -186,7 +189,7 @@ class HealthOracleTest {
   @Test
   void allDisksAndZooKeeperHang() throws Exception {
     List<UnreliableDisk> disks = disks(BitmapKind.CLUSTERED);
-    TcpProxy link = own(new TcpProxy(zookeeper()));
+    TcpProxy link = closeAfterTest(new TcpProxy(zookeeper()));
     HealthRig node =
         start(
             NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString())).withTargets(portal()));
@@ -337,7 +340,8 @@ class HealthOracleTest {
     node.succeed("target", "map", TARGET, "m");
     node.node().close();
     ZKUtil.deleteRecursive(
-        own(new ZooKeeper(zookeeper, 30_000, _ -> {})), ClusterConfig.root("c") + "/luns");
+        closeAfterTest(new ZooKeeper(zookeeper, 30_000, _ -> {})),
+        ClusterConfig.root("c") + "/luns");
 
     node = head(zookeeper, "n1", disks);
     node.applyRemedy(ProblemCode.LUN_UNAVAILABLE, "lost its reservations");

@@ -46,14 +46,14 @@ class ManualCoverageTest {
       java.md     | dependency:build-classpath | the installed modules; JavaPageTest runs the program
       """;
 
-  private record Words(String page, String words) {
-    boolean areIn(Block block) {
+  private record BlockSelector(String page, String words) {
+    boolean matches(Block block) {
       return block.is(page, words);
     }
   }
 
   /** Returns whether a test covers all blocks of this kind. */
-  private static boolean isOfATestedKind(Block block) {
+  private static boolean isTestedKind(Block block) {
     return switch (block.page() + " " + block.kind()) {
       case "operating.md console", "iscsi.md console" -> true; // ManualExamplesIT
       case "README.md console", "getting-started.md console" -> true; // GettingStartedTest
@@ -65,49 +65,49 @@ class ManualCoverageTest {
     };
   }
 
-  private static List<Words> untestedBlocks() {
+  private static List<BlockSelector> untestedBlocks() {
     return NOT_TYPED
         .lines()
         .map(Splitter.on('|').trimResults()::splitToList)
-        .map(row -> new Words(row.get(0), row.get(1)))
+        .map(row -> new BlockSelector(row.get(0), row.get(1)))
         .toList();
   }
 
-  private static List<Words> testedBlocks() throws IOException {
-    var asked = new ArrayList<Words>();
+  private static List<BlockSelector> testedBlocks() throws IOException {
+    var tested = new ArrayList<BlockSelector>();
     for (Path sources : Checkout.inEachModule("src/test/java")) {
       try (Stream<Path> files = Files.walk(sources)) {
         for (Path file : files.filter(Files::isRegularFile).toList()) {
           CALL.matcher(Files.readString(file))
               .results()
-              .forEach(call -> asked.add(new Words(call.group(1), call.group(2))));
+              .forEach(call -> tested.add(new BlockSelector(call.group(1), call.group(2))));
         }
       }
     }
-    return asked;
+    return tested;
   }
 
   @Test
   void everyBlockIsTestedOrHasAReason() throws IOException {
-    List<Words> named = new ArrayList<>(testedBlocks());
+    List<BlockSelector> named = new ArrayList<>(testedBlocks());
     named.addAll(untestedBlocks());
     List<Block> blocks = Manual.blocks();
 
     assertThat(blocks).hasSizeGreaterThan(70);
     assertThat(blocks)
-        .filteredOn(block -> !isOfATestedKind(block))
-        .filteredOn(block -> named.stream().noneMatch(words -> words.areIn(block)))
+        .filteredOn(block -> !isTestedKind(block))
+        .filteredOn(block -> named.stream().noneMatch(words -> words.matches(block)))
         .as("blocks that need a test with Manual.block, or a row in NOT_TYPED")
         .isEmpty();
-    assertThat(named).allSatisfy(words -> assertThat(blocks).filteredOn(words::areIn).hasSize(1));
+    assertThat(named).allSatisfy(words -> assertThat(blocks).filteredOn(words::matches).hasSize(1));
   }
 
   @Test
   void noTestedBlockIsListedAsExempt() throws IOException {
-    List<Words> asked = testedBlocks();
+    List<BlockSelector> tested = testedBlocks();
 
     assertThat(Manual.blocks())
-        .filteredOn(block -> untestedBlocks().stream().anyMatch(words -> words.areIn(block)))
-        .noneMatch(block -> asked.stream().anyMatch(words -> words.areIn(block)));
+        .filteredOn(block -> untestedBlocks().stream().anyMatch(words -> words.matches(block)))
+        .noneMatch(block -> tested.stream().anyMatch(words -> words.matches(block)));
   }
 }

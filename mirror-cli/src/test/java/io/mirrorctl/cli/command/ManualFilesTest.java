@@ -47,15 +47,15 @@ class ManualFilesTest {
   /**
    * Runs a script, with the given directory first on its search path, and returns its exit status.
    */
-  private static int shell(String script, Path place, Map<String, String> environment)
+  private static int shell(String script, Path workDirectory, Map<String, String> environment)
       throws IOException, InterruptedException {
-    var shell = new ProcessBuilder("sh", "-c", script).directory(place.toFile());
+    var shell = new ProcessBuilder("sh", "-c", script).directory(workDirectory.toFile());
     shell.environment().putAll(environment);
-    shell.environment().put("PATH", place + ":" + System.getenv("PATH"));
+    shell.environment().put("PATH", workDirectory + ":" + System.getenv("PATH"));
     Process process = shell.redirectErrorStream(true).start();
-    String said = new String(process.getInputStream().readAllBytes(), UTF_8);
+    String output = new String(process.getInputStream().readAllBytes(), UTF_8);
     if (process.waitFor() != 0) {
-      System.out.print(said);
+      System.out.print(output);
     }
     return process.exitValue();
   }

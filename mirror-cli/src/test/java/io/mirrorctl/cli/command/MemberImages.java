@@ -31,7 +31,7 @@ public final class MemberImages {
   }
 
   /** Creates a member from a fixture that a Linux kernel wrote. */
-  public static Path ofKernel(Path file, String fixture, int member) throws IOException {
+  public static Path fromKernelFixture(Path file, String fixture, int member) throws IOException {
     return Files.write(file, new KernelFixture(fixture).image(member));
   }
 
@@ -56,7 +56,7 @@ public final class MemberImages {
   }
 
   /** Gives a member a bad-block log with one entry. */
-  public static void badBlocks(Path file, long firstSector, int sectors) throws IOException {
+  public static void addBadBlocks(Path file, long firstSector, int sectors) throws IOException {
     int log = SUPERBLOCK + superblockInt(file, BBLOG_OFFSET) * 512;
     ByteBuffer entries = ByteBuffer.allocate(512).order(ByteOrder.LITTLE_ENDIAN);
     entries.putLong(firstSector << 10 | sectors);

@@ -57,9 +57,9 @@ class MembersAtRiskTest {
                     "mirrorctl_served_disk_at_risk{disk=\"%s\"}".formatted(files.get(1))))
             .isOne();
 
-        follow(rig, alerts(events), "mirrorctl remove", "unused");
-        follow(rig, alerts(events), files.get(0) + " was deleted", "c");
-        follow(rig, alerts(events), "on its disk server", "d");
+        followAdvice(rig, alerts(events), "mirrorctl remove", "unused");
+        followAdvice(rig, alerts(events), files.get(0) + " was deleted", "c");
+        followAdvice(rig, alerts(events), "on its disk server", "d");
         succeed(rig, "status", "--test");
         succeed(rig, "stop", "m");
       }
@@ -90,7 +90,7 @@ class MembersAtRiskTest {
   }
 
   /** Runs the command of the alert that contains the text, with a new file in place of NEW. */
-  private static void follow(NodeRig rig, List<String> alerts, String text, String newName)
+  private static void followAdvice(NodeRig rig, List<String> alerts, String text, String newName)
       throws IOException {
     String alert = alerts.stream().filter(one -> one.contains(text)).findFirst().orElseThrow();
     String command =

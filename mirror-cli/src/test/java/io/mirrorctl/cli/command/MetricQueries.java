@@ -22,7 +22,8 @@ public final class MetricQueries {
   private static final Pattern SELECTOR = Pattern.compile("(mirrorctl_[a-z_]+)(\\{[^}]*})?");
   private static final Pattern MATCHER = Pattern.compile("([a-z_]+)(?:=|=~|!=|!~)\"([^\"]*)\"");
   private static final Pattern GROUPING = Pattern.compile("(?:by|on|ignoring) ?\\(([^)]*)\\)");
-  private static final Pattern SHOWN = Pattern.compile("\\{\\{ ?(?:\\$labels\\.)?([a-z_]+) ?}}");
+  private static final Pattern TEMPLATE_LABEL =
+      Pattern.compile("\\{\\{ ?(?:\\$labels\\.)?([a-z_]+) ?}}");
 
   /** The labels that Prometheus adds to everything that it scrapes, or generates itself. */
   private static final Set<String> PROMETHEUS = Set.of("instance", "job", "le");
@@ -49,7 +50,7 @@ public final class MetricQueries {
           MATCHER
               .matcher(selector.group(2))
               .results()
-              .flatMap(MetricQueries::wanted)
+              .flatMap(MetricQueries::requiredLabels)
               .filter(label -> own.stream().noneMatch(sample -> sample.contains(label)))
               .forEach(label -> missing.add(selector.group(1) + " with " + label));
         }
@@ -59,7 +60,7 @@ public final class MetricQueries {
                   .matcher(query)
                   .results()
                   .flatMap(labels -> Stream.of(labels.group(1).split(", *"))),
-              SHOWN.matcher(queryNode.toString()).results().map(label -> label.group(1)))
+              TEMPLATE_LABEL.matcher(queryNode.toString()).results().map(label -> label.group(1)))
           .filter(label -> !selectors.isEmpty() && !PROMETHEUS.contains(label))
           .filter(label -> samples.stream().noneMatch(s -> s.contains(label + "=\"")))
           .forEach(label -> missing.add("%s in %s".formatted(label, query)));
@@ -69,10 +70,10 @@ public final class MetricQueries {
 
   /** Returns everything that contains a query: the targets of panels, and the alerts. */
   private static List<JsonNode> queryNodes() throws IOException {
-    JsonNode board = new ObjectMapper().readTree(read("grafana/mirrorctl.json"));
-    JsonNode alarms = new YAMLMapper().readTree(read("prometheus/alerts.yml"));
-    List<JsonNode> all = new ArrayList<>(board.findParents("expr"));
-    all.addAll(alarms.findParents("expr"));
+    JsonNode dashboard = new ObjectMapper().readTree(read("grafana/mirrorctl.json"));
+    JsonNode alerts = new YAMLMapper().readTree(read("prometheus/alerts.yml"));
+    List<JsonNode> all = new ArrayList<>(dashboard.findParents("expr"));
+    all.addAll(alerts.findParents("expr"));
     return all;
   }
 
@@ -100,7 +101,7 @@ public final class MetricQueries {
    * Returns the label in the form that samples use, once for each value that may match, or with any
    * value if the user chooses it.
    */
-  private static Stream<String> wanted(MatchResult matcher) {
+  private static Stream<String> requiredLabels(MatchResult matcher) {
     String label = matcher.group(1) + "=\"";
     if (PROMETHEUS.contains(matcher.group(1))) {
       return Stream.of();

@@ -58,14 +58,14 @@ class NodeCommandsTest {
     rig.close();
   }
 
-  private Cli.Run done(Object... arguments) {
+  private Cli.Run succeed(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
     return run;
   }
 
   private JsonNode detail() {
-    return done("detail", "m", "--json").json();
+    return succeed("detail", "m", "--json").json();
   }
 
   private List<String> states() {
@@ -112,23 +112,23 @@ class NodeCommandsTest {
   void humanReadableDetailShowsMembersAndBitmap() throws IOException {
     List<Path> disks = rig.mirror();
 
-    assertThat(done("detail", "m").out())
+    assertThat(succeed("detail", "m").out())
         .contains("State : clean", "internal, chunks of 64 KiB", disks.get(0).toString());
 
-    done("fail", "m", disks.get(1));
-    assertThat(done("detail", "m").out()).contains("faulty: failed by the operator");
+    succeed("fail", "m", disks.get(1));
+    assertThat(succeed("detail", "m").out()).contains("faulty: failed by the operator");
   }
 
   @Test
   void statusShowsEachArrayInALine() throws IOException {
-    assertThat(done("status").out()).isEqualTo("no arrays\n");
+    assertThat(succeed("status").out()).isEqualTo("no arrays\n");
     List<Path> disks = rig.mirror();
-    assertThat(done("status").out()).hasLineCount(1).contains("m : clean raid1", "[2/2] [UU]");
+    assertThat(succeed("status").out()).hasLineCount(1).contains("m : clean raid1", "[2/2] [UU]");
 
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
 
-    assertThat(done("status").out()).contains("m : degraded raid1", "[2/1] [U_]");
-    JsonNode status = done("status", "--json").json();
+    assertThat(succeed("status").out()).contains("m : degraded raid1", "[2/1] [U_]");
+    JsonNode status = succeed("status", "--json").json();
     JsonNode array = status.get("arrays").get(0);
     assertThat(array.get("map").asString()).isEqualTo("U_");
     assertThat(array.get("inSync").asInt()).isEqualTo(1);
@@ -141,16 +141,16 @@ class NodeCommandsTest {
   void aMemberIsFailedRemovedAndReAdded() throws IOException {
     List<Path> disks = rig.mirror();
 
-    assertThat(done("fail", "m", disks.get(1)).out())
+    assertThat(succeed("fail", "m", disks.get(1)).out())
         .endsWith("\nm: degraded, 1 of 2 members in sync\n");
     assertThat(states()).containsExactly("in-sync", "faulty");
-    done("re-add", "m", disks.get(1));
-    done("wait", "m", "--for", "in-sync");
-    done("fail", "m", disks.get(1));
-    done("remove", "m", disks.get(1));
+    succeed("re-add", "m", disks.get(1));
+    succeed("wait", "m", "--for", "in-sync");
+    succeed("fail", "m", disks.get(1));
+    succeed("remove", "m", disks.get(1));
     assertThat(states()).containsExactly("in-sync");
-    done("re-add", "m", disks.get(1));
-    done("wait", "m", "--for", "in-sync");
+    succeed("re-add", "m", disks.get(1));
+    succeed("wait", "m", "--for", "in-sync");
 
     assertThat(states()).containsExactly("in-sync", "in-sync");
   }
@@ -162,11 +162,11 @@ class NodeCommandsTest {
     Path other = Files.createSymbolicLink(directory.resolve("by-id"), disks.get(1));
 
     assertThat(rig.run("add", "m", other).err()).contains(disks.get(1) + " is in m already");
-    assertThat(done("fail", "m", other).out()).startsWith(disks.get(1) + " is no longer used");
+    assertThat(succeed("fail", "m", other).out()).startsWith(disks.get(1) + " is no longer used");
     assertThat(states()).containsExactly("in-sync", "faulty");
-    done("re-add", "m", other, "--wait");
-    done("fail", "m", other);
-    done("remove", "m", other);
+    succeed("re-add", "m", other, "--wait");
+    succeed("fail", "m", other);
+    succeed("remove", "m", other);
 
     assertThat(states()).containsExactly("in-sync");
   }
@@ -176,7 +176,7 @@ class NodeCommandsTest {
     List<Path> disks = rig.mirror();
 
     assertThat(rig.run("remove", "m", disks.get(1)).code()).isEqualTo(1);
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
     Cli.Run refused = rig.run("fail", "m", disks.get(0));
 
     assertThat(refused.code()).isEqualTo(4);
@@ -188,10 +188,10 @@ class NodeCommandsTest {
     List<Path> disks = rig.mirror();
     Path spare = rig.file("spare", NodeRig.DISK_BYTES);
 
-    done("add", "m", spare);
+    succeed("add", "m", spare);
     assertThat(states()).containsExactly("in-sync", "in-sync", "spare");
-    done("fail", "m", disks.get(0));
-    done("wait", "m", "--for", "in-sync");
+    succeed("fail", "m", disks.get(0));
+    succeed("wait", "m", "--for", "in-sync");
 
     assertThat(states()).containsExactlyInAnyOrder("faulty", "in-sync", "in-sync");
   }
@@ -199,10 +199,10 @@ class NodeCommandsTest {
   @Test
   void addWithWaitReturnsWhenTheDiskHoldsAllData() throws IOException {
     List<Path> disks = rig.mirror();
-    done("fail", "m", disks.get(1));
-    done("remove", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
+    succeed("remove", "m", disks.get(1));
 
-    Cli.Run run = done("add", "m", rig.file("c", NodeRig.DISK_BYTES), "--wait");
+    Cli.Run run = succeed("add", "m", rig.file("c", NodeRig.DISK_BYTES), "--wait");
 
     assertThat(run.out()).contains("\nm: clean, 2 of 2 members in sync\n");
   }
@@ -210,18 +210,18 @@ class NodeCommandsTest {
   @ParameterizedTest
   @ValueSource(strings = {"--bitmap=internal", "--cluster=c"})
   void addWithWaitReportsSectorsThatNoDiskCouldRead(String bitmap) throws IOException {
-    SimDisk sick = new SimDisk("sick", NodeRig.DISK_BYTES);
+    SimDisk failingDisk = new SimDisk("sick", NodeRig.DISK_BYTES);
     // Write data, so that the range is not a hole.
-    sick.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE);
+    failingDisk.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE);
     var exports = new NbdExports();
-    exports.add("sick", sick, "");
+    exports.add("sick", failingDisk, "");
     Path socket = directory.resolve("sick.sock");
     try (var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports)) {
       String disk = "nbd+unix:///sick?socket=" + socket;
       assertThat(Cli.run("create", "m", disk, "--assume-clean", bitmap).code()).isZero();
-      done("assemble", "m", disk, "--force"); // Assemble the array for this node alone.
-      done("grow", "m", "--members", 2);
-      sick.inject(SimFault.reads(SectorRange.ofLength(5 << 11, 1), IoFailure.MEDIUM));
+      succeed("assemble", "m", disk, "--force"); // Assemble the array for this node alone.
+      succeed("grow", "m", "--members", 2);
+      failingDisk.inject(SimFault.reads(SectorRange.ofLength(5 << 11, 1), IoFailure.MEDIUM));
       Path added = rig.file("c", NodeRig.DISK_BYTES);
 
       Cli.Run run = rig.run("add", "m", added, "--wait");
@@ -232,7 +232,7 @@ class NodeCommandsTest {
           .contains(
               added + " is missing 512 bytes of data that could not be read from any other disk");
       assertThat(Cli.run("examine", added).out()).contains("Bad Sectors : 10240");
-      done("stop", "m");
+      succeed("stop", "m");
     }
   }
 
@@ -246,7 +246,7 @@ class NodeCommandsTest {
     assertThat(refused.err()).contains(other.toString());
 
     // If the node had kept the disk open, the disk would be busy now.
-    assertThat(done("add", "m", other, "--force").code()).isZero();
+    assertThat(succeed("add", "m", other, "--force").code()).isZero();
   }
 
   /** Corresponds to mdadm's test 01replace. */
@@ -255,8 +255,8 @@ class NodeCommandsTest {
     List<Path> disks = rig.mirror();
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
-    done("replace", "m", disks.get(0), "--with", next);
-    done("wait", "m");
+    succeed("replace", "m", disks.get(0), "--with", next);
+    succeed("wait", "m");
 
     assertThat(
             detail()
@@ -272,16 +272,16 @@ class NodeCommandsTest {
   void anArrayGrowsInMembersAndSize() throws IOException {
     rig.mirror();
     long before = detail().get("sizeBytes").asLong();
-    done("add", "m", rig.file("c", NodeRig.DISK_BYTES));
+    succeed("add", "m", rig.file("c", NodeRig.DISK_BYTES));
 
-    done("grow", "m", "--members", "3");
-    done("wait", "m", "--for", "in-sync");
+    succeed("grow", "m", "--members", "3");
+    succeed("wait", "m", "--for", "in-sync");
     assertThat(states()).containsExactly("in-sync", "in-sync", "in-sync");
     assertThat(detail().get("raidDisks").asInt()).isEqualTo(3);
 
-    done("grow", "m", "--size", "1M", "--force");
-    done("grow", "m", "--size", "max");
-    done("wait", "m", "--for", "in-sync");
+    succeed("grow", "m", "--size", "1M", "--force");
+    succeed("grow", "m", "--size", "max");
+    succeed("wait", "m", "--for", "in-sync");
     assertThat(detail().get("sizeBytes").asLong()).isEqualTo(before);
   }
 
@@ -295,7 +295,7 @@ class NodeCommandsTest {
     assertThat(rig.run("grow", "m", "--size", "1T").code()).isEqualTo(1);
     assertThat(rig.run("grow", "m").code()).isEqualTo(2);
 
-    done("grow", "m", "--size", "1M", "--force");
+    succeed("grow", "m", "--size", "1M", "--force");
     assertThat(detail().get("sizeBytes").asLong()).isEqualTo(1 << 20);
   }
 
@@ -303,19 +303,19 @@ class NodeCommandsTest {
   void clientsGetTheRequestedLogicalBlockSize() throws IOException {
     rig.mirror();
 
-    assertThat(done("grow", "m", "--logical-block-size", "4096", "--dry-run").out())
+    assertThat(succeed("grow", "m", "--logical-block-size", "4096", "--dry-run").out())
         .contains("m would have logical blocks of 4096 bytes");
     assertThat(detail().get("logicalBlockBytes").asInt()).isZero();
-    done("grow", "m", "--logical-block-size", "4096");
+    succeed("grow", "m", "--logical-block-size", "4096");
     assertThat(detail().get("logicalBlockBytes").asInt()).isEqualTo(4096);
-    done("grow", "m", "--logical-block-size", "0");
+    succeed("grow", "m", "--logical-block-size", "0");
     assertThat(detail().get("logicalBlockBytes").asInt()).isZero();
   }
 
   @Test
   void aClusteredArrayAssembledByForceKeepsItsLogicalBlockSize() throws IOException {
     List<Path> disks = rig.members(BitmapKind.CLUSTERED, "a", "b");
-    done("assemble", "m", disks.get(0), disks.get(1), "--force");
+    succeed("assemble", "m", disks.get(0), disks.get(1), "--force");
 
     Cli.Run refused = rig.run("grow", "m", "--logical-block-size", "4096");
 
@@ -327,7 +327,7 @@ class NodeCommandsTest {
   @Test
   void checkListsMismatchesAndRepairCopiesFromTheSpecifiedDisk() throws IOException {
     List<Path> disks = rig.mirror();
-    assertThat(done("check", "m").out()).contains("no differences");
+    assertThat(succeed("check", "m").out()).contains("no differences");
     NodeRig.overwrite(disks.get(1), IN_DATA, "not the same");
 
     Cli.Run differs = rig.run("check", "m", "--json");
@@ -341,10 +341,10 @@ class NodeCommandsTest {
         .contains("differ: " + disks.get(0) + " / " + disks.get(1));
 
     assertThat(rig.run("repair", "m", "--from", directory.resolve("zz")).code()).isEqualTo(1);
-    assertThat(done("repair", "m", "--from", disks.get(1)).out()).contains("made equal");
+    assertThat(succeed("repair", "m", "--from", disks.get(1)).out()).contains("made equal");
 
-    assertThat(done("check", "m").out()).contains("no differences");
-    done("stop", "m");
+    assertThat(succeed("check", "m").out()).contains("no differences");
+    succeed("stop", "m");
     assertThat(Files.mismatch(disks.get(0), disks.get(1))).isLessThan(IN_DATA);
     byte[] repaired = Files.readAllBytes(disks.get(0));
     assertThat(new String(repaired, (int) IN_DATA, 12, UTF_8)).isEqualTo("not the same");
@@ -353,10 +353,10 @@ class NodeCommandsTest {
   @Test
   void syncIsPausedAndItsSpeedLimited() throws IOException {
     List<Path> disks = rig.mirror();
-    done("fail", "m", disks.get(1));
-    done("remove", "m", disks.get(1));
-    done("sync", "m", "--pause", "--min", "1M", "--max", "100M");
-    done("add", "m", rig.file("c", NodeRig.DISK_BYTES));
+    succeed("fail", "m", disks.get(1));
+    succeed("remove", "m", disks.get(1));
+    succeed("sync", "m", "--pause", "--min", "1M", "--max", "100M");
+    succeed("add", "m", rig.file("c", NodeRig.DISK_BYTES));
 
     JsonNode sync = detail().get("sync");
     assertThat(sync.get("action").asString()).isEqualTo("recovery");
@@ -366,9 +366,9 @@ class NodeCommandsTest {
     assertThat(late.code()).isEqualTo(1);
     assertThat(late.err()).contains("is not idle after 50 ms");
 
-    done("sync", "m", "--max", "1K"); // This is below the minimum, which is kept for later.
-    done("sync", "m", "--max", "max", "--resume");
-    done("wait", "m", "--for", "in-sync");
+    succeed("sync", "m", "--max", "1K"); // This is below the minimum, which is kept for later.
+    succeed("sync", "m", "--max", "max", "--resume");
+    succeed("wait", "m", "--for", "in-sync");
     assertThat(rig.run("sync", "m", "--min", "1G", "--max", "1M").code()).isEqualTo(2);
     assertThat(rig.run("sync", "m").code()).isEqualTo(2);
   }
@@ -377,30 +377,30 @@ class NodeCommandsTest {
   void cancellingWhenNothingRunsDoesNotAbortTheNextCheck() throws IOException {
     rig.mirror();
 
-    done("sync", "m", "--cancel");
+    succeed("sync", "m", "--cancel");
 
-    assertThat(done("check", "m", "--json").json().get("complete").asBoolean()).isTrue();
+    assertThat(succeed("check", "m", "--json").json().get("complete").asBoolean()).isTrue();
   }
 
   @Test
   void aCancelledCheckReportsTheCancellationAndFails() throws Exception {
     rig.mirror();
-    done("sync", "m", "--pause");
+    succeed("sync", "m", "--pause");
     CompletableFuture<Cli.Run> check =
         CompletableFuture.supplyAsync(() -> rig.run("check", "m"), Env.system().io());
 
     Awaitility.await().until(() -> detail().get("sync").isObject());
-    done("sync", "m", "--cancel", "--resume");
+    succeed("sync", "m", "--cancel", "--resume");
 
     assertThat(check.get().code()).isEqualTo(1);
     assertThat(check.get().out()).contains("check of m interrupted");
-    assertThat(done("check", "m").out()).contains("no differences");
+    assertThat(succeed("check", "m").out()).contains("no differences");
   }
 
   @Test
   void waitingForARebuildThatCannotStartFails() throws IOException {
     List<Path> disks = rig.mirror();
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
 
     Cli.Run run = rig.run("wait", "m", "--for", "in-sync");
 
@@ -412,11 +412,11 @@ class NodeCommandsTest {
   void stopClosesTheDisksAndTheArrayComesUpAgain() throws IOException {
     List<Path> disks = rig.mirror();
 
-    assertThat(done("stop", "m").out()).isEqualTo("m: stopped\n");
+    assertThat(succeed("stop", "m").out()).isEqualTo("m: stopped\n");
     assertThat(rig.run("detail", "m").code()).isEqualTo(1);
     assertThat(rig.run("stop", "m").err()).contains("no array m");
 
-    done("assemble", "other-name", disks.get(0), disks.get(1));
+    succeed("assemble", "other-name", disks.get(0), disks.get(1));
     assertThat(rig.run("assemble", "m", disks.get(0), disks.get(1)).err())
         .contains("is a member of array other-name");
   }
@@ -429,7 +429,7 @@ class NodeCommandsTest {
     assertThat(refused.code()).isNotZero();
     assertThat(refused.err()).contains("--run");
 
-    assertThat(done("assemble", "m", disks.get(0), "--run").out()).contains("degraded");
+    assertThat(succeed("assemble", "m", disks.get(0), "--run").out()).contains("degraded");
   }
 
   /** Corresponds to mdadm's test 00readonly. */
@@ -438,12 +438,12 @@ class NodeCommandsTest {
     List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
     byte[] before = Files.readAllBytes(disks.get(0));
 
-    done("assemble", "m", disks.get(0), disks.get(1), "--readonly");
+    succeed("assemble", "m", disks.get(0), disks.get(1), "--readonly");
     assertThat(detail().get("readOnly").asBoolean()).isTrue();
     Cli.Run refused = rig.run("fail", "m", disks.get(0));
     assertThat(refused.code()).isEqualTo(1);
     assertThat(refused.err()).contains("read-only");
-    done("stop", "m");
+    succeed("stop", "m");
 
     assertThat(Files.readAllBytes(disks.get(0))).isEqualTo(before);
   }
@@ -456,7 +456,7 @@ class NodeCommandsTest {
     assertThat(refused.code()).isEqualTo(4);
     assertThat(refused.err()).contains("--force");
 
-    done("assemble", "m", disks.get(0), disks.get(1), "--force");
+    succeed("assemble", "m", disks.get(0), disks.get(1), "--force");
     assertThat(detail().get("bitmap").get("kind").asString()).isEqualTo("clustered");
   }
 
@@ -470,8 +470,8 @@ class NodeCommandsTest {
     assertThat(refused.err()).contains(two.get(0).toString());
     assertThat(rig.run("assemble", "m", one.get(0), directory.resolve("none")).code()).isEqualTo(1);
 
-    done("assemble", "m", one.get(0), one.get(1));
-    done("assemble", "n", two.get(0), two.get(1));
+    succeed("assemble", "m", one.get(0), one.get(1));
+    succeed("assemble", "n", two.get(0), two.get(1));
   }
 
   @Test
@@ -494,10 +494,10 @@ class NodeCommandsTest {
   @Test
   void clientsThatConnectAfterAGrowSeeTheNewSize() throws IOException {
     rig.mirror();
-    done("grow", "m", "--size", "1M", "--force");
+    succeed("grow", "m", "--size", "1M", "--force");
     assertThat(sizeForClients()).isEqualTo(1 << 20);
 
-    done("grow", "m", "--size", "2M");
+    succeed("grow", "m", "--size", "2M");
 
     assertThat(sizeForClients()).isEqualTo(2 << 20);
   }
@@ -519,7 +519,7 @@ class NodeCommandsTest {
             Env.system())) {
       client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
 
-      done("stop", "m");
+      succeed("stop", "m");
 
       assertThatThrownBy(() -> client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE))
           .isInstanceOf(IOException.class);
@@ -573,8 +573,8 @@ class NodeCommandsTest {
 
     assertThat(rig.run("assemble", "x", disks.get(0)).err())
         .contains(disks.get(0) + " is a member of array m, which is running on this node");
-    done("assemble", "look", disks.get(0), disks.get(1), "--readonly");
-    done("stop", "look");
+    succeed("assemble", "look", disks.get(0), disks.get(1), "--readonly");
+    succeed("stop", "look");
     assertThat(rig.run("fail", "m", other).err()).startsWith("mirrorctl: m: " + other);
     assertThat(rig.run("assemble", "x", other).err()).startsWith("mirrorctl: x: " + other);
     Cli.Run smaller = rig.run("grow", "m", "--size", "1M");
@@ -585,7 +585,7 @@ class NodeCommandsTest {
     assertThat(rig.run("grow", "m", "--size", "1T").err())
         .startsWith("mirrorctl: m: 2147483648 sectors do not fit");
     assertThat(rig.run("grow", "m", "--members", "9").code()).isEqualTo(2);
-    done("stop", "m");
+    succeed("stop", "m");
     assertThat(rig.run("assemble", "m", disks.get(0)).err())
         .startsWith("mirrorctl: m: 1 of 2 members are missing")
         .doesNotContain("m: m");

@@ -22,13 +22,13 @@ class OkToStopTest {
                     .withTick(Duration.ofSeconds(1)));
         CommandRig one = CommandRig.start(CommandRig.cluster(zookeeper, "n1"), directory, "n1");
         CommandRig two = CommandRig.start(CommandRig.cluster(zookeeper, "n2"), directory, "n2")) {
-      one.done("assemble", "m", disks.get(0), disks.get(1));
+      one.succeed("assemble", "m", disks.get(0), disks.get(1));
       var alone = one.run("ok-to-stop", "--json");
       assertThat(alone.code()).isEqualTo(1);
       assertThat(alone.json().get("okToStop").asBoolean()).isFalse();
       assertThat(alone.json().findValuesAsString("kind")).contains("zookeeper", "last-node");
 
-      two.done("assemble", "m", disks.get(0), disks.get(1));
+      two.succeed("assemble", "m", disks.get(0), disks.get(1));
       var waited = two.run("ok-to-stop", "--wait", "--timeout", "500ms");
       assertThat(waited.code()).isEqualTo(1);
       assertThat(waited.out())

@@ -72,7 +72,7 @@ final class PrintedCommand {
   private static final Pattern PLACEHOLDER =
       Pattern.compile("%(?:\\d+\\$)?[sdi]|[A-Z][A-Z0-9:_-]*|\\$\\{?\\w+}?");
   // This variable is used in the unit of a disk server.
-  private static final Map<String, String> KNOWN = Map.of("$OPTIONS", "--nbd=10.0.0.7:10810");
+  private static final Map<String, String> VARIABLES = Map.of("$OPTIONS", "--nbd=10.0.0.7:10810");
 
   /** Sample values, keyed by their labels in the help. */
   private static final Map<String, String> TARGET_SAMPLES =
@@ -144,18 +144,18 @@ final class PrintedCommand {
 
   private static void addOptions(CommandLine command, Set<String> to) {
     to.addAll(command.getCommandSpec().optionsMap().keySet());
-    command.getSubcommands().values().forEach(below -> addOptions(below, to));
+    command.getSubcommands().values().forEach(subcommand -> addOptions(subcommand, to));
   }
 
   /** Returns the command or subcommand that these words name, or null if there is none. */
-  private static @Nullable CommandLine named(List<String> words) {
+  private static @Nullable CommandLine findCommand(List<String> words) {
     CommandLine command = ALL.getSubcommands().get(words.getFirst());
     for (int i = 1; command != null && i < words.size(); i++) {
-      CommandLine below = command.getSubcommands().get(words.get(i));
-      if (below == null) {
+      CommandLine subcommand = command.getSubcommands().get(words.get(i));
+      if (subcommand == null) {
         return command;
       }
-      command = below;
+      command = subcommand;
     }
     return command;
   }
@@ -178,7 +178,7 @@ final class PrintedCommand {
     }
     String problem = "";
     for (int n = words.size(); n >= minWords(); n--) {
-      Optional<String> found = problem(typed(n));
+      Optional<String> found = problem(sampleArguments(n));
       if (found.isEmpty()) {
         return Optional.empty();
       }
@@ -189,29 +189,27 @@ final class PrintedCommand {
 
   /** Returns the number of words up to the last one that cannot be part of a sentence. */
   private int minWords() {
-    int least = words.size();
-    if (least == 2 && words.getFirst().equals("help")) {
-      return least; // The sentence ends with the topic.
+    int min = words.size();
+    if (min == 2 && words.getFirst().equals("help")) {
+      return min; // The sentence ends with the topic.
     }
-    while (kind == Kind.IN_A_SENTENCE
-        && least > 1
-        && words.get(least - 1).matches("[a-z][a-z'-]*")) {
-      least--;
+    while (kind == Kind.IN_A_SENTENCE && min > 1 && words.get(min - 1).matches("[a-z][a-z'-]*")) {
+      min--;
     }
-    return least;
+    return min;
   }
 
-  private Optional<String> problem(List<String> typed) {
+  private Optional<String> problem(List<String> arguments) {
     try {
-      ALL.parseArgs(typed.toArray(String[]::new));
+      ALL.parseArgs(arguments.toArray(String[]::new));
     } catch (MissingParameterException e) {
-      return kind == Kind.NAMED || typed.size() == 1
+      return kind == Kind.NAMED || arguments.size() == 1
           ? Optional.empty()
           : Optional.of(e.getMessage());
     } catch (ParameterException e) {
       return Optional.of(e.getMessage());
     }
-    return kind == Kind.NAMED || typed.size() == 1 ? Optional.empty() : refusal(typed);
+    return kind == Kind.NAMED || arguments.size() == 1 ? Optional.empty() : refusal(arguments);
   }
 
   private String formatProblem(String problem) {
@@ -219,49 +217,49 @@ final class PrintedCommand {
   }
 
   /** Returns the first words, with sample values substituted for the placeholders. */
-  private List<String> typed(int count) {
-    CommandLine command = named(words);
-    var typed = new ArrayList<String>();
+  private List<String> sampleArguments(int count) {
+    CommandLine command = findCommand(words);
+    var arguments = new ArrayList<String>();
     for (int i = 0; i < count; i++) {
       String word = words.get(i);
       OptionSpec option =
           i == 0 || command == null ? null : command.getCommandSpec().findOption(words.get(i - 1));
-      typed.add(
+      arguments.add(
           PLACEHOLDER.matcher(word).matches() && option == null
-              ? TARGET_SAMPLES.getOrDefault(label(command, i), filledIn(word, option, i))
-              : filledIn(word, option, i));
+              ? TARGET_SAMPLES.getOrDefault(label(command, i), substitute(word, option, i))
+              : substitute(word, option, i));
     }
-    return typed;
+    return arguments;
   }
 
   /**
    * Returns the help's label for the word at this position, or an empty string if it is not a
    * parameter.
    */
-  private static String label(@Nullable CommandLine command, int place) {
+  private static String label(@Nullable CommandLine command, int position) {
     if (command == null) {
       return "";
     }
     int first = command.getCommandSpec().qualifiedName().split(" ").length - 1;
     return command.getCommandSpec().positionalParameters().stream()
-        .filter(parameter -> parameter.index().contains(place - first))
+        .filter(parameter -> parameter.index().contains(position - first))
         .map(ArgSpec::paramLabel)
         .findFirst()
         .orElse("");
   }
 
-  private static String filledIn(String word, @Nullable OptionSpec option, int place) {
-    if (KNOWN.containsKey(word)) {
-      return KNOWN.get(word);
+  private static String substitute(String word, @Nullable OptionSpec option, int position) {
+    if (VARIABLES.containsKey(word)) {
+      return VARIABLES.get(word);
     }
     if (!PLACEHOLDER.matcher(word).matches()) {
-      return word.replaceAll("%(?:\\d+\\$)?d", "2").replaceAll("%(?:\\d+\\$)?[si]", "x" + place);
+      return word.replaceAll("%(?:\\d+\\$)?d", "2").replaceAll("%(?:\\d+\\$)?[si]", "x" + position);
     }
     if (word.equals("TOPIC")) {
       return HelpTopics.NAMES.getFirst();
     }
     if (option == null || option.arity().max() == 0) {
-      return "x" + place;
+      return "x" + position;
     }
     Class<?> type = option.auxiliaryTypes()[0];
     if (type == ByteSize.class) {
@@ -270,16 +268,16 @@ final class PrintedCommand {
     if (type.isEnum()) {
       return type.getEnumConstants()[0].toString();
     }
-    return Set.of("N", "S").contains(option.paramLabel()) ? "2" : "x" + place;
+    return Set.of("N", "S").contains(option.paramLabel()) ? "2" : "x" + position;
   }
 
   /**
    * Returns why the command itself rejects the arguments, if it is a command that only contacts a
    * node or prints help.
    */
-  private static Optional<String> refusal(List<String> typed) {
-    CommandLine command = named(typed);
-    var words = new ArrayList<>(typed);
+  private static Optional<String> refusal(List<String> arguments) {
+    CommandLine command = findCommand(arguments);
+    var words = new ArrayList<>(arguments);
     if (words.contains("--check")) {
       return Optional.empty(); // This command reads a file.
     } else if (command != null && command.getCommand() instanceof NodeSubcommand) {

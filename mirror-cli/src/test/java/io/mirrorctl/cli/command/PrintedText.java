@@ -59,10 +59,10 @@ record PrintedText(String place, String text, boolean isCode) {
     }
   }
 
-  private static List<Path> files(Path directory, String... ends) {
+  private static List<Path> files(Path directory, String... suffixes) {
     try (Stream<Path> all = Files.walk(directory)) {
       return all.filter(Files::isRegularFile)
-          .filter(file -> Stream.of(ends).anyMatch(file.toString()::endsWith))
+          .filter(file -> Stream.of(suffixes).anyMatch(file.toString()::endsWith))
           .sorted()
           .toList();
     } catch (IOException e) {

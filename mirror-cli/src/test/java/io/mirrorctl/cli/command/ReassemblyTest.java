@@ -47,8 +47,8 @@ class ReassemblyTest {
     List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
     a = disks.get(0);
     b = disks.get(1);
-    survivor.done("assemble", "m", a, b);
-    rejoiningNode.done("assemble", "m", a, b);
+    survivor.succeed("assemble", "m", a, b);
+    rejoiningNode.succeed("assemble", "m", a, b);
   }
 
   @AfterEach
@@ -60,19 +60,19 @@ class ReassemblyTest {
     }
   }
 
-  private static ConditionFactory soon() {
+  private static ConditionFactory eventually() {
     return Awaitility.await().atMost(TestTimeout.AFTER);
   }
 
   /** Ejects the node while it has no path to disk A and disk B is marked faulty. */
   private Path cutOffFromTheOnlyDiskInUse() throws IOException {
-    survivor.done("fail", "m", b);
-    Path away = a.resolveSibling("away");
-    Files.move(a, away);
-    survivor.done("eject", "returns");
-    soon().until(() -> !isAssembled());
-    soon().until(() -> rejoiningNode.run("members").code() == 0);
-    return away;
+    survivor.succeed("fail", "m", b);
+    Path hidden = a.resolveSibling("away");
+    Files.move(a, hidden);
+    survivor.succeed("eject", "returns");
+    eventually().until(() -> !isAssembled());
+    eventually().until(() -> rejoiningNode.run("members").code() == 0);
+    return hidden;
   }
 
   private boolean isAssembled() {
@@ -111,31 +111,31 @@ class ReassemblyTest {
   @Test
   void aNodeNeverReassemblesFromAStaleDisk() throws Exception {
     write(survivor, (byte) 1);
-    Path away = cutOffFromTheOnlyDiskInUse();
-    survivor.done("re-add", "m", b);
-    survivor.done("wait", "m");
-    survivor.done("fail", "m", a);
+    Path hidden = cutOffFromTheOnlyDiskInUse();
+    survivor.succeed("re-add", "m", b);
+    survivor.succeed("wait", "m");
+    survivor.succeed("fail", "m", a);
     write(survivor, (byte) 2);
-    survivor.done("stop", "m");
+    survivor.succeed("stop", "m");
 
-    Files.move(away, a);
+    Files.move(hidden, a);
 
-    soon().until(this::isAssembled);
+    eventually().until(this::isAssembled);
     assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 2));
   }
 
   @Tag("slow")
   @Test
   void aNodeReassemblesWithADiskThatTheOthersHaveReAdded() throws Exception {
-    Path away = cutOffFromTheOnlyDiskInUse();
-    survivor.done("re-add", "m", b);
-    survivor.done("wait", "m");
+    Path hidden = cutOffFromTheOnlyDiskInUse();
+    survivor.succeed("re-add", "m", b);
+    survivor.succeed("wait", "m");
     assertThat(isAssembled()).isFalse();
 
-    Files.move(away, a);
+    Files.move(hidden, a);
 
-    soon().until(this::isAssembled);
-    assertThat(rejoiningNode.done("detail", "m").out())
+    eventually().until(this::isAssembled);
+    assertThat(rejoiningNode.succeed("detail", "m").out())
         .contains("in-sync")
         .doesNotContain("faulty");
     write(survivor, (byte) 3);
@@ -144,14 +144,14 @@ class ReassemblyTest {
 
   @Test
   void aNodeReassemblesWithoutADiskThatTheOthersHaveFailed() throws Exception {
-    Path away = a.resolveSibling("away");
-    Files.move(a, away);
-    survivor.done("eject", "returns");
-    soon().until(() -> !isAssembled());
+    Path hidden = a.resolveSibling("away");
+    Files.move(a, hidden);
+    survivor.succeed("eject", "returns");
+    eventually().until(() -> !isAssembled());
 
-    survivor.done("fail", "m", a);
+    survivor.succeed("fail", "m", a);
 
-    soon().until(this::isAssembled);
+    eventually().until(this::isAssembled);
     write(survivor, (byte) 4);
     assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 4));
   }

@@ -37,7 +37,7 @@ class ReleasedCommandsTest {
     return Stream.concat(
             command.optionsMap().entrySet().stream(),
             command.positionalParameters().stream()
-                .map(place -> Map.entry("[" + place.index() + "]", place)))
+                .map(parameter -> Map.entry("[" + parameter.index() + "]", parameter)))
         .collect(Collectors.toMap(Map.Entry::getKey, Map.Entry::getValue));
   }
 

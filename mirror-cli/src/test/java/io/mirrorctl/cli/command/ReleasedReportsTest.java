@@ -74,7 +74,7 @@ class ReleasedReportsTest {
       recordOutput("stop", node.run("stop", "m", "--json"));
       NodeRig.overwrite(b, 4 << 20, "another text");
       recordOutput("compare", Cli.run("compare", a, b, "--json"));
-      node.done("assemble", "m", a, b);
+      node.succeed("assemble", "m", a, b);
       recordOutput("check", node.run("check", "m", "--json"));
       recordOutput("repair", node.run("repair", "m", "--json"));
       recordOutput("detail", node.run("fail", "m", b, "--json"));

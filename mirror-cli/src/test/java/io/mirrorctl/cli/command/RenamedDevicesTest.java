@@ -67,7 +67,7 @@ class RenamedDevicesTest {
     return devices.get(disk).path().toString();
   }
 
-  private List<String> all(String... disks) {
+  private List<String> paths(String... disks) {
     return Arrays.stream(disks).map(this::at).toList();
   }
 
@@ -102,12 +102,12 @@ class RenamedDevicesTest {
     return directory.resolve("state/n1.json");
   }
 
-  private void start(ScanConfig scan, NodeRequest.Assemble... typed) throws Exception {
+  private void start(ScanConfig scan, NodeRequest.Assemble... onCommandLine) throws Exception {
     node =
         NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
-                .withArrays(typed)
+                .withArrays(onCommandLine)
                 .withScan(scan.withLast(stateFile())),
             Env.system());
   }
@@ -128,7 +128,7 @@ class RenamedDevicesTest {
   }
 
   /** Returns the configuration that the node prints, as a later node would read it. */
-  private ScanConfig printed() throws IOException {
+  private ScanConfig printedConfig() throws IOException {
     return read(run("config").out());
   }
 
@@ -143,13 +143,13 @@ class RenamedDevicesTest {
   void thePrintedConfigurationStaysValidAfterABoot() throws Exception {
     create("a", "b", "c", "d");
     boot("a", "b", "c", "d");
-    create("one", all("a", "b"));
-    create("two", all("c", "d"));
+    create("one", paths("a", "b"));
+    create("two", paths("c", "d"));
     start(
         ScanConfig.NONE,
-        NodeRequest.Assemble.of("one", all("a", "b")),
-        NodeRequest.Assemble.of("two", all("c", "d")));
-    ScanConfig config = printed();
+        NodeRequest.Assemble.of("one", paths("a", "b")),
+        NodeRequest.Assemble.of("two", paths("c", "d")));
+    ScanConfig config = printedConfig();
     assertThat(config.disks()).containsExactly("/dev/loop*");
     assertThat(config.arrays()).allMatch(array -> array.uuid().isPresent());
 
@@ -162,12 +162,12 @@ class RenamedDevicesTest {
     assertThat(run("status").out()).doesNotContain("degraded", "waiting");
   }
 
-  private NodeRequest.Assemble typed(String array, String... disks) {
-    return NodeRequest.Assemble.of(array, all(disks));
+  private NodeRequest.Assemble assembleRequest(String array, String... disks) {
+    return NodeRequest.Assemble.of(array, paths(disks));
   }
 
   private WantedArray byNames(String array, String... disks) {
-    return new WantedArray(array, all(disks), Optional.empty(), false, false, false);
+    return new WantedArray(array, paths(disks), Optional.empty(), false, false, false);
   }
 
   /**
@@ -176,15 +176,20 @@ class RenamedDevicesTest {
    */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void anArrayThatIsConfiguredByNamesHasItsOwnDisksAfterEachBoot(boolean typed) throws Exception {
+  void anArrayThatIsConfiguredByNamesHasItsOwnDisksAfterEachBoot(boolean onCommandLine)
+      throws Exception {
     create("a", "b", "c", "d", "empty1", "empty2");
     boot("a", "b", "c", "d");
-    create("one", all("a", "b"));
-    create("stranger", all("c", "d"));
+    create("one", paths("a", "b"));
+    create("stranger", paths("c", "d"));
     ScanConfig config =
-        typed ? ScanConfig.NONE : new ScanConfig(List.of(), List.of(byNames("one", "a", "b")));
+        onCommandLine
+            ? ScanConfig.NONE
+            : new ScanConfig(List.of(), List.of(byNames("one", "a", "b")));
     NodeRequest.Assemble[] option =
-        typed ? new NodeRequest.Assemble[] {typed("one", "a", "b")} : new NodeRequest.Assemble[0];
+        onCommandLine
+            ? new NodeRequest.Assemble[] {assembleRequest("one", "a", "b")}
+            : new NodeRequest.Assemble[0];
     start(config, option);
     awaitRemembered("\"one\"");
 
@@ -208,9 +213,9 @@ class RenamedDevicesTest {
   void aUuidIsEnough() throws Exception {
     create("a", "b", "c");
     boot("a", "b");
-    create("one", all("a", "b"));
-    start(ScanConfig.NONE, typed("one", "a", "b"));
-    String uuid = MdUuid.format(printed().arrays().getFirst().uuid().orElseThrow());
+    create("one", paths("a", "b"));
+    start(ScanConfig.NONE, assembleRequest("one", "a", "b"));
+    String uuid = MdUuid.format(printedConfig().arrays().getFirst().uuid().orElseThrow());
     forget("one");
     boot("c", "b", "a");
 
@@ -222,10 +227,10 @@ class RenamedDevicesTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aReplacementDiskIsFoundAfterABoot(boolean oldIsThere) throws Exception {
+  void aReplacementDiskIsFoundAfterABoot(boolean oldDiskPresent) throws Exception {
     create("a", "b", "new");
     boot("a", "b", "new");
-    create("one", all("a", "b"));
+    create("one", paths("a", "b"));
     var config = new ScanConfig(List.of(), List.of(byNames("one", "a", "b")));
     start(config);
     Cli.Run replaced = run("replace", "one", at("b"), "--with", at("new"), "--wait");
@@ -234,7 +239,7 @@ class RenamedDevicesTest {
     assertThat(run("remove", "one", at("b")).code()).isZero();
     awaitRemembered(at("new"));
 
-    boot(oldIsThere ? new String[] {"b", "new", "a"} : new String[] {"new", "a"});
+    boot(oldDiskPresent ? new String[] {"b", "new", "a"} : new String[] {"new", "a"});
     start(config);
 
     assertThat(run("status").out()).contains("one : clean", "[2/2]");
@@ -247,17 +252,17 @@ class RenamedDevicesTest {
   void aCopyIsNotUsedInPlaceOfAMissingDisk(String configured) throws Exception {
     create("a", "b", "c", "d");
     boot("a", "b");
-    create("one", all("a", "b"));
-    start(ScanConfig.NONE, typed("one", "a", "b"));
+    create("one", paths("a", "b"));
+    start(ScanConfig.NONE, assembleRequest("one", "a", "b"));
     awaitRemembered("\"one\"");
     Path copy = Files.copy(directory.resolve("b"), directory.resolve("copy"));
     node.device("one").write(4096, ByteBuffer.wrap(new byte[4096]));
-    WantedArray byUuid = printed().arrays().getFirst();
+    WantedArray byUuid = printedConfig().arrays().getFirst();
     ScanConfig config =
         switch (configured) {
           case "names" -> new ScanConfig(List.of(), List.of(byNames("one", "a", "b")));
           case "uuid" -> new ScanConfig(List.of(), List.of(byUuid));
-          default -> printed();
+          default -> printedConfig();
         };
     byte[] before = Files.readAllBytes(copy);
 
@@ -274,9 +279,9 @@ class RenamedDevicesTest {
   void aDiskThatWasBehindADiskServerIsNotOpenedDirectly() throws Exception {
     create("a", "b");
     boot("a", "b");
-    create("one", all("a", "b"));
-    start(ScanConfig.NONE, typed("one", "a", "b"));
-    WantedArray array = printed().arrays().getFirst();
+    create("one", paths("a", "b"));
+    start(ScanConfig.NONE, assembleRequest("one", "a", "b"));
+    WantedArray array = printedConfig().arrays().getFirst();
     forget("one");
     String server = "nbd+unix:///?socket=" + directory.resolve("not-started");
     new LastKnownDisks(Optional.of(stateFile()))
@@ -294,8 +299,8 @@ class RenamedDevicesTest {
   void theKeywordFailedRemovesFaultyMembersWhateverTheirNames() throws Exception {
     create("a", "b");
     boot("a", "b");
-    create("one", all("a", "b"));
-    start(ScanConfig.NONE, typed("one", "a", "b"));
+    create("one", paths("a", "b"));
+    start(ScanConfig.NONE, assembleRequest("one", "a", "b"));
     assertThat(run("remove", "one", "failed").out()).contains("no member is faulty");
     assertThat(run("fail", "one", at("b")).code()).isZero();
 

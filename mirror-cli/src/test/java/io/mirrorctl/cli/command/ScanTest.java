@@ -182,7 +182,7 @@ class ScanTest {
   }
 
   /** Returns an environment whose clock stops while the process is paused, and can be advanced. */
-  private static Env with(AtomicLong nanosAhead) {
+  private static Env shiftedEnv(AtomicLong nanosAhead) {
     Env system = StallTolerantClock.env();
     Ticker ticker =
         new Ticker() {
@@ -194,19 +194,20 @@ class ScanTest {
     return new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer());
   }
 
-  private static WantedArray evenDegraded(String name, UUID uuid) {
+  private static WantedArray allowingDegraded(String name, UUID uuid) {
     return new WantedArray(name, List.of(), Optional.of(uuid), true, false, false);
   }
 
   @Test
   void anArrayThatMayStartWithoutADiskWaitsForItFirst() throws Exception {
     UUID uuid = create("a", "--assume-clean");
-    UUID lame = create("b", "--assume-clean");
+    UUID degraded = create("b", "--assume-clean");
     Path away = Files.move(directory.resolve("a-1.img"), directory.resolve("a-1.away"));
     Files.delete(directory.resolve("b-1.img"));
     var nanosAhead = new AtomicLong();
 
-    start(with(nanosAhead), evenDegraded("vol", uuid), evenDegraded("lame", lame));
+    start(
+        shiftedEnv(nanosAhead), allowingDegraded("vol", uuid), allowingDegraded("lame", degraded));
 
     assertThat(running()).isEmpty();
     assertThat(run("detail", "vol").err())
@@ -231,7 +232,7 @@ class ScanTest {
   void anOperatorNeedNotWaitForTheDiskThatIsLost() throws Exception {
     UUID uuid = create("a");
     Files.delete(directory.resolve("a-1.img"));
-    start(evenDegraded("vol", uuid));
+    start(allowingDegraded("vol", uuid));
 
     assertThat(run("assemble", "--scan").code()).isZero();
 

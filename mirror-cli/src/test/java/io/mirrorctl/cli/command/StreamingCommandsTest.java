@@ -40,7 +40,7 @@ class StreamingCommandsTest {
     rig.close();
   }
 
-  private void done(Object... arguments) {
+  private void succeed(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
   }
@@ -48,8 +48,8 @@ class StreamingCommandsTest {
   @Test
   void monitorPrintsEventsAsTheyHappen() throws Exception {
     List<Path> disks = rig.mirror();
-    List<NodeEvent> heard = new CopyOnWriteArrayList<>();
-    NodeClient.Progress<NodeEvent> listener = heard::add;
+    List<NodeEvent> received = new CopyOnWriteArrayList<>();
+    NodeClient.Progress<NodeEvent> listener = received::add;
     Thread monitor =
         Thread.ofVirtual()
             .start(() -> {
@@ -62,18 +62,18 @@ class StreamingCommandsTest {
             });
     Awaitility.await()
         .until(() -> {
-          done("sync", "m", "--max", "max");
-          done("fail", "m", disks.get(1));
-          done("re-add", "m", disks.get(1));
-          return names(heard).contains("member-failed");
+          succeed("sync", "m", "--max", "max");
+          succeed("fail", "m", disks.get(1));
+          succeed("re-add", "m", disks.get(1));
+          return names(received).contains("member-failed");
         });
-    done("wait", "m", "--for", "in-sync");
-    done("stop", "m");
+    succeed("wait", "m", "--for", "in-sync");
+    succeed("stop", "m");
 
-    Awaitility.await().until(() -> names(heard).contains("array-stopped"));
-    assertThat(names(heard)).contains("member-failed", "recovery-started", "member-in-sync");
+    Awaitility.await().until(() -> names(received).contains("array-stopped"));
+    assertThat(names(received)).contains("member-failed", "recovery-started", "member-in-sync");
     NodeEvent failed =
-        heard.stream().filter(e -> e.event().equals("member-failed")).findFirst().orElseThrow();
+        received.stream().filter(e -> e.event().equals("member-failed")).findFirst().orElseThrow();
     assertThat(failed.disk()).contains(disks.get(1).toString());
     assertThat(failed.toJson())
         .contains("\"array\":\"m\"", "\"event\":\"member-failed\"")
@@ -85,7 +85,7 @@ class StreamingCommandsTest {
   @Test
   void monitorRunsACommandOnceForEachEventRegardlessOfItsResult() throws Exception {
     List<Path> disks = rig.mirror();
-    Path heard = directory.resolve("heard");
+    Path received = directory.resolve("heard");
     Path script = directory.resolve("script");
     Files.writeString(
         script,
@@ -96,20 +96,20 @@ class StreamingCommandsTest {
         |$MIRRORCTL_MESSAGE|$MIRRORCTL_SOCKET" >> %s
         exit 7
         """
-            .formatted(heard));
+            .formatted(received));
     var monitor =
         CompletableFuture.supplyAsync(
-            () -> rig.run("monitor", "--json", "--exec", "sh %s %s".formatted(script, heard)));
+            () -> rig.run("monitor", "--json", "--exec", "sh %s %s".formatted(script, received)));
     Awaitility.await()
         .until(() -> {
-          done("fail", "m", disks.get(1));
-          done("re-add", "m", disks.get(1));
-          done("wait", "m");
-          return Files.exists(heard) && Files.readString(heard).contains("|member-failed|");
+          succeed("fail", "m", disks.get(1));
+          succeed("re-add", "m", disks.get(1));
+          succeed("wait", "m");
+          return Files.exists(received) && Files.readString(received).contains("|member-failed|");
         });
-    done("check", "m");
-    done("stop", "m");
-    Awaitility.await().until(() -> Files.readString(heard).contains("array-stopped"));
+    succeed("check", "m");
+    succeed("stop", "m");
+    Awaitility.await().until(() -> Files.readString(received).contains("array-stopped"));
     rig.close();
     Cli.Run ended = monitor.get();
     assertThat(ended.code()).isEqualTo(3);
@@ -117,18 +117,18 @@ class StreamingCommandsTest {
 
     List<JsonNode> events = ended.out().lines().map(JsonMapper.shared()::readTree).toList();
     assertThat(events).extracting(event -> event.get("event").asString()).contains("array-stopped");
-    assertThat(Files.readAllLines(heard))
-        .containsExactlyElementsOf(events.stream().map(this::asTheScriptSawIt).toList())
+    assertThat(Files.readAllLines(received))
+        .containsExactlyElementsOf(events.stream().map(this::expectedScriptLine).toList())
         .anySatisfy(line ->
             assertThat(line)
                 .contains("|member-failed|m|" + disks.get(1) + "||failed: failed by the operator"));
-    assertThat(Files.readAllLines(Path.of(heard + ".stdin")))
+    assertThat(Files.readAllLines(Path.of(received + ".stdin")))
         .isEqualTo(ended.out().lines().toList());
     assertThat(ended.err().lines().filter(line -> line.contains("exited with status 7 for ")))
         .hasSameSizeAs(events);
   }
 
-  private String asTheScriptSawIt(JsonNode event) {
+  private String expectedScriptLine(JsonNode event) {
     String disk = event.path("disk").asString("");
     String words = "%s %s %s".formatted(text(event, "event"), text(event, "array"), disk);
     return String.join(
@@ -161,7 +161,7 @@ class StreamingCommandsTest {
     Awaitility.await().until(() -> out.toString().lines().count() >= 2);
     assertThat(out.toString().lines()).allSatisfy(line -> assertThat(line).contains("[2/2] [UU]"));
 
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
     Awaitility.await().until(() -> out.toString().contains("[2/1] [U_]"));
 
     rig.close();
@@ -197,9 +197,9 @@ class StreamingCommandsTest {
 
     Awaitility.await()
         .until(() -> {
-          done("fail", "m", disks.get(1));
-          done("re-add", "m", disks.get(1));
-          done("wait", "m");
+          succeed("fail", "m", disks.get(1));
+          succeed("re-add", "m", disks.get(1));
+          succeed("wait", "m");
           return endless.stream().allMatch(CompletableFuture::isDone);
         });
     for (CompletableFuture<Cli.Run> command : endless) {

@@ -67,8 +67,8 @@ class SystemdUnitsTest {
         new ProcessBuilder(PROGRAM.toString(), "verify", "--man=no", unit.toString())
             .redirectErrorStream(true)
             .start();
-    String said = new String(check.getInputStream().readAllBytes(), UTF_8);
-    return check.waitFor() == 0 ? said : said + "status " + check.exitValue();
+    String output = new String(check.getInputStream().readAllBytes(), UTF_8);
+    return check.waitFor() == 0 ? output : output + "status " + check.exitValue();
   }
 
   @ParameterizedTest
@@ -89,29 +89,36 @@ class SystemdUnitsTest {
   /** Otherwise a shutdown would stop the node while a file system is still being unmounted. */
   @Test
   void attachmentsStopBeforeTheNodesAndDisksOfTheirHost() throws IOException, InterruptedException {
-    String between = "mirrorctl.target";
+    String orderingTarget = "mirrorctl.target";
     for (String unit : List.of("mirrorctl@.service", "mirrorctl-disk@.service")) {
       assertThat(settings(unit).get("Before"))
           .as(unit)
           .singleElement()
           .asString()
-          .endsWith(between);
-      assertThat(settings(unit).get("Wants")).as(unit).anyMatch(units -> units.contains(between));
+          .endsWith(orderingTarget);
+      assertThat(settings(unit).get("Wants"))
+          .as(unit)
+          .anyMatch(units -> units.contains(orderingTarget));
     }
     assertThat(settings("mirrorctl-attach@.service").get("After"))
-        .anyMatch(units -> units.contains(between));
-    assertThat(problemsOf(Files.copy(UNITS.resolve(between), directory.resolve(between))))
+        .anyMatch(units -> units.contains(orderingTarget));
+    assertThat(
+            problemsOf(
+                Files.copy(UNITS.resolve(orderingTarget), directory.resolve(orderingTarget))))
         .isEmpty();
   }
 
   /** Otherwise a node could not leave its cluster, and the other nodes would have to fence it. */
   @Test
   void nodesStopBeforeTheDiskServersOfTheirHost() throws IOException, InterruptedException {
-    String between = "mirrorctl-disks.target";
-    assertThat(settings("mirrorctl-disk@.service").get("Before").getFirst()).contains(between);
-    assertThat(settings("mirrorctl@.service").get("After").getFirst()).contains(between);
-    assertThat(settings("mirrorctl@.service").get("Wants").getFirst()).contains(between);
-    assertThat(problemsOf(Files.copy(UNITS.resolve(between), directory.resolve(between))))
+    String orderingTarget = "mirrorctl-disks.target";
+    assertThat(settings("mirrorctl-disk@.service").get("Before").getFirst())
+        .contains(orderingTarget);
+    assertThat(settings("mirrorctl@.service").get("After").getFirst()).contains(orderingTarget);
+    assertThat(settings("mirrorctl@.service").get("Wants").getFirst()).contains(orderingTarget);
+    assertThat(
+            problemsOf(
+                Files.copy(UNITS.resolve(orderingTarget), directory.resolve(orderingTarget))))
         .isEmpty();
   }
 
@@ -157,10 +164,13 @@ class SystemdUnitsTest {
     assertThat(Files.readString(UNITS.resolve("mirrorctl-attach@.service")))
         .contains(line.replace("vol", "NAME").replace("/data", "DIR"));
     HostPrerequisites.require(Files.isExecutable(FSTAB_READER), FSTAB_READER.toString());
-    Path made = Files.createDirectory(directory.resolve("units"));
+    Path generated = Files.createDirectory(directory.resolve("units"));
     var reader =
         new ProcessBuilder(
-            FSTAB_READER.toString(), made.toString(), made.toString(), made.toString());
+            FSTAB_READER.toString(),
+            generated.toString(),
+            generated.toString(),
+            generated.toString());
     reader
         .environment()
         .put("SYSTEMD_FSTAB", Files.writeString(directory.resolve("fstab"), line).toString());
@@ -168,10 +178,10 @@ class SystemdUnitsTest {
 
     assertThat(reader.inheritIO().start().waitFor()).isZero();
 
-    assertThat(made.resolve("remote-fs.target.requires/data.automount")).isSymbolicLink();
-    assertThat(Files.readAllLines(made.resolve("data.mount")))
+    assertThat(generated.resolve("remote-fs.target.requires/data.automount")).isSymbolicLink();
+    assertThat(Files.readAllLines(generated.resolve("data.mount")))
         .contains("Requires=mirrorctl-attach@vol.service", "After=mirrorctl-attach@vol.service");
-    MoreFiles.deleteRecursively(made); // JUnit warns about links that leave its directory.
+    MoreFiles.deleteRecursively(generated); // JUnit warns about links that leave its directory.
   }
 
   @Test

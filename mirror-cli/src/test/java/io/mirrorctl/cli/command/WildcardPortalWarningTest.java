@@ -46,7 +46,7 @@ class WildcardPortalWarningTest {
 
   @Test
   void aWildcardPortalIsReportedByEventMonitorAndGaugeOnceBothHeadsServeATarget() throws Exception {
-    Path heard = Files.createFile(directory.resolve("heard"));
+    Path hookOutput = Files.createFile(directory.resolve("heard"));
     Thread monitor;
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
@@ -63,13 +63,13 @@ class WildcardPortalWarningTest {
 
         await().atMost(TestTimeout.AFTER).until(() -> events.contains("one-path n2"));
         assertThat(gauge(one)).isOne();
-        String keep = "cat > %s; true".formatted(heard);
+        String hook = "cat > %s; true".formatted(hookOutput);
         monitor =
             Thread.ofPlatform()
-                .start(() -> Cli.at(socket, "monitor", "--event", "one-path", "--exec", keep));
+                .start(() -> Cli.at(socket, "monitor", "--event", "one-path", "--exec", hook));
         await()
             .atMost(TestTimeout.AFTER)
-            .until(() -> Files.readString(heard).contains("\"state\":true"));
+            .until(() -> Files.readString(hookOutput).contains("\"state\":true"));
       }
       await().atMost(TestTimeout.AFTER).until(() -> gauge(one) == 0);
     }

@@ -84,7 +84,7 @@ class SetupCommandTest {
     }
 
     /** Runs a command that must have no effect. */
-    String unchanged(int status, String arguments) throws IOException {
+    String setupWithoutChanges(int status, String arguments) throws IOException {
       Map<Path, String> before = system.files();
       String output = setup(status, arguments);
       assertThat(system.files()).isEqualTo(before);
@@ -110,17 +110,17 @@ class SetupCommandTest {
   @Test
   void aSingleHostIsSetUpOnceAndRemovedCompletely() throws IOException {
     var host = new Machine(1);
-    assertThat(host.unchanged(0, "--dry-run"))
+    assertThat(host.setupWithoutChanges(0, "--dry-run"))
         .contains("write   " + NODE, "enable  mirrorctl@node.service");
     assertThat(host.setup(0, "--json"))
         .containsPattern("\"changed\" ?: ?true")
         .contains("write " + NODE);
     assertThat(Cli.run("config", "--check", host.path(NODE)).code()).isZero();
-    assertThat(host.unchanged(0, "--json")).containsPattern("\"changed\" ?: ?false");
-    host.unchanged(0, "--remove --dry-run");
+    assertThat(host.setupWithoutChanges(0, "--json")).containsPattern("\"changed\" ?: ?false");
+    host.setupWithoutChanges(0, "--remove --dry-run");
 
     host.system.host.write("/run/mirrorctl/attach/vol/state", "");
-    assertThat(host.unchanged(4, "--remove")).contains("detach vol --forget");
+    assertThat(host.setupWithoutChanges(4, "--remove")).contains("detach vol --forget");
     Files.delete(host.path("/run/mirrorctl/attach/vol/state"));
     host.setup(0, "--remove");
     assertThat(host.system.files()).isEmpty();
@@ -136,7 +136,7 @@ class SetupCommandTest {
             "restart mirrorctl-zookeeper.service",
             "restart mirrorctl-disk@sdb.service",
             "restart --no-block mirrorctl@node.service");
-    h1.unchanged(0, "--cluster lab --hosts h1,h2,h3 --tls --disk " + disk);
+    h1.setupWithoutChanges(0, "--cluster lab --hosts h1,h2,h3 --tls --disk " + disk);
     for (Path file : h1.system.files().keySet()) {
       assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(file)))
           .isEqualTo("rw-------");
@@ -159,11 +159,12 @@ class SetupCommandTest {
             text.replace("\"version\":1", "\"version\":2"),
             text.replace("\"h2\"", "\"h2\\nfence: x\""),
             text.replace("\"lab\"", "\"../x\""))) {
-      assertThat(h3.unchanged(2, "--join " + Files.writeString(copy, damaged)))
+      assertThat(h3.setupWithoutChanges(2, "--join " + Files.writeString(copy, damaged)))
           .contains("as a cluster file");
     }
     Files.writeString(copy, "\uFEFF" + text.replace("\n", "\r\n"));
-    assertThat(new Machine(4).unchanged(2, "--join " + copy)).contains("none of the addresses");
+    assertThat(new Machine(4).setupWithoutChanges(2, "--join " + copy))
+        .contains("none of the addresses");
     h3.setup(0, "--witness --join " + copy);
     assertThat(h3.system.enabled).containsExactly("mirrorctl-zookeeper.service");
     assertThat(h3.system.files()).containsValue("3\n");
@@ -187,7 +188,7 @@ class SetupCommandTest {
           --cluster lab --hosts h1 --tls --zookeeper z:1 | omit one
           """)
   void invalidOptionsChangeNothing(String arguments, String message) throws IOException {
-    assertThat(new Machine(1).unchanged(2, arguments)).contains(message);
+    assertThat(new Machine(1).setupWithoutChanges(2, arguments)).contains(message);
   }
 
   @Test
@@ -196,20 +197,20 @@ class SetupCommandTest {
     String create = "--cluster lab --hosts h1,h2,h3";
     Path used = disk("used");
     NodeRig.overwrite(used, 9000, "somebody's data");
-    assertThat(h1.unchanged(4, create + " --disk " + used)).contains("holds data");
+    assertThat(h1.setupWithoutChanges(4, create + " --disk " + used)).contains("holds data");
     h1.system.host.write(NODE, "name: mine\n");
-    assertThat(h1.unchanged(4, create)).contains("was not written by setup");
+    assertThat(h1.setupWithoutChanges(4, create)).contains("was not written by setup");
     listening.add("192.0.2.1:3888");
-    assertThat(h1.unchanged(1, create)).contains("listens on 192.0.2.1:3888");
+    assertThat(h1.setupWithoutChanges(1, create)).contains("listens on 192.0.2.1:3888");
     listening.add("192.0.2.2:2281");
-    assertThat(h1.unchanged(2, create)).contains("h2 is already set up");
+    assertThat(h1.setupWithoutChanges(2, create)).contains("h2 is already set up");
   }
 
   @Test
   void aFailedWriteIsRolledBack() throws IOException {
     var h1 = new Machine(1);
     Files.createDirectories(h1.path(NODE + ".new/obstacle"));
-    h1.unchanged(1, "--cluster lab --hosts h1,h2,h3");
+    h1.setupWithoutChanges(1, "--cluster lab --hosts h1,h2,h3");
   }
 
   @Test
@@ -218,8 +219,9 @@ class SetupCommandTest {
     String edited =
         Files.readString(h1.path(NODE)).replace("allow: [", "allow: [198.51.100.0/24, ");
     Files.writeString(h1.path(NODE), edited);
-    assertThat(h1.unchanged(0, "")).contains("keep    " + NODE);
-    assertThat(h1.unchanged(4, "--hosts h1,h2,h3,h4")).contains("was edited", "192.0.2.4");
+    assertThat(h1.setupWithoutChanges(0, "")).contains("keep    " + NODE);
+    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h2,h3,h4"))
+        .contains("was edited", "192.0.2.4");
 
     edited = edited.replace("allow: [", "allow: [192.0.2.4, ");
     Files.writeString(h1.path(NODE), edited);
@@ -233,9 +235,9 @@ class SetupCommandTest {
   void aReplacementInheritsTheVoteOfADeadHost() throws IOException {
     Machine h1 = firstHost("");
     Path original = Files.copy(h1.path(CLUSTER), directory.resolve("original"));
-    assertThat(h1.unchanged(2, "--hosts h1,h4,h5")).contains("only one");
+    assertThat(h1.setupWithoutChanges(2, "--hosts h1,h4,h5")).contains("only one");
     listening.add("192.0.2.2:2281");
-    assertThat(h1.unchanged(4, "--hosts h1,h3,h4")).contains("still running");
+    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h3,h4")).contains("still running");
     listening.clear();
 
     h1.system.broken.add("mirrorctl-zookeeper.service");
@@ -247,7 +249,7 @@ class SetupCommandTest {
             "restart mirrorctl-zookeeper.service", "restart --no-block mirrorctl@node.service");
     assertThat(h1.path(ZOO)).content().contains("server.2=192.0.2.4:", "server.3=192.0.2.3:");
     assertThat(h1.path(NODE)).content().doesNotContain("192.0.2.2");
-    h1.unchanged(0, "--join " + original);
+    h1.setupWithoutChanges(0, "--join " + original);
   }
 
   @Test
@@ -271,13 +273,13 @@ class SetupCommandTest {
     Machine h1 = firstHost("");
     String original = Files.readString(h1.path(CLUSTER));
     Files.writeString(h1.path(CLUSTER), original.replace("192.0.2.3", "192.0.2.9"));
-    assertThat(h1.unchanged(4, "")).contains("was edited");
+    assertThat(h1.setupWithoutChanges(4, "")).contains("was edited");
 
     var h2 = new Machine(2);
     h2.setup(
         0, "--hosts h1,h2,h3,h4 --join " + Files.writeString(directory.resolve("copy"), original));
     Files.writeString(h1.path(CLUSTER), Files.readString(h2.path(CLUSTER)));
-    assertThat(h1.unchanged(4, "")).contains("--join " + CLUSTER);
+    assertThat(h1.setupWithoutChanges(4, "")).contains("--join " + CLUSTER);
     h1.setup(0, "--join " + h1.path(CLUSTER));
     assertThat(h1.path(NODE)).content().contains("192.0.2.4");
   }
@@ -287,8 +289,9 @@ class SetupCommandTest {
     Machine h1 = firstHost("--disk " + disk("sdb"));
     h1.system.active.remove("mirrorctl@node.service");
     listening.addAll(List.of("192.0.2.1:10810", "192.0.2.2:10809"));
-    assertThat(h1.unchanged(4, "--remove")).contains("h2 may be using the disk h1:sdb");
-    assertThat(h1.unchanged(4, "--remove-disk sdb")).contains("systemctl stop mirrorctl-disk@sdb");
+    assertThat(h1.setupWithoutChanges(4, "--remove")).contains("h2 may be using the disk h1:sdb");
+    assertThat(h1.setupWithoutChanges(4, "--remove-disk sdb"))
+        .contains("systemctl stop mirrorctl-disk@sdb");
 
     listening.remove("192.0.2.1:10810");
     h1.setup(0, "--remove");
@@ -312,9 +315,10 @@ class SetupCommandTest {
             .withSocket(Files.createDirectories(h1.path("/run/mirrorctl")).resolve("node.sock"))
             .withScan(new ScanConfig(List.of(), List.of(waiting)));
     try (var _ = NodeDaemon.start(config, Env.system())) {
-      assertThat(h1.unchanged(4, "--remove-disk sdb"))
+      assertThat(h1.setupWithoutChanges(4, "--remove-disk sdb"))
           .contains("h2 may be using the disk h1:sdb", "vol is not running on this host");
-      assertThat(h1.unchanged(4, "--remove")).contains("systemctl stop mirrorctl-disk@sdb");
+      assertThat(h1.setupWithoutChanges(4, "--remove"))
+          .contains("systemctl stop mirrorctl-disk@sdb");
 
       listening.remove("192.0.2.1:10810");
       h1.setup(0, "--remove-disk sdb");

@@ -240,7 +240,7 @@ public interface ClusterPort {
    * rejoined, which may have reached a disk after it was declared dead. This method is called
    * during assembly.
    */
-  default Optional<PostLeaseWriteImpact> late() {
+  default Optional<LateWriteImpact> late() {
     return Optional.empty();
   }
 

@@ -42,11 +42,11 @@ import io.mirrorctl.core.array.internal.management.DiskFailureRecordUpdater;
 import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
@@ -483,7 +483,7 @@ public final class MirrorArray implements Closeable {
       Env env)
       throws IOException {
     var watchdog = new DiskWatchdog(options.diskTimeout(), cluster.isShared(), env);
-    List<MemberDevice> disks = devices.stream().map(watchdog::wrap).toList();
+    List<AbandonableDevice> disks = devices.stream().map(watchdog::wrap).toList();
     try {
       AssembledArrayState assembly =
           AssembledArrayState.read(name, disks, options, cluster, watchdog);

@@ -8,8 +8,8 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
 import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import java.io.IOException;
 import java.util.List;
@@ -85,13 +85,13 @@ public final class SyncWork {
 
   /**
    * Starts a pass over the array in its current state. Returns empty if there is nothing to do, or
-   * if a pass cannot start now. The caller must end the pass with {@code FullResyncPass.finish} or
-   * {@code FullResyncPass.abort}.
+   * if a pass cannot start now. The caller must end the pass with {@code SyncCopyPass.finish} or
+   * {@code SyncCopyPass.abort}.
    *
    * @throws IOException if the loss of a member cannot be recorded; nothing is copied until it has
    *     been recorded
    */
-  public Optional<FullResyncPass> begin() throws IOException {
+  public Optional<SyncCopyPass> begin() throws IOException {
     members.awaitFailuresRecorded();
     long losses = members.losses();
     long deaths = cluster.deaths();
@@ -109,7 +109,7 @@ public final class SyncWork {
       }
       begun = true;
       return Optional.of(
-          new FullResyncPass(
+          new SyncCopyPass(
               maxSectorSize,
               members,
               resyncCoordinator,

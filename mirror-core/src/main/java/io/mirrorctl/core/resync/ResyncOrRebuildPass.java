@@ -2,7 +2,7 @@ package io.mirrorctl.core.resync;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SyncWork;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -20,7 +20,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
   private static final int CHECKPOINTS_PER_PASS = 16;
 
-  private final FullResyncPass pass;
+  private final SyncCopyPass pass;
   private final ClusterPort.Permit permit;
   private final ResyncWindowAnnouncer windows;
   private final SyncSpeedLimiter limiter;
@@ -33,7 +33,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private int skippedChunks;
 
   ResyncOrRebuildPass(
-      FullResyncPass pass,
+      SyncCopyPass pass,
       ClusterPort.Permit permit,
       SyncSpeedLimiter limiter,
       SyncThread thread,

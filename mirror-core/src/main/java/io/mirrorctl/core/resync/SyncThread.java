@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -363,7 +363,7 @@ public final class SyncThread implements AutoCloseable {
       // Other nodes do not wait for a node that holds the permit for computing checksums, so a copy
       // must obtain a resync permit instead.
       copyDue &= !checksumsOnly;
-      Optional<FullResyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
+      Optional<SyncCopyPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(
             new ResyncOrRebuildPass(

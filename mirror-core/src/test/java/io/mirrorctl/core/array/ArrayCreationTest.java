@@ -73,9 +73,9 @@ class ArrayCreationTest {
   @Test
   void anotherArraysDisksAreRefusedWithoutForce() throws IOException {
     List<SimDisk> disks = membersOfAnother();
-    NewArray gentle = NewArray.of("vol", "disk0", "disk1");
+    NewArray unforced = NewArray.of("vol", "disk0", "disk1");
 
-    assertThatThrownBy(() -> ArrayCreation.plan(gentle.on(disks, Optional.empty()), Env.system()))
+    assertThatThrownBy(() -> ArrayCreation.plan(unforced.on(disks, Optional.empty()), Env.system()))
         .hasMessageContaining("--force overwrites it");
   }
 }

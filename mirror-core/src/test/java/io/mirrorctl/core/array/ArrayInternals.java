@@ -25,7 +25,7 @@ public final class ArrayInternals {
     return new ArrayInternals(array);
   }
 
-  public DiskWatchdog watch() {
+  public DiskWatchdog watchdog() {
     return array.watchdog;
   }
 
@@ -33,7 +33,7 @@ public final class ArrayInternals {
     return array.members;
   }
 
-  public UnresponsiveDiskPolicy silent() {
+  public UnresponsiveDiskPolicy unresponsivePolicy() {
     return array.unresponsivePolicy;
   }
 
@@ -61,7 +61,7 @@ public final class ArrayInternals {
     return array.bitmap;
   }
 
-  public DiskIdentityMonitor expected() {
+  public DiskIdentityMonitor identityMonitor() {
     return array.identityMonitor;
   }
 

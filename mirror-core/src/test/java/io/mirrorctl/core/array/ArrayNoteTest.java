@@ -24,7 +24,7 @@ class ArrayNoteTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
   /** The data begins at 1 MiB. */
-  private static final SectorRange PLACE = SectorRange.ofLength(1024, 512);
+  private static final SectorRange NOTE_AREA = SectorRange.ofLength(1024, 512);
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
@@ -74,7 +74,7 @@ class ArrayNoteTest {
   }
 
   private static boolean holds(SimDisk disk, String text) {
-    return new String(disk.peek(PLACE.startBytes(), (int) PLACE.lengthBytes()), ISO_8859_1)
+    return new String(disk.peek(NOTE_AREA.startBytes(), (int) NOTE_AREA.lengthBytes()), ISO_8859_1)
         .contains(text);
   }
 
@@ -84,9 +84,9 @@ class ArrayNoteTest {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       assertThat(mirror.array().note().write("old")).isPositive();
-      byte[] old = disks.get(0).peek(PLACE.startBytes(), (int) PLACE.lengthBytes());
+      byte[] old = disks.get(0).peek(NOTE_AREA.startBytes(), (int) NOTE_AREA.lengthBytes());
       assertThat(mirror.array().note().write("new")).isPositive();
-      disks.get(0).corrupt(PLACE.startBytes(), old);
+      disks.get(0).corrupt(NOTE_AREA.startBytes(), old);
       assertThat(text(mirror)).isEqualTo("new");
       await().atMost(TestTimeout.AFTER).until(() -> holds(disks.get(0), "new"));
     }
@@ -106,10 +106,10 @@ class ArrayNoteTest {
   void aDiskThatCannotStoreTheNoteIsFailedUnlessItIsTheLast() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
-      disks.get(0).inject(SimFault.writes(PLACE, IoFailure.MEDIUM));
+      disks.get(0).inject(SimFault.writes(NOTE_AREA, IoFailure.MEDIUM));
       assertThat(mirror.array().note().write("text")).isPositive();
       assertThat(mirror.array().status().degraded()).isTrue();
-      disks.get(1).inject(SimFault.writes(PLACE, IoFailure.MEDIUM));
+      disks.get(1).inject(SimFault.writes(NOTE_AREA, IoFailure.MEDIUM));
       assertThatThrownBy(() -> mirror.array().note().write("other"))
           .isInstanceOf(IOException.class);
     }

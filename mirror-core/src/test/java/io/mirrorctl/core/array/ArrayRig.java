@@ -269,7 +269,7 @@ public final class ArrayRig {
   }
 
   /** Reopens the disks that a refused assembly has closed. */
-  public static List<SimDisk> again(List<SimDisk> disks) throws IOException {
+  public static List<SimDisk> closeAndReopen(List<SimDisk> disks) throws IOException {
     for (SimDisk disk : disks) {
       disk.close();
     }
@@ -277,7 +277,8 @@ public final class ArrayRig {
   }
 
   /** Asserts that an assembly is refused with the given reason and message. */
-  public static void refused(ArrayException.Reason reason, String what, ThrowingCallable call) {
+  public static void assertArrayRefuses(
+      ArrayException.Reason reason, String what, ThrowingCallable call) {
     assertThatThrownBy(call)
         .isInstanceOfSatisfying(ArrayException.class, e -> assertThat(e.reason()).isEqualTo(reason))
         .hasMessageContaining(what);

@@ -31,7 +31,7 @@ public final class BitmapCoverage {
             .toList();
     for (CandidateDisk one : inSync) {
       for (AssemblyPlan.Placement other : plan.placements()) {
-        if (other.isInSync() || mayComeBackByBitmap(other, inSync)) {
+        if (other.isInSync() || canReAddByBitmap(other, inSync)) {
           checkDifferencesAreDirty(one, other.candidate(), inSync);
         }
       }
@@ -47,8 +47,8 @@ public final class BitmapCoverage {
     return AssemblyPlan.of(candidates, ArrayOptions.DEFAULT.withRun(true).withForce(true), true);
   }
 
-  private static boolean mayComeBackByBitmap(
-      AssemblyPlan.Placement place, List<CandidateDisk> inSync) throws IOException {
+  private static boolean canReAddByBitmap(AssemblyPlan.Placement place, List<CandidateDisk> inSync)
+      throws IOException {
     long cleared = 0;
     for (CandidateDisk candidate : inSync) {
       for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {

@@ -58,7 +58,7 @@ public final class ChecksumBench {
         .write();
     try (MirrorArray array = assemble(disks)) {
       array.checksums().turnOn(Checksums.Verify.CACHED, VALUES_PER_PAGE);
-      fill(array);
+      computeChecksums(array);
     }
     assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
     return ArrayRig.reopen(disks);
@@ -92,7 +92,7 @@ public final class ChecksumBench {
   }
 
   /** Runs one pass that computes the unknown checksum pages from the data. */
-  public static void fill(MirrorArray array) throws IOException {
+  public static void computeChecksums(MirrorArray array) throws IOException {
     BackgroundChecksumUpdater work = array.checksums().work();
     work.beginTurn();
     for (Optional<SectorRange> next = work.nextRangeToCompute(0, 1);
@@ -140,7 +140,7 @@ public final class ChecksumBench {
   }
 
   /** Asserts I13 for these in-sync members together, and for each alone. */
-  public static void assertTrueOnDisks(List<SimDisk> inSync) {
+  public static void assertStoredChecksumsValid(List<SimDisk> inSync) {
     var oracle = new ChecksumOracle();
     oracle.check(inSync);
     inSync.forEach(disk -> oracle.check(List.of(disk)));
@@ -150,15 +150,15 @@ public final class ChecksumBench {
    * Asserts that neither reads nor a check report a checksum error, and that none has been reported
    * since the array started.
    */
-  public static void assertNoneIsCalledWrong(MirrorArray array) throws IOException {
+  public static void assertNoChecksumErrors(MirrorArray array) throws IOException {
     array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
     List<String> wrong = new ArrayList<>();
     check(array, new Correction.Off()).forEach(mismatch -> wrong.addAll(mismatch.wrong()));
     assertThat(wrong).as("I14: disks that a check calls wrong").isEmpty();
-    assertNoneWasCounted(array);
+    assertNoErrorsCounted(array);
   }
 
-  public static void assertNoneWasCounted(MirrorArray array) {
+  public static void assertNoErrorsCounted(MirrorArray array) {
     array
         .checksums()
         .status()

@@ -8,9 +8,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 
-/**
- * A change to the member set of an {@link InProcessTestCluster}, performed by one of its nodes.
- */
+/** A change to the member set of an {@link InProcessTestCluster}, performed by one of its nodes. */
 final class ClusterMemberSetChange {
   private final InProcessTestCluster cluster;
   private final TestNode sender;
@@ -25,9 +23,9 @@ final class ClusterMemberSetChange {
 
   /** Performs the change while holding the token, if all nodes agree. */
   void run() throws IOException {
-    if (!change.isDone() && agreed()) {
+    if (!change.isDone() && obtainAgreement()) {
       change.confirm(change.suspects());
-      everywhere();
+      applyOnAllNodes();
     }
   }
 
@@ -35,64 +33,64 @@ final class ClusterMemberSetChange {
    * Returns whether all nodes can reach the incoming disks and agree to remove the departing
    * members.
    */
-  private boolean agreed() throws IOException {
-    List<TestNode> asked = new ArrayList<>();
+  private boolean obtainAgreement() throws IOException {
+    List<TestNode> queried = new ArrayList<>();
     for (ClusterPort.Incoming incoming : change.incoming()) {
       for (TestNode other : cluster.others(sender)) {
-        asked.add(other);
+        queried.add(other);
         try {
           if (!cluster.finds(other, incoming)) {
-            asked.forEach(node -> node.control().withdraw());
+            queried.forEach(node -> node.control().withdraw());
             change.unseen(other.slot());
             return false;
           }
         } catch (IOException e) {
           if (!other.isDead()) { // The response of a dead node does not count.
-            asked.forEach(node -> node.control().withdraw());
+            queried.forEach(node -> node.control().withdraw());
             change.refused(other.slot(), e.getMessage());
-            cluster.refused();
+            cluster.recordRefusal();
             return false;
           }
         }
-        cluster.step(sender, "asked " + asked.size());
+        cluster.step(sender, "asked " + queried.size());
       }
     }
     for (int number : change.leaving()) {
       for (TestNode other : cluster.others(sender)) {
-        asked.add(other);
+        queried.add(other);
         try {
           other.control().prepareRemoval(number);
         } catch (IOException e) {
-          asked.forEach(node -> node.control().withdraw());
+          queried.forEach(node -> node.control().withdraw());
           change.refused(other.slot(), e.getMessage());
           return false;
         }
       }
     }
-    if (change.resized().isPresent() && !canResize(asked)) {
+    if (change.resized().isPresent() && !canResize(queried)) {
       return false;
     }
     return !change.isDone();
   }
 
-  private boolean canResize(List<TestNode> asked) throws IOException {
+  private boolean canResize(List<TestNode> queried) throws IOException {
     for (TestNode other : cluster.others(sender)) {
-      asked.add(other);
+      queried.add(other);
       OptionalInt tooSmall =
           other.isDead()
               ? OptionalInt.empty()
               : other.control().resize(change.resized().orElseThrow());
       if (tooSmall.isPresent()) {
-        asked.forEach(node -> node.control().withdraw());
+        queried.forEach(node -> node.control().withdraw());
         change.tooSmall(other.slot(), tooSmall.getAsInt());
         return false;
       }
-      cluster.step(sender, "asked " + asked.size());
+      cluster.step(sender, "asked " + queried.size());
     }
     return true;
   }
 
-  private void everywhere() throws IOException {
+  private void applyOnAllNodes() throws IOException {
     Set<TestNode> held = new HashSet<>();
     change.hold();
     try {
@@ -106,13 +104,13 @@ final class ClusterMemberSetChange {
       ClusterPort.Committed committed = commit();
       cluster.step(sender, "committed");
       int settled = 0;
-      Optional<ClusterPort.Committed> told = Optional.of(committed);
-      while (told.isPresent()) {
+      Optional<ClusterPort.Committed> pending = Optional.of(committed);
+      while (pending.isPresent()) {
         for (TestNode other : List.copyOf(held)) {
-          settle(other, told.get().events());
+          settle(other, pending.get().events());
           cluster.step(sender, "settled " + ++settled);
         }
-        told = change.conclude();
+        pending = change.conclude();
       }
       cluster.step(sender, "concluded");
       int resumed = 0;
@@ -137,9 +135,9 @@ final class ClusterMemberSetChange {
     Set<Integer> further = new HashSet<>();
     for (TestNode other : cluster.others(sender)) {
       held.add(other);
-      ArrayControl.Held told = hold(other, failing, again);
-      further.addAll(told.failing());
-      if (told.missed()) {
+      ArrayControl.Held reply = hold(other, failing, again);
+      further.addAll(reply.failing());
+      if (reply.missed()) {
         change.missed();
       }
       cluster.step(sender, "held " + held.size());
@@ -158,11 +156,11 @@ final class ClusterMemberSetChange {
 
   private ArrayControl.Held hold(TestNode other, Set<Integer> failing, boolean again) {
     if (other.isDead()) {
-      cluster.notice(other);
+      cluster.declareDead(other);
     }
-    ArrayControl.Held told = other.control().hold(failing, again);
+    ArrayControl.Held reply = other.control().hold(failing, again);
     // All disks fail for a dead node, and it reports nothing.
-    return other.isDead() ? new ArrayControl.Held(Set.of(), false) : told;
+    return other.isDead() ? new ArrayControl.Held(Set.of(), false) : reply;
   }
 
   static void settle(TestNode other, long events) {

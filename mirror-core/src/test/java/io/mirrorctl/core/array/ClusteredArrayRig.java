@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -72,7 +72,7 @@ public final class ClusteredArrayRig {
   }
 
   /** Waits for the work to end, whatever its outcome. */
-  public static void end(CompletableFuture<?> work) {
+  public static void awaitAnyOutcome(CompletableFuture<?> work) {
     work.handle((_, _) -> "ended").orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
@@ -104,25 +104,25 @@ public final class ClusteredArrayRig {
   }
 
   /** Blocks the first write that a node sends to a disk for the given bytes of the array. */
-  public static final class Stop {
+  public static final class WriteBlocker {
     private final CountDownLatch reached = new CountDownLatch(1);
-    private final CountDownLatch go = new CountDownLatch(1);
+    private final CountDownLatch released = new CountDownLatch(1);
 
-    public Stop(SimDisk disk, NodeDisk way, long offset, long length) throws IOException {
-      var there = ArrayRig.onDisk(disk, offset, length);
-      way.hook(operation -> {
-        if (operation.changes(there)) {
+    public WriteBlocker(SimDisk disk, NodeDisk path, long offset, long length) throws IOException {
+      var range = ArrayRig.onDisk(disk, offset, length);
+      path.hook(operation -> {
+        if (operation.changes(range)) {
           reached.countDown();
-          awaitUninterruptibly(go);
+          awaitUninterruptibly(released);
         }
       });
     }
 
-    Stop(NodeDisk way, SimOperation.Kind kind) {
-      way.hook(operation -> {
+    WriteBlocker(NodeDisk path, SimOperation.Kind kind) {
+      path.hook(operation -> {
         if (operation.kind() == kind) {
           reached.countDown();
-          awaitUninterruptibly(go);
+          awaitUninterruptibly(released);
         }
       });
     }
@@ -133,8 +133,8 @@ public final class ClusteredArrayRig {
           .isTrue();
     }
 
-    public void go() {
-      go.countDown();
+    public void release() {
+      released.countDown();
     }
   }
 
@@ -212,12 +212,12 @@ public final class ClusteredArrayRig {
   }
 
   /** Starts a copy pass if there is anything to copy. */
-  public static Optional<FullResyncPass> begin(TestNode node) throws IOException {
+  public static Optional<SyncCopyPass> begin(TestNode node) throws IOException {
     return node.array().sync().begin();
   }
 
   /** Completes a copy pass while other nodes write elsewhere. */
-  public static void copyAll(TestNode node, FullResyncPass pass)
+  public static void copyAll(TestNode node, SyncCopyPass pass)
       throws IOException, InterruptedException {
     try (ClusterPort.Permit permit = node.beginResync()) {
       Optional<SectorRange> next = pass.next(0);

@@ -44,42 +44,42 @@ final class ClusteredArrayRun {
   private final List<SimDisk> disks;
   private final SectorOracle oracle;
   private final InProcessTestCluster cluster;
-  private final AtomicReference<Throwable> broken = new AtomicReference<>();
+  private final AtomicReference<Throwable> firstFailure = new AtomicReference<>();
   private final AtomicInteger acknowledged = new AtomicInteger();
 
   /** Whether members fail in this run. If only nodes fail, every read is stable (I10). */
   private final boolean membersFail;
 
   /** Whether ranges go bad, each on one disk, and are logged there. */
-  private final boolean placesGoBad;
+  private final boolean injectsBadBlocks;
 
-  private final Random places;
-  private final List<String> story = new ArrayList<>();
+  private final Random badBlockRandom;
+  private final List<String> history = new ArrayList<>();
   private volatile boolean stopping;
 
   ClusteredArrayRun(long seed) {
     this.seed = seed;
     this.random = new Random(seed);
     this.membersFail = random.nextInt(3) > 0;
-    this.places = new Random(~seed);
-    this.placesGoBad = !membersFail && places.nextInt(3) > 0;
+    this.badBlockRandom = new Random(~seed);
+    this.injectsBadBlocks = !membersFail && badBlockRandom.nextInt(3) > 0;
     this.disks = ArrayRig.smallDisks(2 + random.nextInt(2));
     this.oracle = new SectorOracle((int) ((ArrayRig.SMALL_DISK_BYTES - (1 << 20)) / 512));
     this.cluster = new InProcessTestCluster(disks);
-    cluster.looks = membersFail && places.nextBoolean();
+    cluster.probesPaths = membersFail && badBlockRandom.nextBoolean();
   }
 
   /** Executes the run, and throws an error that names the seed if a guarantee is violated. */
   void run() {
     try {
-      live();
+      runWorkload();
       check();
     } catch (Throwable e) {
-      throw new AssertionError("seed %d: %s%n%s".formatted(seed, e.getMessage(), story), e);
+      throw new AssertionError("seed %d: %s%n%s".formatted(seed, e.getMessage(), history), e);
     }
   }
 
-  private void live() throws Exception {
+  private void runWorkload() throws Exception {
     ArrayCreation.plan(
             new ArrayCreation.Request(
                 "any:run",
@@ -93,7 +93,7 @@ final class ClusteredArrayRun {
                 0,
                 true,
                 false,
-                placesGoBad),
+                injectsBadBlocks),
             Env.system())
         .write();
     cluster.join();
@@ -103,36 +103,36 @@ final class ClusteredArrayRun {
       int number = writer;
       threads.add(begin(() -> client(number, new Random(seed * 31 + number))));
     }
-    for (int event = 0; event < EVENTS && broken.get() == null; event++) {
+    for (int event = 0; event < EVENTS && firstFailure.get() == null; event++) {
       int seen = acknowledged.get();
       int wanted = random.nextInt(20);
       for (int i = 0; i < 50 && acknowledged.get() < seen + wanted && allLive(); i++) {
         Thread.sleep(1);
       }
-      buryAll();
-      Thread next = begin(this::happen);
+      recoverDeadNodes();
+      Thread next = begin(this::injectRandomEvent);
       while (!next.join(Duration.ofSeconds(1))) {
-        buryAll(); // It may be waiting for a lock that a dead node holds.
+        recoverDeadNodes(); // It may be waiting for a lock that a dead node holds.
       }
     }
     stopping = true;
     for (Thread thread : threads) {
       for (int i = 0; i < 200 && thread.isAlive(); i++) {
         thread.join(100);
-        buryAll();
+        recoverDeadNodes();
       }
       assertThat(thread.isAlive())
           .as("client hangs at %s", List.of(thread.getStackTrace()))
           .isFalse();
     }
-    buryAll();
-    if (broken.get() != null) {
-      throw new AssertionError(broken.get().getMessage(), broken.get());
+    recoverDeadNodes();
+    if (firstFailure.get() != null) {
+      throw new AssertionError(firstFailure.get().getMessage(), firstFailure.get());
     }
   }
 
   private boolean allLive() {
-    return broken.get() == null && cluster.nodes().stream().noneMatch(TestNode::isDead);
+    return firstFailure.get() == null && cluster.nodes().stream().noneMatch(TestNode::isDead);
   }
 
   private Thread begin(ClusteredArrayRig.Work work) {
@@ -143,7 +143,7 @@ final class ClusteredArrayRun {
           try {
             work.run();
           } catch (Throwable e) {
-            broken.compareAndSet(null, e);
+            firstFailure.compareAndSet(null, e);
           }
         });
   }
@@ -169,15 +169,15 @@ final class ClusteredArrayRun {
   }
 
   private void read(TestNode node, int first, int count) throws IOException {
-    int[] least = oracle.minReadVersions(first, count);
+    int[] minVersions = oracle.minReadVersions(first, count);
     byte[] data;
     try {
       data = node.read(first * 512L, count * 512);
     } catch (IOException e) {
-      assertExcused(node, e);
+      assertExpectedFailure(node, e);
       return;
     }
-    oracle.checkRead(first, data, least);
+    oracle.checkRead(first, data, minVersions);
   }
 
   /**
@@ -194,12 +194,12 @@ final class ClusteredArrayRun {
         acknowledged.incrementAndGet();
         return;
       } catch (IOException e) {
-        assertExcused(node, e);
+        assertExpectedFailure(node, e);
         if (membersFail) {
           oracle.onTornWrite(sector);
         }
       }
-      awaitSilence(node);
+      awaitIoDrained(node);
       if (stopping) {
         return;
       }
@@ -209,13 +209,13 @@ final class ClusteredArrayRun {
     }
   }
 
-  private static void assertExcused(TestNode node, IOException e) {
+  private static void assertExpectedFailure(TestNode node, IOException e) {
     boolean excused =
         node.isDead() || node.leaving || e.getMessage().contains("out of this node's reach");
     assertThat(excused).as("%s: request failed: %s", node, e).isTrue();
   }
 
-  private static void awaitSilence(TestNode node) {
+  private static void awaitIoDrained(TestNode node) {
     if (node.isDead()) {
       Awaitility.await()
           .atMost(TestTimeout.AFTER)
@@ -226,19 +226,19 @@ final class ClusteredArrayRun {
 
   // ---- faults and operator actions
 
-  private void happen() throws Exception {
+  private void injectRandomEvent() throws Exception {
     List<TestNode> nodes = cluster.nodes();
     if (nodes.isEmpty()) {
       cluster.join();
       return;
     }
     TestNode node = nodes.get(random.nextInt(nodes.size()));
-    if (placesGoBad) {
-      changePlaces(node);
+    if (injectsBadBlocks) {
+      changeBadBlocks(node);
     }
     int disk = random.nextInt(disks.size());
     int what = random.nextInt(9);
-    story.add("%d of %s, disk %d".formatted(what, node, disk));
+    history.add("%d of %s, disk %d".formatted(what, node, disk));
     switch (what) {
       case 0, 1 -> dieSoon(node);
       case 2 -> joinMore(nodes);
@@ -250,23 +250,23 @@ final class ClusteredArrayRun {
     }
   }
 
-  private void changePlaces(TestNode node) throws IOException {
-    switch (places.nextInt(6)) {
+  private void changeBadBlocks(TestNode node) throws IOException {
+    switch (badBlockRandom.nextInt(6)) {
       case 0 -> disks.forEach(SimDisk::heal);
       case 1 -> {
         var _ = repair(node);
       }
       default -> {
-        int place = (FIRST + places.nextInt(COUNT)) / 8;
+        int place = (FIRST + badBlockRandom.nextInt(COUNT)) / 8;
         SimDisk disk = disks.get(place % disks.size());
         disk.inject(SimFault.writes(ArrayRig.onDisk(disk, place * 4096L, 4096), IoFailure.MEDIUM));
-        story.add("place %d of %s".formatted(place, disk));
+        history.add("place %d of %s".formatted(place, disk));
       }
     }
   }
 
   private CompletableFuture<?> repair(TestNode node) {
-    story.add("repair by " + node);
+    history.add("repair by " + node);
     try {
       return node.sync().scrub(new Scrubbing.Correction.FromReader());
     } catch (IOException e) { // One is already running, or the node is being stopped.
@@ -315,7 +315,7 @@ final class ClusteredArrayRun {
 
   private void breakDisk(TestNode node, int disk) {
     if (membersFail) {
-      node.disk(disk).breaks(IoFailure.GONE);
+      node.disk(disk).failWith(IoFailure.GONE);
     }
   }
 
@@ -329,14 +329,14 @@ final class ClusteredArrayRun {
     } catch (ArrayException e) {
       assertThat(e.getMessage()).containsAnyOf("last in-sync", "does not respond");
     } catch (IOException e) {
-      assertExcused(node, e);
+      assertExpectedFailure(node, e);
     }
   }
 
   private void reAddAll(TestNode node) throws IOException {
     for (int disk = 0; disk < disks.size(); disk++) {
       for (TestNode each : cluster.nodes()) {
-        if (each.disk(disk).heals()) {
+        if (each.disk(disk).heal()) {
           // Otherwise it sleeps after a failed pass.
           ArrayInternals.of(each.array()).syncGate().wake();
         }
@@ -353,7 +353,7 @@ final class ClusteredArrayRun {
                 || e.getMessage().contains("meanwhile")
                 || e.getMessage().contains("in the meantime");
         if (!raced) {
-          assertExcused(node, e);
+          assertExpectedFailure(node, e);
         }
       }
     }
@@ -363,20 +363,20 @@ final class ClusteredArrayRun {
     try {
       node.array().clearIdleBits();
     } catch (IOException e) {
-      assertExcused(node, e);
+      assertExpectedFailure(node, e);
     }
   }
 
-  private void buryAll() throws Exception {
+  private void recoverDeadNodes() throws Exception {
     for (TestNode node : cluster.nodes()) {
       if (node.isDead()) {
-        cluster.bury(node);
+        cluster.recoverFrom(node);
       }
     }
     if (cluster.nodes().isEmpty()) {
       cluster.join();
     }
-    cluster.adoptWhatIsLeft();
+    cluster.retryTakeovers();
   }
 
   // ---- final checks
@@ -388,12 +388,12 @@ final class ClusteredArrayRun {
         node.disk(disk).hook(_ -> {});
       }
     }
-    awaitWhole();
+    awaitFullRedundancy();
     if (membersFail) {
-      renewAll();
-      awaitWhole();
+      restartAll();
+      awaitFullRedundancy();
     }
-    if (placesGoBad) {
+    if (injectsBadBlocks) {
       repairAll();
     }
     for (TestNode node : cluster.nodes()) {
@@ -430,10 +430,10 @@ final class ClusteredArrayRun {
     return false;
   }
 
-  private void awaitWhole() throws Exception {
+  private void awaitFullRedundancy() throws Exception {
     boolean whole = false;
     for (int i = 0; i < 700 && !whole; i++) {
-      buryAll();
+      recoverDeadNodes();
       reAddAll(cluster.nodes().getFirst());
       Thread.sleep(i / 10);
       whole =
@@ -448,7 +448,7 @@ final class ClusteredArrayRun {
    * Restarts the nodes, because a node whose last member failed a flush clears no more bits until
    * it rejoins.
    */
-  private void renewAll() throws Exception {
+  private void restartAll() throws Exception {
     for (TestNode node : cluster.nodes()) {
       node.sync().close();
       cluster.leave(node);

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Timeout;
 class ClusteredVolatileLossTest {
 
   private static void restart(InProcessTestCluster cluster, int disk) {
-    cluster.nodes().forEach(node -> node.disk(disk).breaks(IoFailure.VOLATILE_LOSS));
+    cluster.nodes().forEach(node -> node.disk(disk).failWith(IoFailure.VOLATILE_LOSS));
   }
 
   private static void assertAllServe(InProcessTestCluster cluster, int nodes) throws Exception {
@@ -72,7 +72,7 @@ class ClusteredVolatileLossTest {
       two.write(0, 1, CHUNK);
       var lost = new CopyOnWriteArrayList<ArrayEvent>();
       two.array().listen(lost::add);
-      two.disk(1).breaks(IoFailure.VOLATILE_LOSS);
+      two.disk(1).failWith(IoFailure.VOLATILE_LOSS);
       disks.get(1).corrupt(ArrayRig.dataStart(disks.get(1)), filled(0));
       one.fail(2);
       awaitThat("it is filled again", () -> lost.contains(new ArrayEvent.MemberInSync("disk1")));

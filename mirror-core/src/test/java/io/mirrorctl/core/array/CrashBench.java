@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -92,7 +92,7 @@ public final class CrashBench {
   public static void copyAll(MirrorArray array) throws IOException {
     boolean done = false;
     while (!done) {
-      Optional<FullResyncPass> pass = array.sync().begin();
+      Optional<SyncCopyPass> pass = array.sync().begin();
       done = pass.isEmpty();
       if (!done) {
         copyAll(pass.get());
@@ -100,7 +100,7 @@ public final class CrashBench {
     }
   }
 
-  private static void copyAll(FullResyncPass pass) throws IOException {
+  private static void copyAll(SyncCopyPass pass) throws IOException {
     Optional<SectorRange> next = pass.next(0);
     while (next.isPresent()) {
       var _ = pass.copy(next.get());

@@ -21,12 +21,12 @@ public final class CrashPoints {
 
   /** Receives each outcome of each crash point. */
   @FunctionalInterface
-  public interface Judge {
+  public interface OutcomeChecker {
     /**
      * Checks one outcome. {@code promised} is what the array had guaranteed to its clients at that
      * moment.
      */
-    void judge(List<DiskImage> disks, int[] promised) throws IOException;
+    void check(List<DiskImage> disks, int[] promised) throws IOException;
   }
 
   /**
@@ -70,7 +70,7 @@ public final class CrashPoints {
   }
 
   private final List<Cache> caches = new ArrayList<>();
-  private final Judge judge;
+  private final OutcomeChecker checker;
   private long cuts;
 
   /**
@@ -78,8 +78,8 @@ public final class CrashPoints {
    *
    * @param disks the disks before the first log entry
    */
-  public CrashPoints(List<DiskImage> disks, Judge judge) {
-    this.judge = judge;
+  public CrashPoints(List<DiskImage> disks, OutcomeChecker checker) {
+    this.checker = checker;
     for (DiskImage disk : disks) {
       Cache cache = new Cache();
       disk.sectors().forEach((sector, content) -> cache.sectors.put(sector, List.of(content)));
@@ -96,14 +96,14 @@ public final class CrashPoints {
    *
    * @param promised what is guaranteed once the whole log has completed
    */
-  public void judge(List<DiskLog.Entry> log, int fromStep, int[] promised) throws IOException {
+  public void check(List<DiskLog.Entry> log, int fromStep, int[] promised) throws IOException {
     for (Map.Entry<Integer, List<DiskLog.Entry>> step : steps(log).entrySet()) {
       if (step.getKey() >= fromStep) {
-        judgeStep(step.getValue());
+        checkStep(step.getValue());
       }
-      pass(step.getValue());
+      replay(step.getValue());
     }
-    judgeCut(caches, promised);
+    checkCut(caches, promised);
   }
 
   /**
@@ -113,11 +113,11 @@ public final class CrashPoints {
    * @param one the operations of the first node, without a flush
    * @param other the operations of the second node, without a flush
    */
-  void judgeSideBySide(List<DiskLog.Entry> one, List<DiskLog.Entry> other, int[] promised)
+  void checkConcurrent(List<DiskLog.Entry> one, List<DiskLog.Entry> other, int[] promised)
       throws IOException {
     for (List<Cache> cut : cuts(caches, one)) {
       for (List<Cache> both : cuts(cut, other)) {
-        judgeCut(both, promised);
+        checkCut(both, promised);
       }
     }
   }
@@ -150,7 +150,7 @@ public final class CrashPoints {
   }
 
   /** Replays the log without checking outcomes. */
-  void pass(List<DiskLog.Entry> log) {
+  void replay(List<DiskLog.Entry> log) {
     log.forEach(entry -> caches.get(entry.disk()).end(entry));
   }
 
@@ -158,14 +158,14 @@ public final class CrashPoints {
    * Checks every combination of the disks' positions in the step, except that in which all have
    * finished.
    */
-  private void judgeStep(List<DiskLog.Entry> step) throws IOException {
+  private void checkStep(List<DiskLog.Entry> step) throws IOException {
     List<List<Cache>> points = points(caches, step);
     for (List<Cache> cut : Lists.cartesianProduct(points)) {
       boolean atEnd =
           IntStream.range(0, cut.size())
               .allMatch(disk -> cut.get(disk) == points.get(disk).getLast());
       if (!atEnd) {
-        judgeCut(cut, step.getFirst().promised().toArray());
+        checkCut(cut, step.getFirst().promised().toArray());
       }
     }
   }
@@ -193,7 +193,7 @@ public final class CrashPoints {
 
   private record Choice(int disk, long sector, List<DiskImage.Content> contents) {}
 
-  private void judgeCut(List<Cache> cut, int[] promised) throws IOException {
+  private void checkCut(List<Cache> cut, int[] promised) throws IOException {
     cuts++;
     List<Choice> choices = new ArrayList<>();
     List<DiskImage> disks = new ArrayList<>();
@@ -214,7 +214,7 @@ public final class CrashPoints {
         Choice choice = choices.get(i);
         left.set(choice.disk(), left.get(choice.disk()).with(choice.sector(), chosen.get(i)));
       }
-      judge.judge(left, promised);
+      checker.check(left, promised);
     }
   }
 }

@@ -22,9 +22,10 @@ class CrashPointsTest {
   private static void searchAll(BitmapKind kind, int operations) throws IOException {
     CrashSearch search = new CrashSearch(kind, UnaryOperator.identity());
     for (int length = 0; length <= operations; length++) {
-      CrashSearch.workloads(length).forEach(search::judge);
+      CrashSearch.workloads(length).forEach(search::check);
     }
-    System.out.printf("bitmap %s, up to %d operations: %s%n", kind, operations, search.figures());
+    System.out.printf(
+        "bitmap %s, up to %d operations: %s%n", kind, operations, search.statistics());
   }
 
   @Tag("slow")
@@ -52,8 +53,8 @@ class CrashPointsTest {
     workloads
         .lines()
         .map(line -> Splitter.on(' ').splitToStream(line).map(Operation::valueOf).toList())
-        .forEach(search::judge);
-    System.out.printf("bitmap %s, with a third disk: %s%n", kind, search.figures());
+        .forEach(search::check);
+    System.out.printf("bitmap %s, with a third disk: %s%n", kind, search.statistics());
   }
 
   /** Each power cut occurs in the last operation of a sequence. */
@@ -132,12 +133,12 @@ class CrashPointsTest {
   }
 
   private static void assertFound(
-      String complaint, UnaryOperator<BlockDevice> planted, Operation... workload)
+      String expectedMessage, UnaryOperator<BlockDevice> planted, Operation... workload)
       throws IOException {
     CrashSearch sound = new CrashSearch(BitmapKind.INTERNAL, UnaryOperator.identity());
-    sound.judge(List.of(workload));
+    sound.check(List.of(workload));
     CrashSearch search = new CrashSearch(BitmapKind.INTERNAL, planted);
-    assertThatThrownBy(() -> search.judge(List.of(workload))).hasMessageContaining(complaint);
+    assertThatThrownBy(() -> search.check(List.of(workload))).hasMessageContaining(expectedMessage);
   }
 
   @Tag("slow")
@@ -203,10 +204,10 @@ class CrashPointsTest {
   @Tag("slow")
   @Test
   void aBitClearedDuringAReAddIsDetected() throws IOException {
-    AtomicBoolean filling = new AtomicBoolean();
+    AtomicBoolean rebuilding = new AtomicBoolean();
     assertFound(
         "differ in chunk 0",
-        disk -> new EarlyBitClearingBug(disk, filling),
+        disk -> new EarlyBitClearingBug(disk, rebuilding),
         Operation.FAIL_1,
         Operation.WRITE_0,
         Operation.READD,

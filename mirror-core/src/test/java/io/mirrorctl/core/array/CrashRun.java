@@ -45,7 +45,7 @@ final class CrashRun {
   private static final int COUNT = 96;
 
   /** The kind of crash that ends the run. */
-  enum End {
+  enum CrashKind {
     /** Only the process dies, and the disks keep all writes that they received. */
     PROGRAM,
     /** The power fails, and the disks may lose any unflushed writes. */
@@ -53,7 +53,7 @@ final class CrashRun {
   }
 
   private final long seed;
-  private final End end;
+  private final CrashKind crashKind;
   private final BitmapKind kind;
   private final UnaryOperator<BlockDevice> wrapper;
   private final Random random;
@@ -62,37 +62,41 @@ final class CrashRun {
   private final AtomicInteger operationsLeft = new AtomicInteger(Integer.MAX_VALUE);
   private final CountDownLatch dying = new CountDownLatch(1);
   private final CountDownLatch dead = new CountDownLatch(1);
-  private final AtomicReference<Throwable> broken = new AtomicReference<>();
-  private final boolean putsBack;
+  private final AtomicReference<Throwable> firstFailure = new AtomicReference<>();
+  private final boolean rollsBack;
 
   /** An older state of one disk, available once a sweep has run since it was captured. */
-  private volatile Optional<PutBack> older = Optional.empty();
+  private volatile Optional<DiskRollback> older = Optional.empty();
 
   private volatile boolean stopping;
   private boolean hasChecksums;
 
-  private record PutBack(int disk, SimDisk.Snapshot snapshot) {}
+  private record DiskRollback(int disk, SimDisk.Snapshot snapshot) {}
 
   /**
    * Creates a run.
    *
    * @param wrapper wraps each disk before the array receives it
    */
-  CrashRun(long seed, End end, BitmapKind kind, UnaryOperator<BlockDevice> wrapper) {
-    this(seed, end, kind, wrapper, false);
+  CrashRun(long seed, CrashKind crashKind, BitmapKind kind, UnaryOperator<BlockDevice> wrapper) {
+    this(seed, crashKind, kind, wrapper, false);
   }
 
   /**
    * Creates a run.
    *
-   * @param putsBack whether one disk is reverted to an older state of this run when the array is
+   * @param rollsBack whether one disk is reverted to an older state of this run when the array is
    *     restarted
    */
   CrashRun(
-      long seed, End end, BitmapKind kind, UnaryOperator<BlockDevice> wrapper, boolean putsBack) {
+      long seed,
+      CrashKind crashKind,
+      BitmapKind kind,
+      UnaryOperator<BlockDevice> wrapper,
+      boolean rollsBack) {
     this.seed = seed;
-    this.putsBack = putsBack;
-    this.end = end;
+    this.rollsBack = rollsBack;
+    this.crashKind = crashKind;
     this.kind = kind;
     this.wrapper = wrapper;
     this.random = new Random(seed);
@@ -110,18 +114,18 @@ final class CrashRun {
   /** Executes the run, and throws an error that names the seed if a guarantee is violated. */
   void run() {
     try {
-      live();
+      runUntilCrash();
       if (kind != BitmapKind.NONE) {
         BitmapCoverage.check(disks);
       }
-      ChecksumBench.assertTrueOnDisks(inSync());
+      ChecksumBench.assertStoredChecksumsValid(inSync());
       if (older.isPresent()) {
-        putBack(older.get());
+        rollBack(older.get());
       }
       checkTheArray();
     } catch (AssertionError | Exception e) {
       throw new AssertionError(
-          "seed %d, %s, bitmap %s: %s".formatted(seed, end, kind, e.getMessage()), e);
+          "seed %d, %s, bitmap %s: %s".formatted(seed, crashKind, kind, e.getMessage()), e);
     }
   }
 
@@ -131,7 +135,7 @@ final class CrashRun {
 
   // ---- before the crash
 
-  private void live() throws Exception {
+  private void runUntilCrash() throws Exception {
     int members = 2 + random.nextInt(2);
     for (int i = 0; i < members; i++) {
       disks.add(new SimDisk("disk" + i, DISK_BYTES + (hasChecksums ? CHECKSUM_BYTES : 0)));
@@ -197,9 +201,9 @@ final class CrashRun {
     } catch (IOException e) {
       // The disks have crashed.
     }
-    ChecksumBench.assertNoneWasCounted(mirror.array());
-    if (broken.get() != null) {
-      throw new AssertionError(broken.get());
+    ChecksumBench.assertNoErrorsCounted(mirror.array());
+    if (firstFailure.get() != null) {
+      throw new AssertionError(firstFailure.get());
     }
   }
 
@@ -214,11 +218,11 @@ final class CrashRun {
             work.run();
           } catch (IOException e) {
             if (dying.getCount() > 0) {
-              broken.compareAndSet(null, e);
+              firstFailure.compareAndSet(null, e);
               dying.countDown();
             }
           } catch (Throwable e) {
-            broken.compareAndSet(null, e);
+            firstFailure.compareAndSet(null, e);
             dying.countDown();
           }
         });
@@ -264,10 +268,10 @@ final class CrashRun {
         case 1 -> change(mirror, first + number, true, random);
         case 2, 3, 4, 5 -> {
           int count = 1 + random.nextInt(8);
-          int[] least = oracle.minReadVersions(first, count);
+          int[] minVersions = oracle.minReadVersions(first, count);
           ByteBuffer data = ByteBuffer.allocate(count * 512);
           device(mirror, random).read(first * 512L, data);
-          oracle.checkRead(first, data.array(), least);
+          oracle.checkRead(first, data.array(), minVersions);
         }
         default -> change(mirror, first + number, false, random);
       }
@@ -284,10 +288,10 @@ final class CrashRun {
       device(mirror, random).write(first * 512L, oracle.issue(first, 8, false), WriteOption.NONE);
       oracle.acknowledge(first, 8, false);
     } else {
-      int[] least = oracle.minReadVersions(first, 8);
+      int[] minVersions = oracle.minReadVersions(first, 8);
       ByteBuffer data = ByteBuffer.allocate(8 * 512);
       device(mirror, random).read(first * 512L, data);
-      oracle.checkRead(first, data.array(), least);
+      oracle.checkRead(first, data.array(), minVersions);
     }
   }
 
@@ -315,11 +319,11 @@ final class CrashRun {
     boolean calm = random.nextInt(3) == 0;
     while (!stopping) {
       Thread.sleep(random.nextInt(3));
-      if (putsBack && random.nextInt(4) == 0) {
+      if (rollsBack && random.nextInt(4) == 0) {
         int disk = random.nextInt(disks.size());
         SimDisk.Snapshot snapshot = disks.get(disk).snapshot();
         mirror.array().clearIdleBits();
-        older = Optional.of(new PutBack(disk, snapshot));
+        older = Optional.of(new DiskRollback(disk, snapshot));
       }
       int what = random.nextInt(4);
       String disk = "disk" + random.nextInt(disks.size());
@@ -359,7 +363,7 @@ final class CrashRun {
   private void die() throws InterruptedException {
     dying.await();
     for (SimDisk disk : disks) {
-      if (end == End.POWER) {
+      if (crashKind == CrashKind.POWER) {
         disk.powerCut(random);
       } else {
         disk.crashProcess(random);
@@ -377,14 +381,14 @@ final class CrashRun {
    * Reverts a disk to an older state, but only if another disk is in sync. Otherwise the writes
    * could not be saved.
    */
-  private void putBack(PutBack older) throws IOException {
+  private void rollBack(DiskRollback older) throws IOException {
     SimDisk disk = disks.get(older.disk());
     List<SimDisk> inSync = inSync();
     List<SimDisk> others = inSync.stream().filter(other -> other != disk).toList();
     if (others.isEmpty()) {
       return;
     }
-    if (end == End.PROGRAM && inSync.contains(disk)) {
+    if (crashKind == CrashKind.PROGRAM && inSync.contains(disk)) {
       byte[] lost = ArrayRig.data(disk);
       for (SimDisk other : others) {
         oracle.onMemberLost(lost, ArrayRig.data(other));
@@ -415,7 +419,7 @@ final class CrashRun {
     try (LocalMirror mirror = ArrayRig.assemble(options(), disks)) {
       int bytes = oracle.sectors() * 512;
       byte[] data = ArrayRig.read(mirror, 0, bytes);
-      if (end == End.POWER) {
+      if (crashKind == CrashKind.POWER) {
         oracle.checkAfterPowerCut(data);
       } else {
         oracle.checkAfterCrash(data);
@@ -434,11 +438,11 @@ final class CrashRun {
       if (hasChecksums) {
         assertThat(ChecksumRig.scrub(mirror, new Scrubbing.Correction.Off()).mismatches())
             .isEmpty();
-        ChecksumBench.assertNoneWasCounted(mirror.array());
+        ChecksumBench.assertNoErrorsCounted(mirror.array());
       }
     }
     List<SimDisk> closed = ArrayRig.reopen(disks);
-    ChecksumBench.assertTrueOnDisks(closed);
+    ChecksumBench.assertStoredChecksumsValid(closed);
     byte[] first = ArrayRig.data(closed.getFirst());
     for (SimDisk disk : closed) {
       assertThat(Arrays.mismatch(first, ArrayRig.data(disk)))

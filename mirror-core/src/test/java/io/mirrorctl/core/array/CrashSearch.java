@@ -14,7 +14,7 @@ import java.util.function.UnaryOperator;
 final class CrashSearch {
   private final List<DiskImage> created;
   private final UnaryOperator<BlockDevice> planted;
-  private final PowerCutRecoveryChecker powerBack;
+  private final PowerCutRecoveryChecker recoveryChecker;
   private long workloads;
   private long cuts;
 
@@ -28,7 +28,7 @@ final class CrashSearch {
     disks.add(new SimDisk(CrashWorkload.NEW_DISK, CrashBench.DISK_BYTES));
     this.created = disks.stream().map(DiskImage::of).toList();
     this.planted = planted;
-    this.powerBack = new PowerCutRecoveryChecker(kind);
+    this.recoveryChecker = new PowerCutRecoveryChecker(kind);
   }
 
   /** Returns all workloads with the given number of operations that need no new disk. */
@@ -41,20 +41,20 @@ final class CrashSearch {
    * Checks every power cut from the start of the last operation on; earlier cuts belong to a
    * shorter workload. Throws an error that names the workload if a guarantee is violated.
    */
-  void judge(List<CrashWorkload.Operation> operations) {
+  void check(List<CrashWorkload.Operation> operations) {
     try {
       CrashWorkload workload = new CrashWorkload(created, planted);
       if (workload.run(operations)) {
         workloads++;
-        cuts += workload.judge(powerBack);
+        cuts += workload.checkPowerCuts(recoveryChecker);
       }
     } catch (AssertionError | Exception e) {
       throw new AssertionError("after %s: %s".formatted(operations, e.getMessage()), e);
     }
   }
 
-  String figures() {
+  String statistics() {
     return "%d workloads, %d crash points, %d outcomes, %d of them different"
-        .formatted(workloads, cuts, powerBack.outcomes(), powerBack.different());
+        .formatted(workloads, cuts, recoveryChecker.outcomes(), recoveryChecker.distinctOutcomes());
   }
 }

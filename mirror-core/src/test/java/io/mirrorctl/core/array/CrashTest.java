@@ -32,21 +32,21 @@ class CrashTest {
     };
   }
 
-  private static void runAll(LongStream seeds, CrashRun.End end) {
+  private static void runAll(LongStream seeds, CrashRun.CrashKind end) {
     seeds.forEach(seed -> new CrashRun(seed, end, kind(seed), UnaryOperator.identity()).run());
   }
 
   /** R24: a flush does not reach every member. */
   @ParameterizedTest
   @EnumSource
-  void invariantsHoldAfterACrashAtAnyMoment(CrashRun.End end) {
+  void invariantsHoldAfterACrashAtAnyMoment(CrashRun.CrashKind end) {
     runAll(Seeds.of(150), end);
   }
 
   /** I13 and I14, with concurrent client threads. */
   @ParameterizedTest
   @EnumSource
-  void validDataIsNeverReportedAsCorruptBeforeOrAfterACrash(CrashRun.End end) {
+  void validDataIsNeverReportedAsCorruptBeforeOrAfterACrash(CrashRun.CrashKind end) {
     Seeds.of(16)
         .forEach(seed ->
             new CrashRun(seed, end, BitmapKind.INTERNAL, UnaryOperator.identity())
@@ -57,33 +57,33 @@ class CrashTest {
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource
-  void invariantsHoldAfterThousandsOfCrashes(CrashRun.End end) {
+  void invariantsHoldAfterThousandsOfCrashes(CrashRun.CrashKind end) {
     runAll(LongStream.range(1000, 21_000), end);
   }
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aDiskRevertedToAnOlderStateOfTheSameRunIsRebuilt(BitmapKind kind) {
-    for (CrashRun.End end : CrashRun.End.values()) {
+    for (CrashRun.CrashKind end : CrashRun.CrashKind.values()) {
       Seeds.of(60)
           .forEach(seed -> new CrashRun(seed, end, kind, UnaryOperator.identity(), true).run());
     }
   }
 
-  private static Optional<String> complaint(
+  private static Optional<String> firstFailure(
       BitmapKind kind, int seeds, UnaryOperator<BlockDevice> planted) {
-    return complaint(kind, CrashRun.End.POWER, seeds, planted, false);
+    return firstFailure(kind, CrashRun.CrashKind.POWER, seeds, planted, false);
   }
 
-  private static Optional<String> complaint(
+  private static Optional<String> firstFailure(
       BitmapKind kind,
-      CrashRun.End end,
+      CrashRun.CrashKind end,
       int seeds,
       UnaryOperator<BlockDevice> planted,
-      boolean putsBack) {
+      boolean rollsBack) {
     for (long seed = 0; seed < seeds; seed++) {
       try {
-        new CrashRun(seed, end, kind, planted, putsBack).run();
+        new CrashRun(seed, end, kind, planted, rollsBack).run();
       } catch (AssertionError e) {
         return Optional.of(e.getMessage());
       }
@@ -91,25 +91,25 @@ class CrashTest {
     return Optional.empty();
   }
 
-  private static Optional<String> complaintOfOlderDisk(
-      CrashRun.End end, UnaryOperator<RollbackDetectionCounter> lie) {
-    return complaint(
-        BitmapKind.INTERNAL, end, 1000, disk -> new TraceCorruptingDevice(disk, lie), true);
+  private static Optional<String> firstRollbackFailure(
+      CrashRun.CrashKind end, UnaryOperator<RollbackDetectionCounter> corruption) {
+    return firstFailure(
+        BitmapKind.INTERNAL, end, 1000, disk -> new TraceCorruptingDevice(disk, corruption), true);
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void theOracleDetectsARolledBackDiskWithoutATrace(CrashRun.End end) {
-    assertThat(complaintOfOlderDisk(end, _ -> RollbackDetectionCounter.NONE)).isPresent();
+  void theOracleDetectsARolledBackDiskWithoutATrace(CrashRun.CrashKind end) {
+    assertThat(firstRollbackFailure(end, _ -> RollbackDetectionCounter.NONE)).isPresent();
   }
 
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void theOracleDetectsACopyFromARolledBackDisk(CrashRun.End end) {
+  void theOracleDetectsACopyFromARolledBackDisk(CrashRun.CrashKind end) {
     assertThat(
-            complaintOfOlderDisk(
+            firstRollbackFailure(
                 end,
                 trace -> {
                   long backwards = (1L << 62) - trace.number();
@@ -124,9 +124,9 @@ class CrashTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void bitsThatAreClearedWithoutATraceAreNoticed(CrashRun.End end) {
+  void bitsThatAreClearedWithoutATraceAreNoticed(CrashRun.CrashKind end) {
     assertThat(
-            complaintOfOlderDisk(
+            firstRollbackFailure(
                 end, trace -> new RollbackDetectionCounter(trace.number(), trace.before(), 0)))
         .hasValueSatisfying(message -> assertThat(message).containsAnyOf("differ", "is due"));
   }
@@ -136,7 +136,7 @@ class CrashTest {
   @Test
   void aMissingFlushIsDetected() {
     assertThat(
-            complaint(
+            firstFailure(
                 BitmapKind.INTERNAL, 100, disk -> new FlushDroppingDisk(disk, false, _ -> true)))
         .isPresent();
   }
@@ -145,7 +145,7 @@ class CrashTest {
   @Test
   void aBitThatIsNotDurableBeforeItsDataIsNoticed() {
     assertThat(
-            complaint(
+            firstFailure(
                 BitmapKind.INTERNAL,
                 100,
                 disk ->
@@ -157,7 +157,7 @@ class CrashTest {
   @Test
   void aDurableWriteThatIsNotPersistedIsDetected() {
     assertThat(
-            complaint(
+            firstFailure(
                 BitmapKind.INTERNAL,
                 100,
                 disk -> new FlushDroppingDisk(disk, true, at -> at < DATA_START)))

@@ -66,7 +66,7 @@ final class CrashWorkload {
   private MirrorArray array;
   private String failed;
   private boolean everFailed;
-  private int lastBegan;
+  private int lastOperationStep;
 
   CrashWorkload(List<DiskImage> images, UnaryOperator<BlockDevice> planted) {
     this.planted = planted;
@@ -81,7 +81,7 @@ final class CrashWorkload {
   boolean run(List<Operation> operations) throws IOException {
     start();
     for (Operation operation : operations) {
-      lastBegan = log.step() + 1;
+      lastOperationStep = log.step() + 1;
       if (!perform(operation)) {
         return false;
       }
@@ -197,11 +197,11 @@ final class CrashWorkload {
    *
    * @return the number checked
    */
-  long judge(PowerCutRecoveryChecker powerBack) throws IOException {
+  long checkPowerCuts(PowerCutRecoveryChecker recoveryChecker) throws IOException {
     CrashPoints points =
         new CrashPoints(
-            before, (left, promised) -> powerBack.check(left, oracle, promised, !everFailed));
-    points.judge(log.entries(), lastBegan, oracle.durableVersions());
+            before, (left, promised) -> recoveryChecker.check(left, oracle, promised, !everFailed));
+    points.check(log.entries(), lastOperationStep, oracle.durableVersions());
     return points.cuts();
   }
 }

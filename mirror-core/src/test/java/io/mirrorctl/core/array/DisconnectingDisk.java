@@ -21,51 +21,51 @@ final class DisconnectingDisk extends ForwardingDevice {
    * @param operations the number of writes and flushes that complete
    * @param landing the sector of the next operation that is written, or -1
    */
-  record End(int operations, int landing) {
-    static final End NEVER = new End(Integer.MAX_VALUE, -1);
+  record CutPoint(int operations, int landing) {
+    static final CutPoint NEVER = new CutPoint(Integer.MAX_VALUE, -1);
   }
 
-  private final End end;
-  private final Runnable reached;
+  private final CutPoint cutPoint;
+  private final Runnable onRejected;
   private int operations;
 
   /**
    * Creates the path.
    *
-   * @param reached called for each operation that is not executed
+   * @param onRejected called for each operation that is not executed
    */
-  DisconnectingDisk(BlockDevice disk, End end, Runnable reached) {
+  DisconnectingDisk(BlockDevice disk, CutPoint cutPoint, Runnable onRejected) {
     super(disk);
-    this.end = end;
-    this.reached = reached;
+    this.cutPoint = cutPoint;
+    this.onRejected = onRejected;
   }
 
   /** Returns whether the path has been cut. */
-  boolean isAtEnd() {
-    return operations >= end.operations();
+  boolean isCut() {
+    return operations >= cutPoint.operations();
   }
 
   private interface Io {
     void run() throws IOException;
   }
 
-  private void pass(Io whole, Io landing) throws IOException {
+  private void execute(Io whole, Io landing) throws IOException {
     int before = operations++;
-    if (before < end.operations()) {
+    if (before < cutPoint.operations()) {
       whole.run();
       return;
     }
-    if (before == end.operations() && end.landing() >= 0) {
+    if (before == cutPoint.operations() && cutPoint.landing() >= 0) {
       landing.run();
     }
-    reached.run();
+    onRejected.run();
     throw new DeviceException(IoFailure.CLOSED, "the node is dead");
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    int at = end.landing() * DiskImage.SECTOR;
-    pass(
+    int at = cutPoint.landing() * DiskImage.SECTOR;
+    execute(
         () -> super.write(offset, from, options),
         () ->
             super.write(offset + at, from.slice(from.position() + at, DiskImage.SECTOR), options));
@@ -73,24 +73,24 @@ final class DisconnectingDisk extends ForwardingDevice {
 
   @Override
   public void flush() throws IOException {
-    pass(super::flush, () -> {});
+    execute(super::flush, () -> {});
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    pass(
+    execute(
         () -> super.discard(offset, length, options),
         () ->
             super.discard(
-                offset + (long) end.landing() * DiskImage.SECTOR, DiskImage.SECTOR, options));
+                offset + (long) cutPoint.landing() * DiskImage.SECTOR, DiskImage.SECTOR, options));
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    pass(
+    execute(
         () -> super.writeZeroes(offset, length, options),
         () ->
             super.writeZeroes(
-                offset + (long) end.landing() * DiskImage.SECTOR, DiskImage.SECTOR, options));
+                offset + (long) cutPoint.landing() * DiskImage.SECTOR, DiskImage.SECTOR, options));
   }
 }

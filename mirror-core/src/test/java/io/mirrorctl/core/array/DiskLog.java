@@ -54,10 +54,10 @@ public final class DiskLog implements Executor {
   private int step;
 
   /** The call stack of the current multi-member operation; empty if there is none. */
-  private String asker = "";
+  private String callStack = "";
 
   /** Whether this executor is running a member's part of that operation. */
-  private boolean aside;
+  private boolean inMemberTask;
 
   /** Whether the first member has received its part. */
   private boolean firstServed;
@@ -77,26 +77,26 @@ public final class DiskLog implements Executor {
 
   @Override
   public void execute(Runnable task) {
-    String here = asker();
-    if (here.isEmpty() || aside) {
+    String here = currentCallStack();
+    if (here.isEmpty() || inMemberTask) {
       task.run();
       return;
     }
-    if (firstServed || !here.equals(asker)) {
+    if (firstServed || !here.equals(callStack)) {
       step++;
-      asker = here;
+      callStack = here;
       firstServed = false;
     }
-    aside = true;
+    inMemberTask = true;
     try {
       task.run();
     } finally {
-      aside = false;
+      inMemberTask = false;
     }
   }
 
   /** Returns the calls that led to {@code ParallelMemberIo.run}; empty outside that method. */
-  private static String asker() {
+  private static String currentCallStack() {
     return STACK.walk(frames ->
         frames
             .dropWhile(frame ->
@@ -108,12 +108,12 @@ public final class DiskLog implements Executor {
   }
 
   private void add(int node, int disk, long offset, byte[] data, boolean durable) {
-    if (!aside) {
-      if (!asker.isEmpty() && asker.equals(asker())) {
+    if (!inMemberTask) {
+      if (!callStack.isEmpty() && callStack.equals(currentCallStack())) {
         firstServed = true;
       } else {
         step++;
-        asker = "";
+        callStack = "";
       }
     }
     List<DiskImage.Content> contents = new ArrayList<>();

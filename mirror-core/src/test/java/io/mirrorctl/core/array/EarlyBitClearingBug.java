@@ -21,21 +21,21 @@ final class EarlyBitClearingBug extends ForwardingDevice {
   private static final long SUPERBLOCK = Superblock.SUPER_OFFSET * 512;
   private static final long SLOT = SUPERBLOCK + 4096;
 
-  private final AtomicBoolean filling;
+  private final AtomicBoolean rebuilding;
 
   /**
    * Wraps a disk.
    *
-   * @param filling the rebuild flag that all members share
+   * @param rebuilding the rebuild flag that all members share
    */
-  EarlyBitClearingBug(BlockDevice disk, AtomicBoolean filling) {
+  EarlyBitClearingBug(BlockDevice disk, AtomicBoolean rebuilding) {
     super(disk);
-    this.filling = filling;
+    this.rebuilding = rebuilding;
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    if (offset == SLOT && filling.get()) {
+    if (offset == SLOT && rebuilding.get()) {
       ByteBuffer cleared = ByteBuffer.allocate(from.remaining());
       cleared.put(0, from, from.position(), BitmapHeaderCodec.BYTES);
       super.write(offset, cleared, options);
@@ -46,7 +46,7 @@ final class EarlyBitClearingBug extends ForwardingDevice {
         && SuperblockCodec.decode(
                 from.duplicate().rewind(), Superblock.SUPER_OFFSET, sizeBytes() / 512)
             instanceof SuperblockReadResult.Valid(Superblock superblock)) {
-      filling.set(!(AssemblyPlan.activeState(superblock) instanceof MemberState.InSync));
+      rebuilding.set(!(AssemblyPlan.activeState(superblock) instanceof MemberState.InSync));
     }
   }
 }

@@ -88,7 +88,7 @@ class EveryOperationFaultTest {
   }
 
   /** Runs the workload. Only assembly may fail, if the member cannot even be read. */
-  private static void work(List<SimDisk> disks, int target, SectorOracle oracle, Random ways)
+  private static void work(List<SimDisk> disks, int target, SectorOracle oracle, Random random)
       throws IOException {
     LocalMirror mirror;
     try {
@@ -101,27 +101,27 @@ class EveryOperationFaultTest {
       return;
     }
     try (mirror) {
-      write(device(mirror, ways), oracle, 0, 16, WriteOption.NONE);
-      write(device(mirror, ways), oracle, 40, 3, WriteOption.ONLY_DURABLE);
+      write(device(mirror, random), oracle, 0, 16, WriteOption.NONE);
+      write(device(mirror, random), oracle, 40, 3, WriteOption.ONLY_DURABLE);
       flush(mirror, oracle);
       zero(mirror, oracle, 8, 4);
-      read(device(mirror, ways), oracle, 0, 64);
+      read(device(mirror, random), oracle, 0, 64);
       ArrayRig.awaitInSync(mirror);
       mirror.array().clearIdleBits();
-      write(device(mirror, ways), oracle, 1000, 24, WriteOption.NONE);
-      read(device(mirror, ways), oracle, 990, 60);
+      write(device(mirror, random), oracle, 1000, 24, WriteOption.NONE);
+      read(device(mirror, random), oracle, 990, 60);
       zero(mirror, oracle, 1002, 3);
       flush(mirror, oracle);
       mirror.array().clearIdleBits();
-      write(device(mirror, ways), oracle, 1, 1, WriteOption.NONE);
+      write(device(mirror, random), oracle, 1, 1, WriteOption.NONE);
       assertThat(ArrayRig.state(mirror, disks.get(1 - target)))
           .isInstanceOf(MemberState.InSync.class);
     }
   }
 
   /** Returns a device that randomly starts reads and writes with or without a thread. */
-  private static BlockDevice device(LocalMirror mirror, Random ways) {
-    return ways.nextBoolean() ? new AsyncIoDevice(mirror.device()) : mirror.device();
+  private static BlockDevice device(LocalMirror mirror, Random random) {
+    return random.nextBoolean() ? new AsyncIoDevice(mirror.device()) : mirror.device();
   }
 
   private static void write(
@@ -146,10 +146,10 @@ class EveryOperationFaultTest {
 
   private static void read(BlockDevice device, SectorOracle oracle, int first, int count)
       throws IOException {
-    int[] least = oracle.minReadVersions(first, count);
+    int[] minVersions = oracle.minReadVersions(first, count);
     ByteBuffer data = ByteBuffer.allocate(count * 512);
     device.read(first * 512L, data);
-    oracle.checkRead(first, data.array(), least);
+    oracle.checkRead(first, data.array(), minVersions);
   }
 
   private static void checkData(List<SimDisk> disks, SectorOracle oracle, int operation)

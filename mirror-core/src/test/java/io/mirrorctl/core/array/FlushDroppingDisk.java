@@ -26,11 +26,11 @@ public final class FlushDroppingDisk extends ForwardingDevice {
     this.durable = durable;
   }
 
-  private Set<WriteOption> options(long offset, Set<WriteOption> asked) {
-    if (durable.test(offset) || !asked.contains(WriteOption.DURABLE)) {
-      return asked;
+  private Set<WriteOption> options(long offset, Set<WriteOption> requested) {
+    if (durable.test(offset) || !requested.contains(WriteOption.DURABLE)) {
+      return requested;
     }
-    Set<WriteOption> left = EnumSet.copyOf(asked);
+    Set<WriteOption> left = EnumSet.copyOf(requested);
     left.remove(WriteOption.DURABLE);
     return left;
   }

@@ -34,7 +34,7 @@ import org.awaitility.Awaitility;
  * A minimal in-process cluster of nodes that share the disks of one array. It is the simplest
  * implementation of the contract between {@link ClusterPort} and {@link ArrayControl}: it uses
  * calls instead of messages and two fair locks, and other nodes learn of a death when the test
- * calls {@link #bury}.
+ * calls {@link #recoverFrom}.
  *
  * <p>Windows are announced wider than requested, as a real cluster may do: rounded to granules for
  * the nodes that receive the announcement, and in full for nodes that join later.
@@ -42,7 +42,7 @@ import org.awaitility.Awaitility;
 public final class InProcessTestCluster implements AutoCloseable {
   /** Called on the sender's thread at each step of a change; may kill the sender. */
   @FunctionalInterface
-  public interface Steps {
+  public interface StepListener {
     void at(TestNode sender, String step);
   }
 
@@ -67,23 +67,23 @@ public final class InProcessTestCluster implements AutoCloseable {
   private final Wire wire;
 
   /** Disks that all nodes can reach and that are initially not members. */
-  private final List<SimDisk> strangers = new CopyOnWriteArrayList<>();
+  private final List<SimDisk> discoverableDisks = new CopyOnWriteArrayList<>();
 
   private final NodeLock token = new NodeLock();
   private final NodeLock resync = new NodeLock();
   private final AtomicInteger resyncsBegun = new AtomicInteger();
   private final AtomicInteger refusals = new AtomicInteger();
-  private volatile Steps steps = (_, _) -> {};
+  private volatile StepListener steps = (_, _) -> {};
 
   /** Whether a node probes a member that failed locally before it is failed for all nodes. */
-  public volatile boolean looks;
+  public volatile boolean probesPaths;
 
   // guarded by this
   private final TreeMap<Integer, TestNode> view = new TreeMap<>();
   private final Map<Integer, List<SectorRange>> windows = new HashMap<>();
   private final Set<Integer> takeovers = new TreeSet<>();
   private final Map<TestNode, Set<TestNode>> heldByDead = new HashMap<>();
-  private final List<TestNode> everybody = new ArrayList<>();
+  private final List<TestNode> allNodes = new ArrayList<>();
   private long deaths;
 
   public InProcessTestCluster(List<SimDisk> disks) {
@@ -91,7 +91,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   }
 
   /** Returns a cluster whose disks can also start reads and writes without a thread. */
-  public static InProcessTestCluster starting(List<SimDisk> disks) {
+  public static InProcessTestCluster withAsyncDisks(List<SimDisk> disks) {
     return new InProcessTestCluster(
         disks, Env.system(), (disk, _) -> new AsyncBatchDisk(disk, Env.system().io()));
   }
@@ -115,7 +115,7 @@ public final class InProcessTestCluster implements AutoCloseable {
     return wire.to(disk, slot);
   }
 
-  public void steps(Steps next) {
+  public void steps(StepListener next) {
     steps = next;
   }
 
@@ -132,7 +132,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   }
 
   /** Records that a node has refused an incoming disk. */
-  void refused() {
+  void recordRefusal() {
     refusals.incrementAndGet();
   }
 
@@ -159,7 +159,7 @@ public final class InProcessTestCluster implements AutoCloseable {
     TestNode node;
     synchronized (this) {
       node = new TestNode(this, freeSlot(), present);
-      everybody.add(node);
+      allNodes.add(node);
     }
     NodeLock.Ticket ticket = token.acquire(node);
     boolean joined = false;
@@ -186,7 +186,7 @@ public final class InProcessTestCluster implements AutoCloseable {
 
   private int freeSlot() {
     Set<Integer> taken = new HashSet<>(takeovers);
-    everybody.forEach(node -> taken.add(node.slot()));
+    allNodes.forEach(node -> taken.add(node.slot()));
     taken.addAll(view.keySet());
     for (int slot = 0; slot < SLOTS; slot++) {
       if (!taken.contains(slot)) {
@@ -207,7 +207,7 @@ public final class InProcessTestCluster implements AutoCloseable {
       if (view.remove(node.slot()) == null) {
         return;
       }
-      everybody.remove(node);
+      allNodes.remove(node);
       if (dirty) {
         takeovers.add(node.slot());
         deaths++;
@@ -231,7 +231,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   }
 
   synchronized List<TestNode> others(TestNode node) {
-    return view.values().stream().filter(other -> other != node && !other.deaf).toList();
+    return view.values().stream().filter(other -> other != node && !other.ignoresMessages).toList();
   }
 
   void transact(TestNode sender, ClusterPort.SetChange change) throws IOException {
@@ -280,31 +280,31 @@ public final class InProcessTestCluster implements AutoCloseable {
       return true;
     }
     Optional<SimDisk> disk =
-        Stream.concat(disks.stream(), strangers.stream())
+        Stream.concat(disks.stream(), discoverableDisks.stream())
             .filter(one -> one.name().equals(incoming.disk()))
             .findFirst();
-    if (node.blind || disk.isEmpty()) {
+    if (node.cannotFindDisks || disk.isEmpty()) {
       return false;
     }
-    node.control().attach(incoming.number(), incoming.device(), node.way(disk.get()));
+    node.control().attach(incoming.number(), incoming.device(), node.openPath(disk.get()));
     return true;
   }
 
   /** Makes a disk discoverable by all nodes. */
-  public SimDisk bring(SimDisk disk) {
-    strangers.add(disk);
+  public SimDisk makeDiscoverable(SimDisk disk) {
+    discoverableDisks.add(disk);
     return disk;
   }
 
   /** Makes a disk undiscoverable again. */
   public void hide(SimDisk disk) {
-    strangers.remove(disk);
+    discoverableDisks.remove(disk);
   }
 
   /** Returns the available disks that a node must open. */
   private List<SimDisk> members() throws IOException {
     List<SimDisk> members = new ArrayList<>(disks);
-    for (SimDisk disk : strangers) {
+    for (SimDisk disk : discoverableDisks) {
       boolean isMember =
           MemberMetadata.read(disk).superblock() instanceof SuperblockReadResult.Valid;
       if (isMember) {
@@ -333,7 +333,7 @@ public final class InProcessTestCluster implements AutoCloseable {
     return resync.acquire(node, repair);
   }
 
-  void announce(TestNode node, List<ClusterPort.Window> asked) throws IOException {
+  void announce(TestNode node, List<ClusterPort.Window> requested) throws IOException {
     NodeLock.Ticket ticket;
     try {
       ticket = token.acquire(node);
@@ -342,9 +342,9 @@ public final class InProcessTestCluster implements AutoCloseable {
       throw new InterruptedIOException("interrupted while announcing a window");
     }
     try {
-      List<SectorRange> parts = asked.stream().flatMap(w -> w.parts().stream()).toList();
+      List<SectorRange> parts = requested.stream().flatMap(w -> w.parts().stream()).toList();
       synchronized (this) {
-        windows.put(node.slot(), asked.stream().map(w -> widened(w.range())).toList());
+        windows.put(node.slot(), requested.stream().map(w -> widened(w.range())).toList());
       }
       for (TestNode other : others(node)) {
         step(node, "announced " + parts);
@@ -367,7 +367,7 @@ public final class InProcessTestCluster implements AutoCloseable {
 
   // ---- death
 
-  void died() {
+  void onNodeDied() {
     token.wakeWaiters();
     resync.wakeWaiters();
   }
@@ -375,17 +375,17 @@ public final class InProcessTestCluster implements AutoCloseable {
   /** Kills a node and recovers from its death. */
   public void kill(TestNode node) throws IOException {
     node.die("killed");
-    bury(node);
+    recoverFrom(node);
   }
 
   /** Treats a node's lease as expired, so that none of its requests is still in flight. */
-  void notice(TestNode dead) {
+  void declareDead(TestNode dead) {
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .pollInterval(Duration.ofMillis(1))
         .until(() -> dead.inFlight.get() == 0);
     synchronized (this) {
-      if (everybody.remove(dead)) {
+      if (allNodes.remove(dead)) {
         takeovers.add(dead.slot());
         deaths++;
       }
@@ -396,12 +396,12 @@ public final class InProcessTestCluster implements AutoCloseable {
    * Does what the survivors do when a node is dead: recovers its unfinished change and takes over
    * its slot.
    */
-  public void bury(TestNode dead) throws IOException {
-    notice(dead);
+  public void recoverFrom(TestNode dead) throws IOException {
+    declareDead(dead);
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .pollInterval(Duration.ofMillis(1))
-        .until(() -> dead.calling.get() == 0);
+        .until(() -> dead.callsInFlight.get() == 0);
     Set<TestNode> held;
     synchronized (this) {
       view.remove(dead.slot(), dead);
@@ -455,8 +455,8 @@ public final class InProcessTestCluster implements AutoCloseable {
     survivors.forEach(node -> node.control().resume());
   }
 
-  /** Retries the takeovers that no node could complete during {@link #bury}. */
-  void adoptWhatIsLeft() throws IOException {
+  /** Retries the takeovers that no node could complete during {@link #recoverFrom}. */
+  void retryTakeovers() throws IOException {
     Set<Integer> left;
     synchronized (this) {
       left = Set.copyOf(takeovers);
@@ -467,7 +467,8 @@ public final class InProcessTestCluster implements AutoCloseable {
   }
 
   /**
-   * Takes over a slot under the token, which excludes other changes. If a node died holding the token, that death is handled first.
+   * Takes over a slot under the token, which excludes other changes. If a node died holding the
+   * token, that death is handled first.
    */
   private void adopt(int slot) throws IOException {
     for (TestNode node : nodes()) {
@@ -475,7 +476,7 @@ public final class InProcessTestCluster implements AutoCloseable {
         continue;
       }
       try {
-        NodeLock.Ticket ticket = tokenAmongLiving(node);
+        NodeLock.Ticket ticket = acquireTakeoverToken(node);
         try {
           if (waitsForTakeover(slot)) {
             node.control().adopt(slot);
@@ -499,12 +500,13 @@ public final class InProcessTestCluster implements AutoCloseable {
     return takeovers.contains(slot);
   }
 
-  private NodeLock.Ticket tokenAmongLiving(TestNode node) throws IOException, InterruptedException {
+  private NodeLock.Ticket acquireTakeoverToken(TestNode node)
+      throws IOException, InterruptedException {
     Optional<NodeLock.Ticket> ticket = token.acquireFromLiving(node);
     while (ticket.isEmpty()) {
       Optional<TestNode> owner = token.deadOwner();
       if (owner.isPresent()) {
-        bury(owner.get());
+        recoverFrom(owner.get());
       }
       ticket = token.acquireFromLiving(node);
     }

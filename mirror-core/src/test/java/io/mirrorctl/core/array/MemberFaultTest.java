@@ -47,13 +47,13 @@ class MemberFaultTest {
   private static final SectorRange SUPERBLOCK = SectorRange.ofLength(8, 8);
   private static final SectorRange BITMAP = SectorRange.ofLength(16, 8);
 
-  private static MemberState faulty(LocalMirror mirror, SimDisk disk) {
+  private static MemberState assertFaulty(LocalMirror mirror, SimDisk disk) {
     MemberState state = state(mirror, disk);
     assertThat(state).isInstanceOf(MemberState.Faulty.class);
     return state;
   }
 
-  private static void inSync(LocalMirror mirror, SimDisk... disks) {
+  private static void assertInSync(LocalMirror mirror, SimDisk... disks) {
     for (SimDisk disk : disks) {
       assertThat(state(mirror, disk)).as(disk.name()).isInstanceOf(MemberState.InSync.class);
     }
@@ -73,7 +73,7 @@ class MemberFaultTest {
       assertThat(read(mirror, 0, 4 * MIB)).isEqualTo(bytes(7, 4 * MIB));
       assertThat(events.stream().filter(ArrayEvent.ReadErrorCorrected.class::isInstance))
           .hasSize(1);
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       assertThat(
               member(mirror, disks.get(0)).readErrors() + member(mirror, disks.get(1)).readErrors())
           .isEqualTo(1);
@@ -100,7 +100,7 @@ class MemberFaultTest {
         }
       }
       assertThat(read(mirror, 0, 4 * MIB)).isEqualTo(bytes(7, 4 * MIB));
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
     }
   }
 
@@ -114,7 +114,7 @@ class MemberFaultTest {
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4096);
       disks.get(1).inject(SimFault.writes(onDisk(disks.get(1), 0, 512), IoFailure.MEDIUM));
-      var asked = new AtomicInteger();
+      var calls = new AtomicInteger();
       boolean written =
           mirror
               .device()
@@ -122,12 +122,12 @@ class MemberFaultTest {
                   0,
                   4096,
                   held -> {
-                    held.put(bytes(7 + asked.incrementAndGet(), 4096));
+                    held.put(bytes(7 + calls.incrementAndGet(), 4096));
                     return true;
                   },
                   WriteOption.NONE);
       assertThat(written).isTrue();
-      assertThat(asked).hasValue(1);
+      assertThat(calls).hasValue(1);
       assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.Faulty.class);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(8, 4096));
     }
@@ -141,7 +141,7 @@ class MemberFaultTest {
       SimDisk reader = ArrayRig.readerOf(mirror, disks, 0);
       reader.inject(SimFault.reads(onDisk(reader, 0, 512), IoFailure.MEDIUM));
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(7, 4096));
-      faulty(mirror, reader);
+      assertFaulty(mirror, reader);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(7, 4096));
     }
   }
@@ -160,11 +160,11 @@ class MemberFaultTest {
       bad.inject(SimFault.reads(sector, IoFailure.MEDIUM));
       bad.inject(SimFault.writes(sector, IoFailure.MEDIUM));
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(7, 4096));
-      faulty(mirror, bad);
+      assertFaulty(mirror, bad);
       bad.heal();
       mirror.array().members().reAdd(bad.name());
       awaitInSync(mirror);
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       assertEqualData(disks.get(0), disks.get(1));
     }
   }
@@ -178,7 +178,7 @@ class MemberFaultTest {
         disk.inject(SimFault.reads(onDisk(disk, 8192, 512), IoFailure.MEDIUM).healedByRewrite());
       }
       assertThatThrownBy(() -> read(mirror, 0, MIB)).isInstanceOf(DeviceException.class);
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       assertThat(read(mirror, 0, 8192)).isEqualTo(bytes(7, 8192));
       write(mirror, 8192, 8, 512);
       assertThat(read(mirror, 8192, 1024)).startsWith(bytes(8, 512)).endsWith(bytes(7, 512));
@@ -193,12 +193,12 @@ class MemberFaultTest {
       write(mirror, 0, 7, MIB);
       SimDisk reader = ArrayRig.readerOf(mirror, disks, 0);
       for (int i = 0; i < 4; i++) {
-        inSync(mirror, disks.get(0), disks.get(1));
+        assertInSync(mirror, disks.get(0), disks.get(1));
         reader.inject(
             SimFault.reads(onDisk(reader, i * 4096L, 512), IoFailure.MEDIUM).healedByRewrite());
         assertThat(read(mirror, i * 4096L, 512)).isEqualTo(bytes(7, 512));
       }
-      faulty(mirror, reader);
+      assertFaulty(mirror, reader);
     }
   }
 
@@ -210,12 +210,12 @@ class MemberFaultTest {
     try (LocalMirror mirror = assemble(disks)) {
       disks.get(1).inject(SimFault.writes(onDisk(disks.get(1), 0, 4096), IoFailure.MEDIUM).once());
       write(mirror, 0, 7, 4096);
-      faulty(mirror, disks.get(1));
+      assertFaulty(mirror, disks.get(1));
       assertThat(superblock(disks.get(0)).roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
       assertThat(superblock(disks.get(1)).events()).isLessThan(superblock(disks.get(0)).events());
       mirror.array().members().reAdd("disk1");
       awaitInSync(mirror);
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       assertEqualData(disks.get(0), disks.get(1));
     }
   }
@@ -236,7 +236,7 @@ class MemberFaultTest {
       assertThatThrownBy(() -> write(mirror, 0, 2, 4096))
           .isInstanceOfSatisfying(
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE));
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       assertThat(List.copyOf(events)).anyMatch(ArrayEvent.WriteFailed.class::isInstance);
       awaitInSync(mirror);
       assertEqualData(disks.get(0), disks.get(1));
@@ -275,7 +275,7 @@ class MemberFaultTest {
       long before = disks.get(1).count(SimOperation.Kind.FLUSH);
       mirror.flush();
       assertThat(disks.get(1).count(SimOperation.Kind.FLUSH)).isEqualTo(before + 1);
-      faulty(mirror, disks.get(1));
+      assertFaulty(mirror, disks.get(1));
     }
   }
 
@@ -290,7 +290,7 @@ class MemberFaultTest {
           disk.inject(SimFault.flushes(IoFailure.MEDIUM).once());
         }
         assertThatThrownBy(mirror::flush).isInstanceOf(DeviceException.class);
-        inSync(mirror, disks.get(0), disks.get(1));
+        assertInSync(mirror, disks.get(0), disks.get(1));
         mirror.flush();
         mirror.array().clearIdleBits();
         assertThat(mirror.array().status().dirtyChunks()).isEqualTo(1);
@@ -305,7 +305,7 @@ class MemberFaultTest {
     try (LocalMirror mirror = assemble(disks)) {
       disks.get(0).inject(SimFault.writes(BITMAP, IoFailure.MEDIUM).once());
       write(mirror, 0, 1, 4096);
-      faulty(mirror, disks.get(0));
+      assertFaulty(mirror, disks.get(0));
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(1, 4096));
     }
   }
@@ -319,7 +319,7 @@ class MemberFaultTest {
       }
       assertThatThrownBy(() -> write(mirror, 0, 1, 4096)).isInstanceOf(DeviceException.class);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(0, 4096));
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       disks.forEach(SimDisk::heal);
       write(mirror, 0, 2, 4096);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(2, 4096));
@@ -332,9 +332,9 @@ class MemberFaultTest {
     try (LocalMirror mirror = assemble(disks)) {
       disks.get(1).inject(SimFault.writes(SUPERBLOCK, IoFailure.MEDIUM));
       mirror.array().members().fail("disk0");
-      faulty(mirror, disks.get(0));
-      faulty(mirror, disks.get(1));
-      inSync(mirror, disks.get(2));
+      assertFaulty(mirror, disks.get(0));
+      assertFaulty(mirror, disks.get(1));
+      assertInSync(mirror, disks.get(2));
       assertThat(superblock(disks.get(2)).roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
     }
   }
@@ -349,7 +349,7 @@ class MemberFaultTest {
       assertThatThrownBy(() -> write(mirror, 65536, 1, 512)).hasMessageContaining("recorded");
       disks.get(1).heal();
       write(mirror, 0, 2, 512);
-      faulty(mirror, disks.get(0));
+      assertFaulty(mirror, disks.get(0));
       assertThat(read(mirror, 0, 512)).isEqualTo(bytes(2, 512));
     }
   }
@@ -373,7 +373,7 @@ class MemberFaultTest {
     }
     List<SimDisk> after = reopen(disks);
     try (LocalMirror mirror = assemble(after)) {
-      inSync(mirror, after.get(0), after.get(1));
+      assertInSync(mirror, after.get(0), after.get(1));
     }
   }
 
@@ -408,7 +408,7 @@ class MemberFaultTest {
         disk.heal();
       }
       assertThat(interrupts.get()).isGreaterThan(4);
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       disks.forEach(disk -> disk.setHook(_ -> {}));
       assertThat(read(mirror, 0, 8192)).startsWith(bytes(2, 4096)).endsWith(bytes(3, 4096));
     }
@@ -453,7 +453,7 @@ class MemberFaultTest {
       }
       client.join();
       assertThat(done).isTrue();
-      inSync(mirror, disks.get(0), disks.get(1));
+      assertInSync(mirror, disks.get(0), disks.get(1));
       awaitInSync(mirror);
       assertEqualData(disks.get(0), disks.get(1));
     }

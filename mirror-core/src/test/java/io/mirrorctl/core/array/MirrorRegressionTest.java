@@ -65,16 +65,16 @@ class MirrorRegressionTest {
   }
 
   /** Blocks the first modification of this range on the disk until it is released. */
-  private static final class Held {
+  private static final class WriteBlocker {
     private final CountDownLatch reached = new CountDownLatch(1);
-    private final CountDownLatch go = new CountDownLatch(1);
+    private final CountDownLatch released = new CountDownLatch(1);
     private final AtomicInteger count = new AtomicInteger();
 
-    Held(SimDisk disk, SectorRange range) {
+    WriteBlocker(SimDisk disk, SectorRange range) {
       disk.setHook(operation -> {
         if (operation.changes(range) && count.getAndIncrement() == 0) {
           reached.countDown();
-          await(go);
+          await(released);
         }
       });
     }
@@ -185,7 +185,7 @@ class MirrorRegressionTest {
       createArray(byBitmap ? BitmapKind.INTERNAL : BitmapKind.NONE, disks);
       try (LocalMirror mirror = assemble(disks)) {
         mirror.array().members().fail("disk1");
-        Held held = new Held(disks.get(0), onDisk(disks.get(0), 3 * MIB, 512));
+        WriteBlocker held = new WriteBlocker(disks.get(0), onDisk(disks.get(0), 3 * MIB, 512));
         Future<?> write =
             clients.submit(() -> {
               write(mirror, 3 * MIB, 5, 512);
@@ -200,7 +200,7 @@ class MirrorRegressionTest {
         // The change waits for the write, which goes to the old set of members.
         Thread.sleep(20);
         assertThat(back.isDone()).isFalse();
-        held.go.countDown();
+        held.released.countDown();
         write.get();
         back.get();
         awaitInSync(mirror);
@@ -285,7 +285,7 @@ class MirrorRegressionTest {
     List<SimDisk> disks = newDisks(3);
     try (LocalMirror mirror = assemble(disks)) {
       SectorRange place = onDisk(disks.get(2), 0, 4096);
-      Held held = new Held(disks.get(2), place);
+      WriteBlocker held = new WriteBlocker(disks.get(2), place);
       Future<?> first =
           clients.submit(() -> {
             write(mirror, 0, 1, 4096);
@@ -300,7 +300,7 @@ class MirrorRegressionTest {
       Thread.sleep(20);
       assertThat(second.isDone()).isFalse();
       disks.get(1).inject(SimFault.writes(onDisk(disks.get(1), 0, 512), IoFailure.MEDIUM).once());
-      held.go.countDown();
+      held.released.countDown();
       first.get();
       second.get();
       assertThat(read(mirror, 0, 6144)).startsWith(bytes(1, 2048)).endsWith(bytes(2, 4096));
@@ -346,7 +346,7 @@ class MirrorRegressionTest {
   void aWriteThatLostAMemberIsNotAcknowledgedBeforeTheOthersRecordTheLoss() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
-      Held superblock = new Held(disks.get(0), SectorRange.ofLength(8, 8));
+      WriteBlocker superblock = new WriteBlocker(disks.get(0), SectorRange.ofLength(8, 8));
       disks.get(1).inject(SimFault.writes(onDisk(disks.get(1), 0, 512), IoFailure.MEDIUM));
       Future<?> write =
           clients.submit(() -> {
@@ -356,7 +356,7 @@ class MirrorRegressionTest {
       superblock.reached.await();
       Thread.sleep(20);
       assertThat(write.isDone()).isFalse();
-      superblock.go.countDown();
+      superblock.released.countDown();
       write.get();
       assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.Faulty.class);
     }

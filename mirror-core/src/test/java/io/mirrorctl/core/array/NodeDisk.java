@@ -29,13 +29,13 @@ import org.jspecify.annotations.Nullable;
 public final class NodeDisk implements VolatileCacheDevice {
   private volatile BlockDevice leased;
   private final TestLease lease;
-  private final boolean starts;
+  private final boolean supportsAsync;
   private final AtomicInteger inFlight;
   private volatile SimDisk.Hook hook = _ -> {};
   private volatile IoFailure broken;
   private volatile long sizeBytes;
   private volatile boolean remote;
-  private volatile boolean hurried;
+  private volatile boolean retryExtensionCancelled;
   private volatile @Nullable ConnectionCheck admission;
 
   /**
@@ -48,7 +48,7 @@ public final class NodeDisk implements VolatileCacheDevice {
   public NodeDisk(BlockDevice disk, TestLease lease, AtomicInteger inFlight) {
     this.leased = new LeasedDevice(disk, lease);
     this.lease = lease;
-    this.starts = disk instanceof AsyncBatchDisk;
+    this.supportsAsync = disk instanceof AsyncBatchDisk;
     this.inFlight = inFlight;
     this.sizeBytes = disk.sizeBytes();
   }
@@ -71,11 +71,11 @@ public final class NodeDisk implements VolatileCacheDevice {
 
   @Override
   public void cancelRetryExtension() {
-    hurried = true;
+    retryExtensionCancelled = true;
   }
 
-  public boolean wasHurried() {
-    return hurried;
+  public boolean wasRetryExtensionCancelled() {
+    return retryExtensionCancelled;
   }
 
   @Override
@@ -84,28 +84,28 @@ public final class NodeDisk implements VolatileCacheDevice {
   }
 
   /** Redirects this path to another disk without the node noticing. */
-  public void leadsTo(BlockDevice disk) {
+  public void redirectTo(BlockDevice disk) {
     leased = new LeasedDevice(disk, lease);
   }
 
   /**
    * Simulates a reconnect that reaches the given disk, and throws if that disk must not be used.
    */
-  public void meets(SimDisk found) throws IOException {
+  public void simulateReconnect(SimDisk found) throws IOException {
     Objects.requireNonNull(admission, "the array asks for no proof").check(found);
   }
 
   /** Sets the disk size that this node sees. */
-  public void shows(long bytes) {
+  public void setSizeBytes(long bytes) {
     sizeBytes = bytes;
   }
 
-  public void breaks(IoFailure failure) {
+  public void failWith(IoFailure failure) {
     broken = failure;
   }
 
   /** Repairs the path and returns whether it was broken. */
-  public boolean heals() {
+  public boolean heal() {
     boolean was = broken != null;
     broken = null;
     return was;
@@ -127,7 +127,7 @@ public final class NodeDisk implements VolatileCacheDevice {
     void run() throws IOException;
   }
 
-  private void pass(
+  private void execute(
       SimOperation.Kind kind, long offset, long length, Set<WriteOption> options, Io io)
       throws IOException {
     inFlight.incrementAndGet();
@@ -165,7 +165,7 @@ public final class NodeDisk implements VolatileCacheDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    pass(
+    execute(
         SimOperation.Kind.READ,
         offset,
         into.remaining(),
@@ -175,7 +175,7 @@ public final class NodeDisk implements VolatileCacheDevice {
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    pass(
+    execute(
         SimOperation.Kind.WRITE,
         offset,
         from.remaining(),
@@ -185,18 +185,18 @@ public final class NodeDisk implements VolatileCacheDevice {
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    return starts
+    return supportsAsync
         && new AsyncBatchDisk(this, Env.system().io()).start(batch, offset, buffer, transfer);
   }
 
   @Override
   public void flush() throws IOException {
-    pass(SimOperation.Kind.FLUSH, 0, 0, WriteOption.NONE, leased::flush);
+    execute(SimOperation.Kind.FLUSH, 0, 0, WriteOption.NONE, leased::flush);
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    pass(
+    execute(
         SimOperation.Kind.DISCARD,
         offset,
         length,
@@ -206,7 +206,7 @@ public final class NodeDisk implements VolatileCacheDevice {
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    pass(
+    execute(
         SimOperation.Kind.ZERO,
         offset,
         length,

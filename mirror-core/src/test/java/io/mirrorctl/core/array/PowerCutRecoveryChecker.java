@@ -44,7 +44,7 @@ final class PowerCutRecoveryChecker {
   }
 
   /** Returns the number of distinct outcomes. */
-  long different() {
+  long distinctOutcomes() {
     return seen.size();
   }
 
@@ -52,15 +52,16 @@ final class PowerCutRecoveryChecker {
    * Checks one outcome.
    *
    * @param promised the versions that must be present
-   * @param whole whether no member was ever failed
+   * @param neverDegraded whether no member was ever failed
    */
-  void check(List<DiskImage> images, SectorOracle oracle, int[] promised, boolean whole)
+  void check(List<DiskImage> images, SectorOracle oracle, int[] promised, boolean neverDegraded)
       throws IOException {
     outcomes++;
-    HashCode due =
-        Hashing.murmur3_128().hashString(oracle.describeAccepted(promised) + " " + whole, UTF_8);
-    List<HashCode> prints = images.stream().map(DiskImage::fingerprint).toList();
-    if (!seen.add(Hashing.combineOrdered(Iterables.concat(prints, List.of(due))))) {
+    HashCode expectation =
+        Hashing.murmur3_128()
+            .hashString(oracle.describeAccepted(promised) + " " + neverDegraded, UTF_8);
+    List<HashCode> fingerprints = images.stream().map(DiskImage::fingerprint).toList();
+    if (!seen.add(Hashing.combineOrdered(Iterables.concat(fingerprints, List.of(expectation))))) {
       return;
     }
     List<SimDisk> disks = disks(images);
@@ -80,19 +81,20 @@ final class PowerCutRecoveryChecker {
             .filter(AssemblyPlan.Placement::isInSync)
             .map(place -> place.candidate().disk())
             .toList();
-    if (whole && disks.size() == 2) { // A third disk may have partially replaced a member.
+    if (neverDegraded && disks.size() == 2) { // A third disk may have partially replaced a member.
       assertThat(inSync).as("members in sync").hasSize(2);
     }
-    MirrorArray array = CrashBench.assemble(disks, !whole, Runnable::run);
+    MirrorArray array = CrashBench.assemble(disks, !neverDegraded, Runnable::run);
     byte[] data = CrashBench.read(array);
     oracle.check(data, promised);
-    makeWhole(array, disks, data);
+    recoverAndVerify(array, disks, data);
     for (int disk = 0; disk < disks.size(); disk++) {
       boolean isNew =
           inSync.contains(disks.get(disk).name())
-              && seenAlone.add(Hashing.combineOrdered(List.of(prints.get(disk), due)));
+              && seenAlone.add(
+                  Hashing.combineOrdered(List.of(fingerprints.get(disk), expectation)));
       if (isNew) {
-        withOnly(disk, images, oracle, promised);
+        checkAlone(disk, images, oracle, promised);
       }
     }
   }
@@ -113,10 +115,11 @@ final class PowerCutRecoveryChecker {
    * Recovers the array and checks that reads remain stable and that all members end up identical
    * and clean.
    */
-  private void makeWhole(MirrorArray array, List<SimDisk> disks, byte[] data) throws IOException {
+  private void recoverAndVerify(MirrorArray array, List<SimDisk> disks, byte[] data)
+      throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
       if (member.state() instanceof MemberState.Faulty) {
-        takeBack(array, member.disk());
+        reAddOrRemove(array, member.disk());
       }
     }
     assertThat(CrashBench.read(array)).as("what is read before the resync").isEqualTo(data);
@@ -136,7 +139,7 @@ final class PowerCutRecoveryChecker {
   }
 
   /** Re-adds a disk, or removes it if it has been replaced or never had a role. */
-  private static void takeBack(MirrorArray array, String disk) throws IOException {
+  private static void reAddOrRemove(MirrorArray array, String disk) throws IOException {
     boolean isBack = false;
     if (isAnyRoleVacant(array)) {
       try {
@@ -182,7 +185,7 @@ final class PowerCutRecoveryChecker {
   }
 
   /** Runs one member alone for a while, and then brings the other members back. */
-  private void withOnly(int disk, List<DiskImage> images, SectorOracle oracle, int[] promised)
+  private void checkAlone(int disk, List<DiskImage> images, SectorOracle oracle, int[] promised)
       throws IOException {
     List<SimDisk> disks = disks(images);
     MirrorArray alone = CrashBench.assemble(List.of(disks.get(disk)), true, Runnable::run);
@@ -193,6 +196,6 @@ final class PowerCutRecoveryChecker {
     disks.set(disk, disks.get(disk).reopen());
     MirrorArray array = CrashBench.assemble(disks, true, Runnable::run);
     assertThat(CrashBench.read(array)).as("what %s had alone", disks.get(disk)).isEqualTo(data);
-    makeWhole(array, disks, data);
+    recoverAndVerify(array, disks, data);
   }
 }

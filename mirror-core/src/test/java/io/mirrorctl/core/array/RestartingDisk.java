@@ -32,21 +32,21 @@ public final class RestartingDisk implements VolatileCacheDevice {
   }
 
   /** Restarts the server with the given disk. */
-  public void serves(SimDisk next) {
+  public void restartWith(SimDisk next) {
     ConnectionCheck by;
     synchronized (this) {
       disk = next;
       refusal = new IOException("it is not checked yet");
       by = Objects.requireNonNull(admission, "the array asks for no proof");
     }
-    IOException answer = null;
+    IOException rejection = null;
     try {
       by.check(next);
     } catch (IOException e) {
-      answer = e;
+      rejection = e;
     }
     synchronized (this) {
-      refusal = answer;
+      refusal = rejection;
     }
   }
 
@@ -105,12 +105,12 @@ public final class RestartingDisk implements VolatileCacheDevice {
   }
 
   /** Executes a call. A request that is in progress during a restart is lost. */
-  private void ask(Call call) throws IOException {
-    SimDisk asked = served();
+  private void execute(Call call) throws IOException {
+    SimDisk target = served();
     try {
-      call.on(asked);
+      call.on(target);
     } catch (DeviceException e) {
-      throw asked == disk() ? e : loss();
+      throw target == disk() ? e : loss();
     }
   }
 
@@ -141,27 +141,27 @@ public final class RestartingDisk implements VolatileCacheDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    ask(served -> served.read(offset, into));
+    execute(served -> served.read(offset, into));
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    ask(served -> served.write(offset, from, options));
+    execute(served -> served.write(offset, from, options));
   }
 
   @Override
   public void flush() throws IOException {
-    ask(served -> served.flush());
+    execute(served -> served.flush());
   }
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    ask(served -> served.discard(offset, length, options));
+    execute(served -> served.discard(offset, length, options));
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    ask(served -> served.writeZeroes(offset, length, options));
+    execute(served -> served.writeZeroes(offset, length, options));
   }
 
   @Override

@@ -4,10 +4,10 @@ import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitAnyOutcome;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
 import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
-import static io.mirrorctl.core.array.ClusteredArrayRig.end;
 import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
 import static io.mirrorctl.core.array.ClusteredArrayRig.start;
@@ -121,7 +121,7 @@ class SharedArrayTest {
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
       long before = cluster.superblock(0).events();
-      one.disk(1).breaks(IoFailure.GONE);
+      one.disk(1).failWith(IoFailure.GONE);
       one.write(0, 7, CHUNK);
       for (TestNode node : List.of(one, two, three)) {
         assertThat(node.state(1)).isInstanceOf(MemberState.Faulty.class);
@@ -165,7 +165,7 @@ class SharedArrayTest {
             });
         for (int value = 1; value <= 20; value++) {
           if (value == 10) {
-            one.disk(round % 3).breaks(IoFailure.GONE);
+            one.disk(round % 3).failWith(IoFailure.GONE);
           }
           one.write(0, value, 512);
           synchronized (newest) {
@@ -193,11 +193,11 @@ class SharedArrayTest {
       breakTogether(two.disk(1), together);
       var first = start(() -> one.write(0, 1, CHUNK));
       var second = start(() -> two.write(CHUNK, 2, CHUNK));
-      end(first);
-      end(second);
+      awaitAnyOutcome(first);
+      awaitAnyOutcome(second);
       for (TestNode node : List.of(one, two)) {
         if (node.isDead()) {
-          cluster.bury(node);
+          cluster.recoverFrom(node);
         }
       }
       assertThat(three.isDead()).isFalse();
@@ -225,7 +225,7 @@ class SharedArrayTest {
           } catch (Exception e) {
             throw new AssertionError(e);
           }
-          disk.breaks(IoFailure.GONE);
+          disk.failWith(IoFailure.GONE);
         }
       }
     });
@@ -242,13 +242,13 @@ class SharedArrayTest {
       TestNode one = cluster.join();
       TestNode two = cluster.joinIdle();
       one.fail(1);
-      ClusteredArrayRig.Stop stop =
-          new ClusteredArrayRig.Stop(disks.get(0), two.disk(0), 7L * CHUNK, CHUNK);
+      ClusteredArrayRig.WriteBlocker stop =
+          new ClusteredArrayRig.WriteBlocker(disks.get(0), two.disk(0), 7L * CHUNK, CHUNK);
       var write = start(() -> two.write(7L * CHUNK, 7, CHUNK));
       stop.awaitReached();
       var reAdd = start(() -> one.reAdd(1));
       assertWaits(reAdd);
-      stop.go();
+      stop.release();
       finish(write);
       finish(reAdd);
       awaitInSync(one);

@@ -6,8 +6,8 @@ import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.PIECE;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.at;
+import static io.mirrorctl.core.array.SharedBadBlocksTest.failWritesTo;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.logged;
-import static io.mirrorctl.core.array.SharedBadBlocksTest.spoil;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.withLogs;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -35,8 +35,8 @@ class SharedBadBlockLogTest {
   @Test
   void aReAddedDiskSuppliesTheOtherDisksBadBlocksUnlessTheirChunkWasWritten() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
-    spoil(disks.get(0), 5L * CHUNK, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 5L * CHUNK, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -70,7 +70,7 @@ class SharedBadBlockLogTest {
     }
     log(bad, BadBlockLog.of(all));
     long last = 2L * entries * PIECE;
-    spoil(bad, last - PIECE, 4 * PIECE);
+    failWritesTo(bad, last - PIECE, 4 * PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -136,7 +136,7 @@ class SharedBadBlockLogTest {
   void writingANewLogLeavesThePreviousOneIntact() throws Exception {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
-    spoil(bad, 0, 4L << 20);
+    failWritesTo(bad, 0, 4L << 20);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       for (int i = 0; i < 3; i++) {
@@ -166,7 +166,7 @@ class SharedBadBlockLogTest {
       TestNode two = cluster.join();
       one.write(offset, 1, CHUNK);
       one.array().clearIdleBits();
-      spoil(disks.get(0), offset, PIECE);
+      failWritesTo(disks.get(0), offset, PIECE);
       cluster.steps((sender, at) -> {
         if (sender == one && at.equals("held itself")) {
           disks.get(1).inject(SimFault.everything(IoFailure.GONE));
@@ -184,8 +184,8 @@ class SharedBadBlockLogTest {
   void aLogOverwrittenByALateWriteIsRewrittenWithTheSuperblocks() throws Exception {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
-    spoil(bad, 0, PIECE);
-    spoil(bad, 2 * PIECE, PIECE);
+    failWritesTo(bad, 0, PIECE);
+    failWritesTo(bad, 2 * PIECE, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -215,7 +215,7 @@ class SharedBadBlockLogTest {
         TestNode one = cluster.join();
         TestNode two = cluster.join();
         one.write(offset, 1, CHUNK);
-        spoil(bad, offset, PIECE);
+        failWritesTo(bad, offset, PIECE);
         one.write(offset, 2, CHUNK);
         BadBlockLog before = logged(bad);
         one.array().clearIdleBits();
@@ -235,7 +235,7 @@ class SharedBadBlockLogTest {
   @Test
   void theLogSurvivesBitmapRemovalAndPreventsBitmapReplacement() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {
       ArrayRig.write(mirror, 0, 7, CHUNK);
       var another = new NextBitmap(BitmapKind.CLUSTERED, 8, "c", CHUNK);
@@ -258,7 +258,7 @@ class SharedBadBlockLogTest {
   @Test
   void withoutALogAWriteErrorFailsTheDiskAsInLinux() throws Exception {
     List<SimDisk> disks = ClusteredArrayRig.clustered(2);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();

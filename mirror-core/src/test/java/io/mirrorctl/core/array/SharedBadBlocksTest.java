@@ -45,7 +45,7 @@ class SharedBadBlocksTest {
   }
 
   /** Makes all further writes to the given range of this disk fail. */
-  static void spoil(SimDisk disk, long offset, long length) throws IOException {
+  static void failWritesTo(SimDisk disk, long offset, long length) throws IOException {
     disk.inject(SimFault.writes(ArrayRig.onDisk(disk, offset, length), IoFailure.MEDIUM));
   }
 
@@ -68,7 +68,7 @@ class SharedBadBlocksTest {
         TestNode one = cluster.join();
         TestNode two = cluster.join();
         one.write(offset, 1, CHUNK);
-        spoil(bad, offset + 2 * PIECE, PIECE);
+        failWritesTo(bad, offset + 2 * PIECE, PIECE);
         one.write(offset, 2, CHUNK);
         assertThat(two.read(offset, CHUNK)).isEqualTo(filled(2));
         assertThat(two.state(0)).isInstanceOf(MemberState.InSync.class);
@@ -109,13 +109,13 @@ class SharedBadBlocksTest {
         TestNode two = cluster.join();
         TestNode three = cluster.join();
         one.write(offset, 1, PIECE);
-        spoil(bad, offset, PIECE);
+        failWritesTo(bad, offset, PIECE);
         ClusteredArrayRig.dieAt(cluster, one, step);
         CompletableFuture<Void> write = start(() -> one.write(offset, 2, PIECE));
-        ClusteredArrayRig.end(write);
+        ClusteredArrayRig.awaitAnyOutcome(write);
         assertThat(one.isDead()).isTrue();
         cluster.steps((_, _) -> {});
-        cluster.bury(one);
+        cluster.recoverFrom(one);
         byte[] seen = two.read(offset, PIECE);
         assertThat(three.read(offset, PIECE)).isEqualTo(seen);
         awaitInSync(two);
@@ -136,7 +136,7 @@ class SharedBadBlocksTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void allNodesReadTheSameDataAfterTheWriterDiesAtAnyStep(boolean powerGoes) throws Exception {
+  void allNodesReadTheSameDataAfterTheWriterDiesAtAnyStep(boolean powerFails) throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = withLogs(2);
@@ -147,13 +147,13 @@ class SharedBadBlocksTest {
       one.write(offset, 1, CHUNK);
       one.array().device().flush();
       one.array().clearIdleBits();
-      spoil(disks.get(operations / 4 % 2), offset, PIECE);
+      failWritesTo(disks.get(operations / 4 % 2), offset, PIECE);
       ClusteredArrayRig.dieAtOperation(one, operations);
-      ClusteredArrayRig.end(start(() -> one.write(offset, 2, CHUNK)));
+      ClusteredArrayRig.awaitAnyOutcome(start(() -> one.write(offset, 2, CHUNK)));
       one.disk(0).hook(_ -> {});
       one.disk(1).hook(_ -> {});
       died = one.isDead();
-      if (died && powerGoes) {
+      if (died && powerFails) {
         two.die("no power");
         Random random = new Random(operations);
         disks.forEach(disk -> disk.powerCut(random));
@@ -161,7 +161,7 @@ class SharedBadBlocksTest {
         cluster = new InProcessTestCluster(disks);
         two = cluster.join();
       } else if (died) {
-        cluster.bury(one);
+        cluster.recoverFrom(one);
       }
       byte[] seen = two.read(offset, CHUNK);
       for (byte each : seen) {
@@ -187,8 +187,8 @@ class SharedBadBlocksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      spoil(disks.get(0), 0, 2 * PIECE);
-      spoil(disks.get(1), 9L * CHUNK, PIECE);
+      failWritesTo(disks.get(0), 0, 2 * PIECE);
+      failWritesTo(disks.get(1), 9L * CHUNK, PIECE);
       one.write(0, 1, CHUNK);
       two.write(9L * CHUNK, 2, CHUNK);
       repair(two);
@@ -227,10 +227,10 @@ class SharedBadBlocksTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
-      spoil(disks.get(0), PIECE, PIECE);
+      failWritesTo(disks.get(0), PIECE, PIECE);
       one.write(0, 2, CHUNK);
-      spoil(disks.get(1), PIECE, PIECE);
-      spoil(disks.get(1), 3 * PIECE, PIECE);
+      failWritesTo(disks.get(1), PIECE, PIECE);
+      failWritesTo(disks.get(1), 3 * PIECE, PIECE);
       assertThatThrownBy(() -> two.write(0, 3, CHUNK))
           .isInstanceOfSatisfying(
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.MEDIUM));
@@ -255,9 +255,9 @@ class SharedBadBlocksTest {
       try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.join();
         one.write(offset, 1, CHUNK);
-        spoil(disks.get(0), offset, PIECE);
+        failWritesTo(disks.get(0), offset, PIECE);
         one.write(offset, 2, CHUNK);
-        spoil(disks.get(1), offset, PIECE);
+        failWritesTo(disks.get(1), offset, PIECE);
         assertThatThrownBy(() -> one.write(offset, 3, CHUNK)).isInstanceOf(IOException.class);
         awaitInSync(one);
         assertThat(one.read(offset + PIECE, PIECE)).isEqualTo(ArrayRig.bytes(3, PIECE));
@@ -274,7 +274,7 @@ class SharedBadBlocksTest {
   @Test
   void badRangesAreRoundedToWholePieces() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), PIECE, PIECE);
+    failWritesTo(disks.get(0), PIECE, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       cluster.join().write(PIECE + 1024, 1, 512);
       assertThat(logged(disks.get(0))).isEqualTo(at(disks.get(0), PIECE, PIECE));
@@ -285,8 +285,8 @@ class SharedBadBlocksTest {
   @Test
   void aWriteSucceedsIfTwoDisksHaveDifferentBadRanges() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
-    spoil(disks.get(1), 5 * PIECE, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(1), 5 * PIECE, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -302,7 +302,7 @@ class SharedBadBlocksTest {
   @Test
   void aRebuildLogsLostRangesAsBadUntilTheOperatorRepairsThem() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -312,7 +312,7 @@ class SharedBadBlocksTest {
       assertThatThrownBy(() -> two.read(0, PIECE)).isInstanceOf(IOException.class);
       assertThatThrownBy(() -> two.write(0, 3, PIECE)).isInstanceOf(IOException.class);
       two.write(PIECE, 3, PIECE);
-      SimDisk fresh = cluster.bring(new SimDisk("fresh", ArrayRig.DISK_BYTES));
+      SimDisk fresh = cluster.makeDiscoverable(new SimDisk("fresh", ArrayRig.DISK_BYTES));
       one.add(fresh);
       awaitInSync(one);
       awaitInSync(two);
@@ -338,20 +338,20 @@ class SharedBadBlocksTest {
       one.write(0, 1, CHUNK);
       one.fail(1);
       one.array().members().remove("disk1");
-      SimDisk sick = cluster.bring(new SimDisk("sick", ArrayRig.DISK_BYTES));
-      sick.inject(
+      SimDisk failing = cluster.makeDiscoverable(new SimDisk("sick", ArrayRig.DISK_BYTES));
+      failing.inject(
           SimFault.writes(
               SectorRange.ofLength(ArrayRig.dataStart(disks.get(0)) / 512 + 8, 8),
               IoFailure.MEDIUM));
-      one.add(sick);
+      one.add(failing);
       ClusteredArrayRig.awaitThat(
-          "it is failed", () -> two.state(sick.name()) instanceof MemberState.Faulty);
-      two.array().members().remove(sick.name());
-      SimDisk fresh = cluster.bring(new SimDisk("fresh", ArrayRig.DISK_BYTES));
+          "it is failed", () -> two.state(failing.name()) instanceof MemberState.Faulty);
+      two.array().members().remove(failing.name());
+      SimDisk fresh = cluster.makeDiscoverable(new SimDisk("fresh", ArrayRig.DISK_BYTES));
       two.add(fresh);
       awaitInSync(one);
       awaitInSync(two);
-      spoil(fresh, 0, PIECE);
+      failWritesTo(fresh, 0, PIECE);
       CompletableFuture<Void> write = start(() -> one.write(0, 2, CHUNK));
       finish(write);
       assertThat(two.read(0, CHUNK)).isEqualTo(filled(2));
@@ -367,11 +367,11 @@ class SharedBadBlocksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      spoil(disks.get(0), 0, PIECE);
+      failWritesTo(disks.get(0), 0, PIECE);
       List<CompletableFuture<Void>> writes = new ArrayList<>();
       cluster.steps((sender, at) -> {
         if (sender == one && at.equals("held itself") && writes.isEmpty()) {
-          two.disk(0).breaks(IoFailure.GONE);
+          two.disk(0).failWith(IoFailure.GONE);
           writes.add(start(() -> two.write(5L * CHUNK, 2, PIECE)));
           ClusteredArrayRig.awaitThat("it is lost there", () -> isLost(two, disks.get(0)));
         }
@@ -394,7 +394,7 @@ class SharedBadBlocksTest {
   @Test
   void aWriteThatReachedOnlyAFailedDiskIsNotAcknowledged() throws Exception {
     List<SimDisk> disks = withLogs(3);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {
       ArrayRig.write(mirror, 0, 1, CHUNK);
       disks.get(2).inject(SimFault.everything(IoFailure.GONE));
@@ -409,7 +409,7 @@ class SharedBadBlocksTest {
   @Test
   void aFlushFailsIfTheOnlyCopyOfARangeMayHaveBeenLost() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     List<RestartingDisk> served = disks.stream().map(RestartingDisk::new).toList();
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), served)) {
       ArrayRig.write(mirror, 0, 1, CHUNK);
@@ -425,7 +425,7 @@ class SharedBadBlocksTest {
   @Test
   void aRepairComparesTheSectorsNextToABadRange() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(0), 0, PIECE);
+    failWritesTo(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       one.write(0, 1, CHUNK);
@@ -444,7 +444,7 @@ class SharedBadBlocksTest {
   @Test
   void aStandaloneNodeAlsoLogsTheBadBlocksOfAClusteredArray() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    spoil(disks.get(1), 0, PIECE);
+    failWritesTo(disks.get(1), 0, PIECE);
     try (var mirror = ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks)) {
       ArrayRig.write(mirror, 0, 7, CHUNK);
       assertThat(ArrayRig.read(mirror, 0, CHUNK)).isEqualTo(filled(7));

@@ -4,13 +4,13 @@ import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitAnyOutcome;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
 import static io.mirrorctl.core.array.ClusteredArrayRig.begin;
 import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
 import static io.mirrorctl.core.array.ClusteredArrayRig.copyAll;
 import static io.mirrorctl.core.array.ClusteredArrayRig.dieAtOperation;
-import static io.mirrorctl.core.array.ClusteredArrayRig.end;
 import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
 import static io.mirrorctl.core.array.ClusteredArrayRig.start;
@@ -18,7 +18,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -41,7 +41,8 @@ class SharedCrashTest {
   /** Kills the node when its write has reached all disks except the given disk. */
   private static void dieInMidWrite(
       TestNode node, List<SimDisk> disks, int without, long offset, int fill) throws Exception {
-    var stop = new ClusteredArrayRig.Stop(disks.get(without), node.disk(without), offset, CHUNK);
+    var stop =
+        new ClusteredArrayRig.WriteBlocker(disks.get(without), node.disk(without), offset, CHUNK);
     CompletableFuture<Void> write = start(() -> node.write(offset, fill, CHUNK));
     stop.awaitReached();
     for (int disk = 0; disk < disks.size(); disk++) {
@@ -53,8 +54,8 @@ class SharedCrashTest {
       }
     }
     node.die("killed in mid-write");
-    stop.go();
-    end(write);
+    stop.release();
+    awaitAnyOutcome(write);
     assertThat(write).isCompletedExceptionally();
   }
 
@@ -67,7 +68,7 @@ class SharedCrashTest {
     for (int without = 0; without < 2; without++) {
       for (int unit = 0; unit < 6; unit++) {
         List<SimDisk> disks = clustered(2);
-        try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+        try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
           TestNode one = cluster.joinIdle();
           TestNode two = cluster.join();
           long offset = ((long) unit << 20) + CHUNK;
@@ -77,7 +78,7 @@ class SharedCrashTest {
           dieInMidWrite(one, disks, without, offset, 2);
           byte[] before = two.read(offset, CHUNK);
           disks.forEach(SimDisk::clearLog);
-          cluster.bury(one);
+          cluster.recoverFrom(one);
           awaitInSync(two);
           assertThat(two.read(offset, CHUNK)).isEqualTo(before);
           assertEqual(disks);
@@ -116,16 +117,16 @@ class SharedCrashTest {
   void theAssemblingNodeResyncsTheDirtyChunksOfAllDeadNodes() throws Exception {
     for (int without = 0; without < 2; without++) {
       List<SimDisk> disks = clustered(2);
-      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
       dieInMidWrite(one, disks, without, 0, 1);
       dieInMidWrite(two, disks, 1 - without, 20L * CHUNK, 2);
       dieInMidWrite(three, disks, without, 111L * CHUNK, 3);
-      cluster.bury(one);
-      cluster.bury(two);
-      cluster.bury(three);
+      cluster.recoverFrom(one);
+      cluster.recoverFrom(two);
+      cluster.recoverFrom(three);
       TestNode next = cluster.join();
       assertThat(next.slot()).as("a slot of the dead, or the last free one").isEqualTo(3);
       awaitInSync(next);
@@ -139,12 +140,12 @@ class SharedCrashTest {
   @Test
   void aSlotWithOnlyChunkZeroDirtyIsTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       dieInMidWrite(one, disks, 1, 0, 1);
       assertThat(Arrays.equals(ArrayRig.data(disks.get(0)), ArrayRig.data(disks.get(1)))).isFalse();
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       awaitInSync(two);
       assertEqual(disks);
       assertClean(cluster, disks);
@@ -160,18 +161,18 @@ class SharedCrashTest {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = clustered(2);
-      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.join();
       dieInMidWrite(one, disks, operations % 2, 30L * CHUNK, 1);
       dieAtOperation(two, operations);
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       died = two.isDead();
       two.disk(0).hook(_ -> {});
       two.disk(1).hook(_ -> {});
       if (died) {
-        cluster.bury(two);
+        cluster.recoverFrom(two);
       } else {
         two.startSync();
       }
@@ -190,16 +191,16 @@ class SharedCrashTest {
   void theNextNodeCompletesAnInterruptedTakeover() throws Exception {
     for (int operations = 1; operations <= 30; operations++) {
       List<SimDisk> disks = clustered(2);
-      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       dieInMidWrite(one, disks, operations % 2, 30L * CHUNK, 1);
       dieAtOperation(two, operations);
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       if (!two.isDead()) {
         two.die("killed after the takeover");
       }
-      cluster.bury(two);
+      cluster.recoverFrom(two);
       TestNode three = cluster.join();
       awaitInSync(three);
       assertEqual(disks);
@@ -212,22 +213,22 @@ class SharedCrashTest {
   @Test
   void aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode two = cluster.joinIdle();
       TestNode one = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
       one.fail(1);
       one.write(0, 1, CHUNK);
       one.reAdd(1);
-      FullResyncPass pass = begin(one).orElseThrow();
+      SyncCopyPass pass = begin(one).orElseThrow();
       copyAll(one, pass);
       long offset = 40L * CHUNK;
       dieInMidWrite(three, disks, 1, offset, 3);
-      cluster.bury(three); // Node two takes over the slot.
+      cluster.recoverFrom(three); // Node two takes over the slot.
       assertThat(two.array().status().neededChunks()).isEqualTo(1);
       assertThat(pass.finish()).isFalse();
       assertThat(one.state(1)).isInstanceOf(MemberState.Recovering.class);
-      FullResyncPass again = begin(one).orElseThrow();
+      SyncCopyPass again = begin(one).orElseThrow();
       copyAll(one, again);
       assertThat(again.finish()).isTrue();
       assertThat(two.state(1)).isInstanceOf(MemberState.InSync.class);
@@ -237,18 +238,18 @@ class SharedCrashTest {
 
   @Test
   void noRebuildBeginsBeforeTheBitsOfADeadNodeAreKnown() throws Exception {
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(clustered(2))) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(clustered(2))) {
       TestNode one = cluster.joinIdle();
       TestNode dead = cluster.joinIdle();
       one.fail(1);
       one.write(0, 1, CHUNK);
       one.reAdd(1);
       dead.die("killed");
-      cluster.notice(dead);
+      cluster.declareDead(dead);
 
-      Optional<FullResyncPass> pass = begin(one);
-      pass.ifPresent(FullResyncPass::abort);
-      cluster.bury(dead);
+      Optional<SyncCopyPass> pass = begin(one);
+      pass.ifPresent(SyncCopyPass::abort);
+      cluster.recoverFrom(dead);
 
       assertThat(pass).as("the rebuild").isEmpty();
     }
@@ -256,7 +257,7 @@ class SharedCrashTest {
 
   @Test
   void aMemberIsNotActivatedWhileAChunkStillNeedsCopying() throws Exception {
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(clustered(2))) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(clustered(2))) {
       TestNode node = cluster.joinIdle();
       node.fail(1);
       node.write(0, 1, CHUNK);
@@ -271,21 +272,21 @@ class SharedCrashTest {
   @Test
   void noMemberIsRebuiltWhileASlotWaitsForItsTakeover() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.joinIdle();
       one.fail(1);
       one.write(0, 1, CHUNK);
       three.die("killed");
-      cluster.notice(three);
+      cluster.declareDead(three);
       assertThat(cluster.deaths()).isNegative();
       int before = cluster.resyncsBegun();
       finish(start(() -> two.reAdd(1)));
       Thread.sleep(300);
       assertThat(cluster.resyncsBegun() - before).as("turns that were asked for").isLessThan(8);
       assertThat(two.state(1)).isInstanceOf(MemberState.Recovering.class);
-      cluster.bury(three);
+      cluster.recoverFrom(three);
       awaitInSync(one);
       awaitInSync(two);
       assertEqual(disks);
@@ -296,23 +297,23 @@ class SharedCrashTest {
   @Test
   void aMemberThatStaysInSyncAfterALocalFailureGetsTheBitsThatItMissed() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       var write = new AtomicReference<CompletableFuture<Void>>();
       cluster.steps((sender, at) -> {
         if (sender == two && at.equals("held itself")) {
-          one.disk(0).breaks(IoFailure.GONE);
-          one.disk(2).breaks(IoFailure.GONE);
+          one.disk(0).failWith(IoFailure.GONE);
+          one.disk(2).failWith(IoFailure.GONE);
           write.set(start(() -> one.write(0, 5, CHUNK)));
           awaitThat("disk 1 alone has it", () -> isOn(disks.get(1), 5));
-          boolean _ = one.disk(0).heals() && one.disk(2).heals();
+          boolean _ = one.disk(0).heal() && one.disk(2).heal();
         }
       });
-      two.disk(1).breaks(IoFailure.GONE);
+      two.disk(1).failWith(IoFailure.GONE);
       two.write(9L * CHUNK, 9, CHUNK);
       cluster.steps((_, _) -> {});
-      boolean _ = two.disk(1).heals();
+      boolean _ = two.disk(1).heal();
       finish(write.get());
       assertThat(one.state(2)).isInstanceOf(MemberState.InSync.class);
       assertThat(cluster.slot(2, one.slot()).dirtyRanges()).isNotEmpty();
@@ -331,7 +332,7 @@ class SharedCrashTest {
   @Test
   void theWindowOfADeadNodeStaysUntilItsBitsAreTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       ClusterPort.Permit permit = one.beginResync();
@@ -339,7 +340,7 @@ class SharedCrashTest {
       one.die("killed while it copied");
       var write = start(() -> two.write(0, 1, CHUNK));
       assertWaits(write);
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       finish(write);
       finish(start(() -> two.beginResync().close()));
     }
@@ -348,7 +349,7 @@ class SharedCrashTest {
   @Test
   void anotherNodeContinuesTheRebuildOfANodeThatDies() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       one.fail(1);
@@ -368,7 +369,7 @@ class SharedCrashTest {
           });
       one.startSync();
       awaitThat("it dies", one::isDead);
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       two.startSync();
       awaitInSync(two);
       for (int chunk = 0; chunk < 100; chunk++) {

@@ -41,7 +41,7 @@ class SharedLostSectorsTest {
 
   private static final long SECOND = MIB;
 
-  private SimDisk sick;
+  private SimDisk damaged;
   private SimDisk fresh;
   private InProcessTestCluster cluster;
   private TestNode one;
@@ -54,7 +54,7 @@ class SharedLostSectorsTest {
 
   /** Degrades the array to one disk, with a new disk available. */
   private void degrade(List<SimDisk> disks) throws Exception {
-    sick = disks.getFirst();
+    damaged = disks.getFirst();
     cluster = new InProcessTestCluster(disks);
     one = cluster.joinIdle();
     two = cluster.join();
@@ -65,18 +65,19 @@ class SharedLostSectorsTest {
     one.fail(1);
     one.array().members().remove("disk1");
     for (long bad : List.of(FIRST, SECOND)) {
-      sick.inject(
-          SimFault.reads(ArrayRig.onDisk(sick, bad, SECTOR), IoFailure.MEDIUM).healedByRewrite());
+      damaged.inject(
+          SimFault.reads(ArrayRig.onDisk(damaged, bad, SECTOR), IoFailure.MEDIUM)
+              .healedByRewrite());
     }
-    fresh = cluster.bring(new SimDisk("fresh", ArrayRig.DISK_BYTES));
+    fresh = cluster.makeDiscoverable(new SimDisk("fresh", ArrayRig.DISK_BYTES));
   }
 
-  private void rescue() throws Exception {
+  private void degradeAndRebuild() throws Exception {
     degrade(ClusteredArrayRig.clustered(2));
-    fill(fresh);
+    addAndRebuild(fresh);
   }
 
-  private void fill(SimDisk disk) throws IOException {
+  private void addAndRebuild(SimDisk disk) throws IOException {
     two.add(disk);
     awaitInSync(two);
   }
@@ -85,7 +86,7 @@ class SharedLostSectorsTest {
     return at(disk, FIRST, SECTOR).union(at(disk, SECOND, SECTOR));
   }
 
-  private static void assertHasAllBut(TestNode node, Long... lost) throws IOException {
+  private static void assertReadableExcept(TestNode node, Long... lost) throws IOException {
     for (long start : List.of(0L, SECOND)) {
       for (long at = start; at < start + 16 * SECTOR; at += SECTOR) {
         long sector = at;
@@ -103,70 +104,70 @@ class SharedLostSectorsTest {
   void readableDataIsCopiedAndAllNodesKnowTheLostSectorsEvenAfterARestart(boolean madeWithLogs)
       throws Exception {
     degrade(madeWithLogs ? SharedBadBlocksTest.withLogs(2) : ClusteredArrayRig.clustered(2));
-    fill(fresh);
-    assertThat(one.state(sick.name())).isInstanceOf(MemberState.InSync.class);
+    addAndRebuild(fresh);
+    assertThat(one.state(damaged.name())).isInstanceOf(MemberState.InSync.class);
     assertThat(one.state(fresh.name())).isInstanceOf(MemberState.InSync.class);
     assertThat(logged(fresh)).isEqualTo(both(fresh));
-    assertHasAllBut(one, FIRST, SECOND);
+    assertReadableExcept(one, FIRST, SECOND);
     one.fail(0);
-    assertHasAllBut(one, FIRST, SECOND);
-    assertHasAllBut(two, FIRST, SECOND);
+    assertReadableExcept(one, FIRST, SECOND);
+    assertReadableExcept(two, FIRST, SECOND);
     cluster.close();
-    cluster = new InProcessTestCluster(List.of(sick, fresh));
-    assertHasAllBut(cluster.join(), FIRST, SECOND);
+    cluster = new InProcessTestCluster(List.of(damaged, fresh));
+    assertReadableExcept(cluster.join(), FIRST, SECOND);
   }
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aWriteRepairsALostSectorForAllNodes(boolean sickOneIsGone) throws Exception {
-    rescue();
-    if (sickOneIsGone) {
+  void aWriteRepairsALostSectorForAllNodes(boolean damagedDiskFailed) throws Exception {
+    degradeAndRebuild();
+    if (damagedDiskFailed) {
       one.fail(0);
     }
     one.write(FIRST, 7, SECTOR);
     assertThat(logged(fresh)).isEqualTo(at(fresh, SECOND, SECTOR));
-    if (!sickOneIsGone) {
+    if (!damagedDiskFailed) {
       one.fail(0);
     }
-    assertHasAllBut(two, SECOND);
+    assertReadableExcept(two, SECOND);
   }
 
   @Test
   void aReAddedDiskGetsTheSectorsRestoredWhileItWasFaulty() throws Exception {
-    rescue();
+    degradeAndRebuild();
     one.array().members().fail(fresh.name());
     one.write(FIRST, 7, SECTOR);
     two.array().members().reAdd(fresh.name());
     awaitInSync(two);
     assertThat(logged(fresh)).isEqualTo(at(fresh, SECOND, SECTOR));
     one.fail(0);
-    assertHasAllBut(one, SECOND);
+    assertReadableExcept(one, SECOND);
   }
 
   @Test
   void anEmptyLogIsRemovedAndWriteErrorsFailTheDiskAgain() throws Exception {
-    rescue();
+    degradeAndRebuild();
     one.write(0, 8, CHUNK);
     two.write(SECOND, 8, CHUNK);
     assertThat(ArrayRig.superblock(fresh).bblogSize()).isZero();
-    ClusteredArrayRig.assertEqual(List.of(sick, fresh));
-    SharedBadBlocksTest.spoil(fresh, 0, SECTOR);
+    ClusteredArrayRig.assertEqual(List.of(damaged, fresh));
+    SharedBadBlocksTest.failWritesTo(fresh, 0, SECTOR);
     one.write(0, 9, CHUNK);
     assertThat(two.state(fresh.name())).isInstanceOf(MemberState.Faulty.class);
   }
 
   @Test
   void aRebuiltDiskInheritsTheLostSectorsButASpareGetsNoLog() throws Exception {
-    rescue();
+    degradeAndRebuild();
     one.fail(0);
-    one.array().members().remove(sick.name());
-    SimDisk next = cluster.bring(new SimDisk("next", ArrayRig.DISK_BYTES));
-    fill(next);
+    one.array().members().remove(damaged.name());
+    SimDisk next = cluster.makeDiscoverable(new SimDisk("next", ArrayRig.DISK_BYTES));
+    addAndRebuild(next);
     assertThat(logged(next)).isEqualTo(both(next));
     one.array().members().fail(fresh.name());
-    assertHasAllBut(one, FIRST, SECOND);
+    assertReadableExcept(one, FIRST, SECOND);
 
-    SimDisk spare = cluster.bring(new SimDisk("spare", ArrayRig.DISK_BYTES));
+    SimDisk spare = cluster.makeDiscoverable(new SimDisk("spare", ArrayRig.DISK_BYTES));
     one.array().members().remove(fresh.name());
     one.array().members().growMembers(1);
     one.add(spare);
@@ -175,9 +176,9 @@ class SharedLostSectorsTest {
 
   @Test
   void lostRangesAreRoundedToTheSectorSizeOfTheNewDisk() throws Exception {
-    rescue();
+    degradeAndRebuild();
     one.fail(0);
-    one.array().members().remove(sick.name());
+    one.array().members().remove(damaged.name());
     cluster.close();
     try (var alone =
         ArrayRig.assemble(ArrayOptions.DEFAULT.withRun(true).withForce(true), List.of(fresh))) {
@@ -185,8 +186,8 @@ class SharedLostSectorsTest {
     }
     cluster = new InProcessTestCluster(List.of(fresh.reopen()));
     two = cluster.join();
-    SimDisk large = cluster.bring(new SimDisk("large", ArrayRig.DISK_BYTES, 4096));
-    fill(large);
+    SimDisk large = cluster.makeDiscoverable(new SimDisk("large", ArrayRig.DISK_BYTES, 4096));
+    addAndRebuild(large);
     assertThat(logged(large)).isEqualTo(at(large, 0, 4096).union(at(large, SECOND, 4096)));
     two.write(0, 8, 4096);
     two.fail(0);
@@ -196,28 +197,28 @@ class SharedLostSectorsTest {
 
   @Test
   void aCheckSkipsLostSectorsAndARepairRecoversThoseThatAreReadableAgain() throws Exception {
-    rescue();
+    degradeAndRebuild();
     var report = two.sync().scrub(new Scrubbing.Correction.Off());
     assertThat(report.get(TestTimeout.SECONDS, TimeUnit.SECONDS).mismatches()).isEmpty();
-    sick.heal();
+    damaged.heal();
     two.sync()
         .scrub(new Scrubbing.Correction.FromReader())
         .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThat(ArrayRig.superblock(fresh).bblogSize()).isZero();
     one.fail(0);
-    assertHasAllBut(one);
+    assertReadableExcept(one);
   }
 
   @Test
   void aTakeoverResyncsTheRestOfAChunkWithLostSectors() throws Exception {
-    rescue();
+    degradeAndRebuild();
     one.write(0, 7, SECTOR);
     one.die("killed");
     fresh.corrupt(ArrayRig.dataStart(fresh), bytes(9, SECTOR));
-    cluster.bury(one);
+    cluster.recoverFrom(one);
     awaitInSync(two);
     two.fail(0);
-    assertHasAllBut(two, FIRST, SECOND);
+    assertReadableExcept(two, FIRST, SECOND);
   }
 
   /** A read of the sector must never return whatever the new disk happened to hold. */
@@ -232,12 +233,12 @@ class SharedLostSectorsTest {
     one.startSync();
     ClusteredArrayRig.awaitThat("it dies", one::isDead);
     cluster.steps((_, _) -> {});
-    cluster.bury(one);
+    cluster.recoverFrom(one);
     two.startSync();
     awaitInSync(two);
     assertThat(logged(fresh)).isEqualTo(both(fresh));
     two.fail(0);
-    assertHasAllBut(two, FIRST, SECOND);
+    assertReadableExcept(two, FIRST, SECOND);
   }
 
   /**
@@ -248,9 +249,9 @@ class SharedLostSectorsTest {
   void aPowerCutDuringAWriteLeavesALostSectorEitherLostOrWritten() throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
-      rescue();
+      degradeAndRebuild();
       one.fail(0);
-      one.array().members().remove(sick.name());
+      one.array().members().remove(damaged.name());
       var left = new AtomicInteger(operations);
       one.disk(2)
           .hook(_ -> {
@@ -258,7 +259,7 @@ class SharedLostSectorsTest {
               one.die("killed at an operation");
             }
           });
-      ClusteredArrayRig.end(start(() -> one.write(FIRST, 7, SECTOR)));
+      ClusteredArrayRig.awaitAnyOutcome(start(() -> one.write(FIRST, 7, SECTOR)));
       died = one.isDead();
       assertThat(died || operations > 3).as("the write has several steps").isTrue();
       one.die("no power");
@@ -268,9 +269,9 @@ class SharedLostSectorsTest {
       cluster = new InProcessTestCluster(List.of(fresh));
       TestNode three = cluster.join();
       if (died && logged(fresh).equals(both(fresh))) {
-        assertHasAllBut(three, FIRST, SECOND);
+        assertReadableExcept(three, FIRST, SECOND);
       } else {
-        assertHasAllBut(three, SECOND);
+        assertReadableExcept(three, SECOND);
       }
       cluster.close();
     }

@@ -35,15 +35,16 @@ class SharedSchedulesTest {
         TestNode reader = cluster.joinIdle();
         writer.write(offset, 1, CHUNK);
         int source = readerOf(disks, reader, offset);
-        List<ClusteredArrayRig.Stop> stops = new ArrayList<>();
+        List<ClusteredArrayRig.WriteBlocker> stops = new ArrayList<>();
         for (int disk = 0; disk < disks.size(); disk++) {
           if (disk != source) {
             stops.add(
-                new ClusteredArrayRig.Stop(disks.get(disk), writer.disk(disk), offset, CHUNK));
+                new ClusteredArrayRig.WriteBlocker(
+                    disks.get(disk), writer.disk(disk), offset, CHUNK));
           }
         }
         var write = start(() -> writer.write(offset, 2, CHUNK));
-        for (ClusteredArrayRig.Stop stop : stops) {
+        for (ClusteredArrayRig.WriteBlocker stop : stops) {
           stop.awaitReached();
         }
         ClusteredArrayRig.awaitThat("the source has it", () -> isNew(reader, offset));
@@ -53,7 +54,7 @@ class SharedSchedulesTest {
         try {
           assertWaits(failing);
         } finally {
-          stops.forEach(ClusteredArrayRig.Stop::go);
+          stops.forEach(ClusteredArrayRig.WriteBlocker::release);
         }
         finish(write);
         finish(failing);

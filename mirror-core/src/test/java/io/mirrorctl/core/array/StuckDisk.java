@@ -9,7 +9,7 @@ import java.util.function.Predicate;
 /** Blocks operations of a disk until it is released. */
 public final class StuckDisk implements AutoCloseable {
   private final SimDisk disk;
-  private final CountDownLatch end = new CountDownLatch(1);
+  private final CountDownLatch released = new CountDownLatch(1);
   private final AtomicInteger stuck = new AtomicInteger();
 
   /**
@@ -23,7 +23,7 @@ public final class StuckDisk implements AutoCloseable {
       if (which.test(operation)) {
         stuck.incrementAndGet();
         try {
-          end.await();
+          released.await();
         } catch (InterruptedException e) {
           throw new AssertionError(e);
         }
@@ -43,13 +43,13 @@ public final class StuckDisk implements AutoCloseable {
   }
 
   /** Releases the blocked operations. Later operations run normally. */
-  public void answer() {
+  public void release() {
     disk.setHook(_ -> {});
-    end.countDown();
+    released.countDown();
   }
 
   @Override
   public void close() {
-    answer();
+    release();
   }
 }

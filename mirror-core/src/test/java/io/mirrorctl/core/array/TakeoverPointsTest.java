@@ -40,16 +40,16 @@ class TakeoverPointsTest {
 
   private static void cutPowerEverywhere(int operations) throws Exception {
     List<DiskImage> created = TakeoverRun.created();
-    PowerCutRecoveryChecker powerBack = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
+    PowerCutRecoveryChecker recoveryChecker = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
     long cuts = 0;
     for (int length = 1; length <= operations; length++) {
       for (List<Operation> workload : workloads(length)) {
-        cuts += TakeoverRun.cutPowerAtEveryPoint(created, workload, powerBack);
+        cuts += TakeoverRun.cutPowerAtEveryPoint(created, workload, recoveryChecker);
       }
     }
     System.out.printf(
         "two nodes, up to %d operations: %d power cuts, %d outcomes, %d of them different%n",
-        operations, cuts, powerBack.outcomes(), powerBack.different());
+        operations, cuts, recoveryChecker.outcomes(), recoveryChecker.distinctOutcomes());
   }
 
   @Test
@@ -67,11 +67,11 @@ class TakeoverPointsTest {
   @Tag("slow")
   @Test
   void invariantsHoldWhenBothNodesLosePowerWhileWriting() throws Exception {
-    PowerCutRecoveryChecker powerBack = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
-    long cuts = TakeoverRun.cutPowerWhileBothWrite(TakeoverRun.created(), powerBack);
+    PowerCutRecoveryChecker recoveryChecker = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
+    long cuts = TakeoverRun.cutPowerWhileBothWrite(TakeoverRun.created(), recoveryChecker);
     System.out.printf(
         "two nodes that write: %d power cuts, %d outcomes, %d of them different%n",
-        cuts, powerBack.outcomes(), powerBack.different());
+        cuts, recoveryChecker.outcomes(), recoveryChecker.distinctOutcomes());
   }
 
   @Tag("nightly")
@@ -87,7 +87,7 @@ class TakeoverPointsTest {
   }
 
   /** A planted bug: the bits of the first slot, which belongs to the dead node, are not visible. */
-  private static BlockDevice withoutBitsOfTheDead(BlockDevice disk) {
+  private static BlockDevice hidingDeadNodeBits(BlockDevice disk) {
     return new ForwardingDevice(disk) {
       @Override
       public void read(long offset, ByteBuffer into) throws IOException {
@@ -108,7 +108,7 @@ class TakeoverPointsTest {
     List<DiskImage> created = TakeoverRun.created();
     assertThatThrownBy(() ->
             TakeoverRun.killAtEveryPoint(
-                created, List.of(Operation.WRITE_0), TakeoverPointsTest::withoutBitsOfTheDead))
+                created, List.of(Operation.WRITE_0), TakeoverPointsTest::hidingDeadNodeBits))
         .hasMessageContaining("first byte in which disk0 and disk1 differ");
   }
 }

@@ -45,17 +45,19 @@ final class TakeoverRun {
   private static final int COUNT = 2;
 
   private final List<SimDisk> disks = new ArrayList<>();
-  private final List<DisconnectingDisk> ways = new ArrayList<>();
+  private final List<DisconnectingDisk> paths = new ArrayList<>();
   private final SectorOracle oracle = new SectorOracle(CrashBench.SECTORS);
   private final DiskLog log = new DiskLog(oracle::durableVersions);
   private final InProcessTestCluster cluster;
   private final TestNode dying;
   private final TestNode other;
   private int failed = -1;
-  private int lastBegan;
+  private int lastOperationStep;
 
   private TakeoverRun(
-      List<DiskImage> images, List<DisconnectingDisk.End> ends, UnaryOperator<BlockDevice> planted)
+      List<DiskImage> images,
+      List<DisconnectingDisk.CutPoint> cutPoints,
+      UnaryOperator<BlockDevice> planted)
       throws Exception {
     for (int i = 0; i < images.size(); i++) {
       disks.add(images.get(i).disk("disk" + i, CrashBench.DISK_BYTES));
@@ -70,10 +72,10 @@ final class TakeoverRun {
               if (slot != 0) {
                 return planted.apply(logged);
               }
-              DisconnectingDisk way =
-                  new DisconnectingDisk(logged, ends.get(number), this::dieAtTheEnd);
-              ways.add(way);
-              return way;
+              DisconnectingDisk path =
+                  new DisconnectingDisk(logged, cutPoints.get(number), this::dieIfAllPathsCut);
+              paths.add(path);
+              return path;
             });
     dying = cluster.joinIdle();
     other = cluster.joinIdle();
@@ -83,8 +85,8 @@ final class TakeoverRun {
    * Kills the node only after each disk has received its share of the requests, which run in
    * parallel.
    */
-  private void dieAtTheEnd() {
-    if (ways.stream().allMatch(DisconnectingDisk::isAtEnd) && !dying.isDead()) {
+  private void dieIfAllPathsCut() {
+    if (paths.stream().allMatch(DisconnectingDisk::isCut) && !dying.isDead()) {
       dying.die("killed at an operation");
     }
   }
@@ -100,64 +102,64 @@ final class TakeoverRun {
     TakeoverRun whole =
         new TakeoverRun(
             images,
-            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            List.of(DisconnectingDisk.CutPoint.NEVER, DisconnectingDisk.CutPoint.NEVER),
             UnaryOperator.identity());
     if (!whole.perform(operations)) {
       return 0;
     }
-    List<List<DisconnectingDisk.End>> deaths = whole.deaths();
-    for (List<DisconnectingDisk.End> ends : deaths) {
+    List<List<DisconnectingDisk.CutPoint>> deaths = whole.deaths();
+    for (List<DisconnectingDisk.CutPoint> cutPoints : deaths) {
       try {
-        TakeoverRun run = new TakeoverRun(images, ends, planted);
+        TakeoverRun run = new TakeoverRun(images, cutPoints, planted);
         run.perform(operations);
         run.takeOver();
       } catch (AssertionError | Exception e) {
         throw new AssertionError(
-            "after %s, dead at %s: %s".formatted(operations, ends, e.getMessage()), e);
+            "after %s, dead at %s: %s".formatted(operations, cutPoints, e.getMessage()), e);
       }
     }
     return deaths.size();
   }
 
   /** Returns the points at which the node may have died since its last operation began. */
-  private List<List<DisconnectingDisk.End>> deaths() {
+  private List<List<DisconnectingDisk.CutPoint>> deaths() {
     int[] done = new int[disks.size()];
     Map<Integer, List<DiskLog.Entry>> steps = new TreeMap<>();
     for (DiskLog.Entry entry : log.entries()) {
       if (entry.node() != 0) {
         continue;
       }
-      if (entry.step() < lastBegan) {
+      if (entry.step() < lastOperationStep) {
         done[entry.disk()]++;
       } else {
         steps.computeIfAbsent(entry.step(), _ -> new ArrayList<>()).add(entry);
       }
     }
-    List<List<DisconnectingDisk.End>> deaths = new ArrayList<>();
+    List<List<DisconnectingDisk.CutPoint>> deaths = new ArrayList<>();
     for (List<DiskLog.Entry> step : steps.values()) {
-      List<List<DisconnectingDisk.End>> ends = new ArrayList<>();
+      List<List<DisconnectingDisk.CutPoint>> cutPoints = new ArrayList<>();
       for (int disk = 0; disk < done.length; disk++) {
-        ends.add(new ArrayList<>());
+        cutPoints.add(new ArrayList<>());
         for (DiskLog.Entry entry : step) {
           if (entry.disk() == disk) {
-            ends.get(disk).add(new DisconnectingDisk.End(done[disk], -1));
+            cutPoints.get(disk).add(new DisconnectingDisk.CutPoint(done[disk], -1));
             if (entry.contents().size() == COUNT) {
-              ends.get(disk).add(new DisconnectingDisk.End(done[disk], 0));
-              ends.get(disk).add(new DisconnectingDisk.End(done[disk], 1));
+              cutPoints.get(disk).add(new DisconnectingDisk.CutPoint(done[disk], 0));
+              cutPoints.get(disk).add(new DisconnectingDisk.CutPoint(done[disk], 1));
             }
             done[disk]++;
           }
         }
-        ends.get(disk).add(new DisconnectingDisk.End(done[disk], -1));
+        cutPoints.get(disk).add(new DisconnectingDisk.CutPoint(done[disk], -1));
       }
-      deaths.addAll(Lists.cartesianProduct(ends));
+      deaths.addAll(Lists.cartesianProduct(cutPoints));
     }
     return deaths.stream().distinct().toList();
   }
 
   private boolean perform(List<Operation> operations) throws Exception {
     for (Operation operation : operations) {
-      lastBegan = log.step() + 1;
+      lastOperationStep = log.step() + 1;
       try {
         if (!perform(operation)) {
           return false;
@@ -194,16 +196,16 @@ final class TakeoverRun {
         }
         dying.reAdd(failed);
       }
-      case REST -> rest(dying);
+      case REST -> syncAndClearBits(dying);
       case LEAVE -> cluster.leave(dying);
       case OTHER_WRITES_0 -> write(other, 0);
       case OTHER_WRITES_1 -> write(other, 1);
-      case OTHER_RESTS -> rest(other);
+      case OTHER_RESTS -> syncAndClearBits(other);
     }
     return true;
   }
 
-  private static void rest(TestNode node) throws IOException {
+  private static void syncAndClearBits(TestNode node) throws IOException {
     CrashBench.copyAll(node.array());
     node.array().clearIdleBits();
   }
@@ -220,7 +222,7 @@ final class TakeoverRun {
       dying.die("killed");
     }
     BitmapCoverage.check(disks);
-    cluster.bury(dying);
+    cluster.recoverFrom(dying);
     byte[] data = CrashBench.read(other.array());
     oracle.checkAfterCrash(data);
     for (int disk = 0; disk < disks.size(); disk++) {
@@ -244,12 +246,12 @@ final class TakeoverRun {
    * points.
    */
   static long cutPowerAtEveryPoint(
-      List<DiskImage> images, List<Operation> operations, PowerCutRecoveryChecker powerBack)
+      List<DiskImage> images, List<Operation> operations, PowerCutRecoveryChecker recoveryChecker)
       throws Exception {
     TakeoverRun run =
         new TakeoverRun(
             images,
-            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            List.of(DisconnectingDisk.CutPoint.NEVER, DisconnectingDisk.CutPoint.NEVER),
             UnaryOperator.identity());
     if (!run.perform(operations)) {
       return 0;
@@ -257,9 +259,9 @@ final class TakeoverRun {
     CrashPoints points =
         new CrashPoints(
             images,
-            (left, promised) -> powerBack.check(left, run.oracle, promised, run.failed < 0));
+            (left, promised) -> recoveryChecker.check(left, run.oracle, promised, run.failed < 0));
     try {
-      points.judge(run.log.entries(), run.lastBegan, run.oracle.durableVersions());
+      points.check(run.log.entries(), run.lastOperationStep, run.oracle.durableVersions());
     } catch (AssertionError | Exception e) {
       throw new AssertionError("after %s: %s".formatted(operations, e.getMessage()), e);
     }
@@ -267,12 +269,12 @@ final class TakeoverRun {
   }
 
   /** Cuts the power while both nodes write, each to a different chunk. */
-  static long cutPowerWhileBothWrite(List<DiskImage> images, PowerCutRecoveryChecker powerBack)
-      throws Exception {
+  static long cutPowerWhileBothWrite(
+      List<DiskImage> images, PowerCutRecoveryChecker recoveryChecker) throws Exception {
     TakeoverRun run =
         new TakeoverRun(
             images,
-            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            List.of(DisconnectingDisk.CutPoint.NEVER, DisconnectingDisk.CutPoint.NEVER),
             UnaryOperator.identity());
     int begun = run.log.step();
     int[] promised = run.oracle.durableVersions();
@@ -283,9 +285,10 @@ final class TakeoverRun {
     Map<Integer, List<DiskLog.Entry>> writes =
         log.get(false).stream().collect(groupingBy(DiskLog.Entry::node));
     CrashPoints points =
-        new CrashPoints(images, (left, owed) -> powerBack.check(left, run.oracle, owed, true));
-    points.pass(log.get(true));
-    points.judgeSideBySide(writes.get(0), writes.get(1), promised);
+        new CrashPoints(
+            images, (left, owed) -> recoveryChecker.check(left, run.oracle, owed, true));
+    points.replay(log.get(true));
+    points.checkConcurrent(writes.get(0), writes.get(1), promised);
     return points.cuts();
   }
 

@@ -7,26 +7,26 @@ import io.mirrorctl.core.block.SectorRange;
 
 /** A lease that the test ends explicitly. */
 public final class TestLease implements IoLease {
-  private volatile boolean over;
+  private volatile boolean expired;
 
-  void end() {
-    over = true;
+  void expire() {
+    expired = true;
   }
 
-  boolean isOver() {
-    return over;
+  boolean isExpired() {
+    return expired;
   }
 
   @Override
   public void await() throws DeviceException {
-    if (over) {
+    if (expired) {
       throw new DeviceException(IoFailure.CLOSED, "the lease is over");
     }
   }
 
   @Override
   public boolean isValid() {
-    return !over;
+    return !expired;
   }
 
   @Override

@@ -16,11 +16,11 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A node of an {@link InProcessTestCluster}: an array, its cluster port, and the means to
- * simulate the node's death.
+ * A node of an {@link InProcessTestCluster}: an array, its cluster port, and the means to simulate
+ * the node's death.
  */
 public final class TestNode implements ClusterPort {
-  public static final SearchTime NO_PATIENCE =
+  public static final SearchTime FAIL_IMMEDIATELY =
       unseen -> {
         throw unseen;
       };
@@ -29,7 +29,7 @@ public final class TestNode implements ClusterPort {
   private final int slot;
   private final TestLease lease = new TestLease();
   private final List<NodeDisk> disks = new CopyOnWriteArrayList<>();
-  private final Random ways;
+  private final Random random;
   private MirrorArray array;
   private SyncThread sync;
 
@@ -37,7 +37,7 @@ public final class TestNode implements ClusterPort {
   final AtomicInteger inFlight = new AtomicInteger();
 
   /** The number of calls from this node that other nodes have not yet responded to. */
-  public final AtomicInteger calling = new AtomicInteger();
+  public final AtomicInteger callsInFlight = new AtomicInteger();
 
   /** Whether the node holds the token because it is assembling the array. */
   volatile boolean joining;
@@ -51,12 +51,12 @@ public final class TestNode implements ClusterPort {
   /** Whether the node is leaving, so that clients must switch to other nodes. */
   volatile boolean leaving;
 
-  private volatile String dead;
+  private volatile String causeOfDeath;
 
   public TestNode(InProcessTestCluster cluster, int slot, List<SimDisk> shared) {
     this.cluster = cluster;
     this.slot = slot;
-    this.ways = new Random(slot);
+    this.random = new Random(slot);
     shared.forEach(disk -> disks.add(new NodeDisk(cluster.wire(disk, slot), lease, inFlight)));
   }
 
@@ -88,29 +88,29 @@ public final class TestNode implements ClusterPort {
   }
 
   /** Returns this node's own path to a disk that is not yet in the array. */
-  public NodeDisk way(SimDisk disk) {
-    NodeDisk way = new NodeDisk(cluster.wire(disk, slot), lease, inFlight);
-    disks.add(way);
-    return way;
+  public NodeDisk openPath(SimDisk disk) {
+    NodeDisk path = new NodeDisk(cluster.wire(disk, slot), lease, inFlight);
+    disks.add(path);
+    return path;
   }
 
   /**
    * Whether the node has closed the array but not yet left. It then acknowledges all messages
    * without acting on them.
    */
-  public volatile boolean deaf;
+  public volatile boolean ignoresMessages;
 
   /** Whether the node fails to find the disks that other nodes announce. */
-  public volatile boolean blind;
+  public volatile boolean cannotFindDisks;
 
   /** Adds a disk, and fails immediately instead of waiting for a node that cannot find it. */
   public void add(SimDisk disk) throws IOException {
-    array.members().add(way(disk), false, NO_PATIENCE);
+    array.members().add(openPath(disk), false, FAIL_IMMEDIATELY);
   }
 
   /** Adds a disk that already contains data. */
   public void overwrite(SimDisk disk) throws IOException {
-    array.members().add(way(disk), true, NO_PATIENCE);
+    array.members().add(openPath(disk), true, FAIL_IMMEDIATELY);
   }
 
   public NodeDisk disk(int number) {
@@ -119,23 +119,23 @@ public final class TestNode implements ClusterPort {
 
   /**
    * Ends the node's lease permanently. A test that needs a takeover must call {@link
-   * InProcessTestCluster#bury}.
+   * InProcessTestCluster#recoverFrom}.
    */
   public void die(String reason) {
-    dead = reason;
-    lease.end();
+    causeOfDeath = reason;
+    lease.expire();
     if (array != null) {
       control().halt(reason);
     }
-    cluster.died();
+    cluster.onNodeDied();
   }
 
   public boolean isDead() {
-    return dead != null;
+    return causeOfDeath != null;
   }
 
   public String causeOfDeath() {
-    return dead;
+    return causeOfDeath;
   }
 
   /** Stops any work that a dead node's threads are still doing. */
@@ -152,7 +152,7 @@ public final class TestNode implements ClusterPort {
    * Returns a device that randomly starts requests asynchronously, where the disks support that.
    */
   private BlockDevice device() {
-    return ways.nextBoolean() ? new AsyncIoDevice(array.device()) : array.device();
+    return random.nextBoolean() ? new AsyncIoDevice(array.device()) : array.device();
   }
 
   public void write(long offset, int fill, int length) throws IOException {
@@ -207,26 +207,26 @@ public final class TestNode implements ClusterPort {
 
   @Override
   public boolean checksPaths() {
-    return cluster.looks;
+    return cluster.probesPaths;
   }
 
   @Override
   public void transact(SetChange change) throws IOException {
-    calling.incrementAndGet();
+    callsInFlight.incrementAndGet();
     try {
       cluster.transact(this, change);
     } finally {
-      calling.decrementAndGet();
+      callsInFlight.decrementAndGet();
     }
   }
 
   @Override
   public void exclusively(Work work) throws IOException {
-    calling.incrementAndGet();
+    callsInFlight.incrementAndGet();
     try {
       cluster.exclusively(this, work);
     } finally {
-      calling.decrementAndGet();
+      callsInFlight.decrementAndGet();
     }
   }
 
@@ -276,11 +276,11 @@ public final class TestNode implements ClusterPort {
     return new Permit() {
       @Override
       public void announce(List<Window> windows) throws IOException {
-        calling.incrementAndGet();
+        callsInFlight.incrementAndGet();
         try {
           cluster.announce(TestNode.this, windows);
         } finally {
-          calling.decrementAndGet();
+          callsInFlight.decrementAndGet();
         }
       }
 
@@ -303,6 +303,6 @@ public final class TestNode implements ClusterPort {
 
   @Override
   public String toString() {
-    return "node " + slot + (dead == null ? "" : " (" + dead + ")");
+    return "node " + slot + (causeOfDeath == null ? "" : " (" + causeOfDeath + ")");
   }
 }

@@ -15,11 +15,11 @@ final class TraceCorruptingDevice extends ForwardingDevice {
   private static final long SLOTS_START = 8192;
   private static final long SLOTS_END = SLOTS_START + 2 * PAGE;
 
-  private final UnaryOperator<RollbackDetectionCounter> lie;
+  private final UnaryOperator<RollbackDetectionCounter> corruption;
 
-  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<RollbackDetectionCounter> lie) {
+  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<RollbackDetectionCounter> corruption) {
     super(disk);
-    this.lie = lie;
+    this.corruption = corruption;
   }
 
   @Override
@@ -31,7 +31,7 @@ final class TraceCorruptingDevice extends ForwardingDevice {
     ByteBuffer page = ByteBuffer.allocate(PAGE).put(from).flip();
     RollbackDetectionCounter trace = RollbackDetectionCounter.ofPage(page);
     if (trace.isKnown()) {
-      lie.apply(trace).encodeInto(page);
+      corruption.apply(trace).encodeInto(page);
     }
     super.write(offset, page, options);
   }

@@ -21,7 +21,7 @@ class BitmapCostTest {
   private static final int WRITES = 20_000;
   private static final ThreadMXBean THREADS = (ThreadMXBean) ManagementFactory.getThreadMXBean();
 
-  private static final class Counting implements BitmapStorage {
+  private static final class CountingStorage implements BitmapStorage {
     private int writes;
     private int pages;
 
@@ -40,7 +40,7 @@ class BitmapCostTest {
     }
   }
 
-  private final Counting storage = new Counting();
+  private final CountingStorage storage = new CountingStorage();
 
   private WriteIntentBitmap bitmap(long chunkMib) {
     var geometry = new BitmapGeometry(SECTORS, chunkMib * MIB);
@@ -63,15 +63,15 @@ class BitmapCostTest {
   @ValueSource(longs = {1, 4, 16, 64})
   void aFirstWriteCostsOnePageWriteAndLaterWritesCostNone(long chunkMib) throws IOException {
     WriteIntentBitmap bitmap = bitmap(chunkMib);
-    long[] places = new Random(1).longs(50, 0, SECTORS / 8).map(block -> block * 8).toArray();
-    for (long place : places) {
-      write(bitmap, place);
+    long[] startSectors = new Random(1).longs(50, 0, SECTORS / 8).map(block -> block * 8).toArray();
+    for (long startSector : startSectors) {
+      write(bitmap, startSector);
     }
-    assertThat(storage.writes).isEqualTo(places.length);
-    assertThat(storage.pages).isEqualTo(places.length);
-    assertThat(bitmap.pagesWritten()).isEqualTo(places.length);
+    assertThat(storage.writes).isEqualTo(startSectors.length);
+    assertThat(storage.pages).isEqualTo(startSectors.length);
+    assertThat(bitmap.pagesWritten()).isEqualTo(startSectors.length);
 
-    SectorRange range = SectorRange.ofLength(places[0], 8);
+    SectorRange range = SectorRange.ofLength(startSectors[0], 8);
     long before = allocated();
     for (int i = 0; i < WRITES; i++) {
       bitmap.startWrite(range);
@@ -80,7 +80,7 @@ class BitmapCostTest {
       bitmap.endWrite(range, started);
     }
     assertThat(allocated() - before).as("bytes for all writes").isLessThan(256L * WRITES);
-    assertThat(storage.writes).isEqualTo(places.length);
+    assertThat(storage.writes).isEqualTo(startSectors.length);
   }
 
   @ParameterizedTest

@@ -44,11 +44,11 @@ class BitmapCrashTest {
 
   @Test
   void theModelCoversEveryRelevantEvent() {
-    Multiset<String> happened = HashMultiset.create();
+    Multiset<String> eventCounts = HashMultiset.create();
     for (long seed = 0; seed < RUNS; seed++) {
       ModelArray array = new ModelArray(seed);
       array.run(OPERATIONS);
-      happened.addAll(array.happened);
+      eventCounts.addAll(array.eventCounts);
     }
     for (String event :
         List.of(
@@ -61,27 +61,27 @@ class BitmapCrashTest {
             "bits cleared, a member is out",
             "recovery in full",
             "recovery by bitmap")) {
-      assertThat(happened.count(event)).as(event).isGreaterThan(10);
+      assertThat(eventCounts.count(event)).as(event).isGreaterThan(10);
     }
   }
 
-  private static void assertNoticed(LongFunction<ModelArray> planted) {
-    int noticed = 0;
+  private static void assertBugDetected(LongFunction<ModelArray> planted) {
+    int detections = 0;
     for (long seed = 0; seed < RUNS; seed++) {
       try {
         planted.apply(seed).run(OPERATIONS);
-      } catch (ModelArray.BitMissing e) {
-        noticed++;
+      } catch (ModelArray.MissingBitError e) {
+        detections++;
       }
     }
-    assertThat(noticed).as("runs of %s that noticed", RUNS).isGreaterThan(5);
+    assertThat(detections).as("runs of %s that noticed", RUNS).isGreaterThan(5);
   }
 
   /** Covers R5. */
   @Tag("slow")
   @Test
   void aFlushOmittedBeforeBitsAreClearedIsNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           @Override
           public void flushMembers() {}
@@ -92,7 +92,7 @@ class BitmapCrashTest {
   @Tag("slow")
   @Test
   void bitsClearedWhileAMemberIsMissingAreNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           private OptionalLong first = OptionalLong.empty();
 
@@ -108,17 +108,17 @@ class BitmapCrashTest {
   @Tag("slow")
   @Test
   void anOlderImageThatLandsLastIsNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           private final Map<Integer, byte[]> older = new HashMap<>();
-          private int landings;
+          private int sectorWrites;
 
           @Override
-          protected void land(ModelMember member, int offset, byte[] sector) {
+          protected void persistSector(ModelMember member, int offset, byte[] sector) {
             byte[] before = Arrays.copyOfRange(member.slot, offset, offset + sector.length);
-            super.land(member, offset, sector);
-            if (offset > 0 && ++landings % 50 == 0) {
-              super.land(member, offset, older.getOrDefault(offset, sector));
+            super.persistSector(member, offset, sector);
+            if (offset > 0 && ++sectorWrites % 50 == 0) {
+              super.persistSector(member, offset, older.getOrDefault(offset, sector));
             }
             older.put(offset, before);
           }
@@ -128,14 +128,14 @@ class BitmapCrashTest {
   @Tag("slow")
   @Test
   void bitsThatAreNotDurableWhenTheStorageReturnsAreNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           private Runnable late = () -> {};
 
           @Override
-          protected void land(ModelMember member, int offset, byte[] sector) {
+          protected void persistSector(ModelMember member, int offset, byte[] sector) {
             Runnable now = late;
-            late = () -> super.land(member, offset, sector);
+            late = () -> super.persistSector(member, offset, sector);
             now.run();
           }
         });
@@ -145,7 +145,7 @@ class BitmapCrashTest {
   @Tag("slow")
   @Test
   void aFailedWriteThatIsTreatedAsSuccessfulIsNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           @Override
           protected void endWrite(SectorRange range, boolean onAllMembers) {
@@ -157,14 +157,14 @@ class BitmapCrashTest {
   @Tag("slow")
   @Test
   void eventsClearedThatStaysBehindTheClearedBitsIsNoticed() {
-    assertNoticed(seed ->
+    assertBugDetected(seed ->
         new ModelArray(seed) {
           @Override
-          protected void land(ModelMember member, int offset, byte[] sector) {
+          protected void persistSector(ModelMember member, int offset, byte[] sector) {
             if (offset == 0 && member.slot[0] != 0) {
               System.arraycopy(member.slot, 32, sector, 32, Long.BYTES);
             }
-            super.land(member, offset, sector);
+            super.persistSector(member, offset, sector);
           }
         });
   }

@@ -30,7 +30,7 @@ class BitmapInterleavingsTest {
    * A program in which previously written chunks are written again while their bits are being
    * cleared. A writer that covers only some of the chunks waits only if necessary.
    */
-  static class WritersAndTheSweep implements Program, BitmapStorage {
+  static class WritersAndSweep implements Program, BitmapStorage {
     int onDisk;
     int unflushed;
     Executor io = Runnable::run;
@@ -94,7 +94,7 @@ class BitmapInterleavingsTest {
    * A program in which one client writes sequentially, so that bits are set ahead in a region that
    * another client also writes.
    */
-  static final class ASequenceAndTheSweep extends WritersAndTheSweep {
+  static final class SequentialWriterAndSweep extends WritersAndSweep {
     @Override
     public void start(DeterministicScheduler threads) throws Exception {
       WriteIntentBitmap bitmap = bitmap(5);
@@ -115,7 +115,7 @@ class BitmapInterleavingsTest {
   }
 
   /** A program in which one of the writers has no thread that waits for its bits. */
-  static final class AFirstWriteAndTheSweep extends WritersAndTheSweep {
+  static final class AsyncWriteAndSweep extends WritersAndSweep {
     private int ended;
     private int durableAtBeginning = 3;
     private int durableAtEnd = 3;
@@ -166,23 +166,23 @@ class BitmapInterleavingsTest {
 
   @Test
   void bitsAreDurableForAWriteThatNoThreadWaitsFor() {
-    assertThat(ScheduleExplorer.of(AFirstWriteAndTheSweep.class).explore(1)).isGreaterThan(200);
+    assertThat(ScheduleExplorer.of(AsyncWriteAndSweep.class).explore(1)).isGreaterThan(200);
   }
 
   @Test
   void aFirstWriteThatStartsConcurrentlyWithItsBitIsFound() {
-    var hasty =
+    var bug =
         Patch.of(
             BitmapWaitQueue.class,
             "parked.add(new Parked(durable, write));",
             "ready.add(write::marked);");
-    assertThatThrownBy(() -> ScheduleExplorer.of(AFirstWriteAndTheSweep.class, hasty).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(AsyncWriteAndSweep.class, bug).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
   @Test
   void bitsAreDurableWhereTheyAreSetAhead() {
-    assertThat(ScheduleExplorer.of(ASequenceAndTheSweep.class).explore(1)).isGreaterThan(1_000);
+    assertThat(ScheduleExplorer.of(SequentialWriterAndSweep.class).explore(1)).isGreaterThan(1_000);
   }
 
   @Test
@@ -192,27 +192,27 @@ class BitmapInterleavingsTest {
             BitmapSlotBits.class,
             "setStableWord(known, word, known[word] & bits[word]);",
             "setStableWord(known, word, bits[word]);");
-    assertThatThrownBy(() -> ScheduleExplorer.of(ASequenceAndTheSweep.class, early).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(SequentialWriterAndSweep.class, early).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
   @Test
   void theBitsOfAWriteAreDurableFromItsBeginningToItsEnd() {
-    assertThat(ScheduleExplorer.of(WritersAndTheSweep.class).explore(1)).isGreaterThan(3_000);
+    assertThat(ScheduleExplorer.of(WritersAndSweep.class).explore(1)).isGreaterThan(3_000);
   }
 
   @Test
   @Tag("nightly")
   void bitsAreDurableWithMorePreemptions() {
-    assertThat(ScheduleExplorer.of(WritersAndTheSweep.class).explore(2)).isGreaterThan(90_000);
+    assertThat(ScheduleExplorer.of(WritersAndSweep.class).explore(2)).isGreaterThan(90_000);
   }
 
   @Test
   void aWriterThatDoesNotRecheckTheBitsIsFound() {
-    var hasty =
+    var bug =
         Patch.of(
             ChunkWriteTracker.class, "counted && slot.bits().areStable(first, last)", "counted");
-    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndTheSweep.class, hasty).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndSweep.class, bug).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
@@ -223,7 +223,7 @@ class BitmapInterleavingsTest {
             ChunkCounterPage.class,
             "    return change(index, 1, 0);",
             "    drop(index);\n    return true;");
-    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndTheSweep.class, notAtomic).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndSweep.class, notAtomic).explore(1))
         .hasStackTraceContaining("cleared bits of unflushed writes");
   }
 }

@@ -31,7 +31,7 @@ class BitmapPageBatchWriterTest {
 
   private final FakeSlotStorage disk = new FakeSlotStorage(GEOMETRY);
   private final WriteIntentBitmap bitmap = disk.bitmap(GEOMETRY);
-  private final Semaphore mayLand = new Semaphore(0);
+  private final Semaphore writePermits = new Semaphore(0);
   private final List<Writer> writers = new ArrayList<>();
 
   /** A thread that starts one write. */
@@ -62,7 +62,7 @@ class BitmapPageBatchWriterTest {
       done.countDown();
     }
 
-    Writer waits() {
+    Writer awaitBlocked() {
       with()
           .pollInterval(Duration.ofMillis(1))
           .until(() -> thread.getState() == Thread.State.WAITING);
@@ -77,7 +77,7 @@ class BitmapPageBatchWriterTest {
   }
 
   private void holdWrites() {
-    disk.beforeLanding = mayLand::acquireUninterruptibly;
+    disk.beforePersist = writePermits::acquireUninterruptibly;
   }
 
   private void awaitWrites(int writes) {
@@ -86,8 +86,8 @@ class BitmapPageBatchWriterTest {
 
   @AfterEach
   void releaseAll() throws InterruptedException {
-    disk.beforeLanding = () -> {};
-    mayLand.release(1000);
+    disk.beforePersist = () -> {};
+    writePermits.release(1000);
     for (Writer writer : writers) {
       writer.thread.join();
     }
@@ -96,17 +96,17 @@ class BitmapPageBatchWriterTest {
   @Test
   void concurrentFirstWritesShareTheirPageWrites() throws InterruptedException {
     holdWrites();
-    Writer first = new Writer(0).waits();
+    Writer first = new Writer(0).awaitBlocked();
     awaitWrites(1);
     for (int chunk = 1; chunk < 64; chunk++) {
-      new Writer(chunk).waits();
+      new Writer(chunk).awaitBlocked();
     }
-    mayLand.release();
+    writePermits.release();
     first.assertFinished();
     awaitWrites(2);
     assertThat(disk.bit(0)).isTrue();
     assertThat(disk.bit(1)).isFalse();
-    mayLand.release();
+    writePermits.release();
     for (Writer writer : writers) {
       writer.assertFinished();
     }
@@ -149,10 +149,10 @@ class BitmapPageBatchWriterTest {
   @Test
   void aSecondWriterOfAChunkWaitsForTheBitThatIsBeingWritten() throws InterruptedException {
     holdWrites();
-    Writer first = new Writer(5).waits();
+    Writer first = new Writer(5).awaitBlocked();
     awaitWrites(1);
-    Writer second = new Writer(5).waits();
-    mayLand.release();
+    Writer second = new Writer(5).awaitBlocked();
+    writePermits.release();
     first.assertFinished();
     second.assertFinished();
     assertThat(disk.writes).hasValue(1);
@@ -162,7 +162,7 @@ class BitmapPageBatchWriterTest {
   void aWriterOfADurableChunkDoesNotWaitForTheBitsOfOthers() throws Exception {
     bitmap.startWrite(SectorRange.ofLength(0, 8));
     holdWrites();
-    new Writer(5).waits();
+    new Writer(5).awaitBlocked();
     new Writer(0).assertFinished();
   }
 
@@ -185,13 +185,13 @@ class BitmapPageBatchWriterTest {
               }
             });
     awaitWrites(3);
-    Writer writer = new Writer(5).waits();
-    mayLand.release();
+    Writer writer = new Writer(5).awaitBlocked();
+    writePermits.release();
     sweeper.join();
     awaitWrites(4);
     assertThat(disk.bit(5)).isFalse();
-    writer.waits();
-    mayLand.release();
+    writer.awaitBlocked();
+    writePermits.release();
     writer.assertFinished();
     assertThat(disk.bit(5)).isTrue();
   }
@@ -203,22 +203,22 @@ class BitmapPageBatchWriterTest {
     bitmap.endWrite(onPage1, true);
     bitmap.sweep();
     holdWrites();
-    new Writer(0).waits();
+    new Writer(0).awaitBlocked();
     awaitWrites(2);
     var swept = new FutureTask<>(() -> assertThatThrownBy(bitmap::sweep));
     Thread sweeper = Thread.ofVirtual().start(swept);
     with()
         .pollInterval(Duration.ofMillis(1))
         .until(() -> sweeper.getState() == Thread.State.WAITING);
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("no");
         };
-    mayLand.release();
+    writePermits.release();
     swept.get();
     assertThat(disk.bit(0)).isTrue();
     assertThat(disk.header().eventsCleared()).isZero();
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     disk.log.clear();
     bitmap.sweep();
     assertThat(disk.log).containsExactly("flush", "write 0", "write 1");
@@ -227,14 +227,14 @@ class BitmapPageBatchWriterTest {
   @Test
   void anInterruptedWriterIsNotCountedAndItsPageWriteContinues() throws InterruptedException {
     holdWrites();
-    Writer interrupted = new Writer(5).waits();
+    Writer interrupted = new Writer(5).awaitBlocked();
     awaitWrites(1);
-    Writer other = new Writer(5).waits();
+    Writer other = new Writer(5).awaitBlocked();
     interrupted.thread.interrupt();
     interrupted.done.await();
     assertThat(interrupted.failure.get()).isInstanceOf(InterruptedIOException.class);
     assertThat(interrupted.interruptedAfterwards).isTrue();
-    mayLand.release();
+    writePermits.release();
     other.assertFinished();
     assertThat(disk.writes).hasValue(1);
     bitmap.endWrite(other.range, true);
@@ -244,24 +244,24 @@ class BitmapPageBatchWriterTest {
   @Test
   void onlyWritersThatWaitedBeforeTheFailingWriteBeganFail() throws InterruptedException {
     AtomicReference<IOException> failure = new AtomicReference<>(new IOException("no"));
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
-          mayLand.acquireUninterruptibly();
+          writePermits.acquireUninterruptibly();
           IOException e = failure.getAndSet(null);
           if (e != null) {
             throw e;
           }
         };
-    Writer first = new Writer(5).waits();
+    Writer first = new Writer(5).awaitBlocked();
     awaitWrites(1);
-    Writer second = new Writer(5).waits();
-    mayLand.release();
+    Writer second = new Writer(5).awaitBlocked();
+    writePermits.release();
     first.done.await();
     assertThat(first.failure.get()).hasRootCauseMessage("no");
     awaitWrites(2);
     assertThat(disk.bit(5)).isFalse();
-    second.waits();
-    mayLand.release();
+    second.awaitBlocked();
+    writePermits.release();
     second.assertFinished();
     assertThat(disk.bit(5)).isTrue();
   }
@@ -272,8 +272,8 @@ class BitmapPageBatchWriterTest {
     for (int i = 0; i < ChunkCounterPage.COUNT_MASK - 2; i++) {
       bitmap.startWrite(range);
     }
-    Writer one = new Writer(new SectorRange(4 * 8, 6 * 8)).waits();
-    Writer two = new Writer(5).waits();
+    Writer one = new Writer(new SectorRange(4 * 8, 6 * 8)).awaitBlocked();
+    Writer two = new Writer(5).awaitBlocked();
     two.thread.interrupt();
     two.done.await();
     assertThat(two.failure.get()).isInstanceOf(InterruptedIOException.class);
@@ -293,7 +293,7 @@ class BitmapPageBatchWriterTest {
     for (int i = 0; i < ChunkCounterPage.COUNT_MASK - 2; i++) {
       bitmap.startWrite(range);
     }
-    Writer writer = new Writer(new SectorRange(4 * 8, 7 * 8)).waits();
+    Writer writer = new Writer(new SectorRange(4 * 8, 7 * 8)).awaitBlocked();
     writer.thread.interrupt();
     writer.done.await();
     assertThatThrownBy(() -> bitmap.endWrite(SectorRange.ofLength(4 * 8, 8), true))
@@ -306,14 +306,14 @@ class BitmapPageBatchWriterTest {
   void pagesInFlightAreReportedWithTheirWaiters() throws InterruptedException {
     assertThat(bitmap.pagesInFlight()).isEmpty();
     holdWrites();
-    Writer writer = new Writer(1).waits();
+    Writer writer = new Writer(1).awaitBlocked();
 
     assertThat(bitmap.pagesInFlight())
         .hasValueSatisfying(pages -> {
           assertThat(pages.waiting()).isEqualTo(1);
           assertThat(pages.millis()).isNotNegative();
         });
-    mayLand.release(100);
+    writePermits.release(100);
     writer.assertFinished();
 
     with().pollInterval(Duration.ofMillis(1)).until(() -> bitmap.pagesInFlight().isEmpty());

@@ -43,7 +43,7 @@ class BitmapResizeTest {
   void theHeaderRecordsTheNewSizeOnlyWhenAllNewBitsAreDurable() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.rewriteAll();
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           if (disk.header().syncSize() == SMALL.syncSizeSectors() && disk.bit(30999)) {
             throw new IOException("stop here");
@@ -51,7 +51,7 @@ class BitmapResizeTest {
         };
     assertThatThrownBy(() -> bitmap.resize(LARGE, false)).hasRootCauseMessage("stop here");
     assertThat(disk.header().syncSize()).isEqualTo(SMALL.syncSizeSectors());
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     bitmap.resize(LARGE, false);
     assertThat(disk.header().syncSize()).isEqualTo(LARGE.syncSizeSectors());
     assertThat(bitmap.neededChunks()).isEqualTo(30900);
@@ -61,12 +61,12 @@ class BitmapResizeTest {
   void aResizeThatFailedAtItsFirstWriteMayBeRepeated() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.rewriteAll();
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("stop here");
         };
     assertThatThrownBy(() -> bitmap.resize(LARGE, false)).hasRootCauseMessage("stop here");
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     bitmap.resize(LARGE, false);
     assertThat(bitmap.neededChunks()).isEqualTo(30900);
     assertThat(disk.bit(100)).isTrue();
@@ -78,12 +78,12 @@ class BitmapResizeTest {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.rewriteAll();
     bitmap.startWrite(chunk(3));
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("stop here");
         };
     assertThatThrownBy(() -> bitmap.resize(LARGE, false)).hasRootCauseMessage("stop here");
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     bitmap.resize(SMALL, false);
     assertThat(disk.header().syncSize()).isEqualTo(SMALL.syncSizeSectors());
     assertThat(disk.bit(3)).isTrue();

@@ -108,10 +108,10 @@ class BitmapSlotBitsTest {
   @Test
   void findsSetAndClearBitsLikeABitSet() {
     RandomValues.times(
-        200, draw -> findsLikeABitSet(draw.between(1, 400), new Random(draw.anyLong())));
+        200, draw -> assertMatchesBitSet(draw.between(1, 400), new Random(draw.anyLong())));
   }
 
-  private static void findsLikeABitSet(int chunks, Random random) {
+  private static void assertMatchesBitSet(int chunks, Random random) {
     BitmapSlotBits bits = new BitmapSlotBits(chunks);
     BitSet model = new BitSet();
     for (int i = 0; i < chunks; i++) {

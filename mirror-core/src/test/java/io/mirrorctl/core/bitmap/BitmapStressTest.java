@@ -51,7 +51,7 @@ class BitmapStressTest {
             start(() -> repeat(bitmap::sweep)),
             start(() -> repeat(this::copyNeeded)),
             start(() -> repeat(this::updateAndMark)),
-            start(() -> repeat(() -> interruptSomebody(writers))));
+            start(() -> repeat(() -> interruptRandomWriter(writers))));
     for (Thread thread : writers) {
       thread.join();
     }
@@ -60,11 +60,11 @@ class BitmapStressTest {
       thread.join();
     }
     assertThat(failure).hasValue(null);
-    assertThat(storage.broken).hasValue(null);
-    assertThatAllComesToRest();
+    assertThat(storage.firstViolation).hasValue(null);
+    assertBitmapBecomesClean();
   }
 
-  private interface Io {
+  private interface IoAction {
     void run() throws IOException;
   }
 
@@ -75,14 +75,14 @@ class BitmapStressTest {
   }
 
   /** Repeats the operation until all writers have finished. I/O errors are expected. */
-  private void repeat(Io io) {
+  private void repeat(IoAction io) {
     while (!stopping) {
-      ignoringIo(io);
+      tryIo(io);
       LockSupport.parkNanos(10_000);
     }
   }
 
-  private static boolean ignoringIo(Io io) {
+  private static boolean tryIo(IoAction io) {
     try {
       io.run();
       return true;
@@ -99,7 +99,7 @@ class BitmapStressTest {
       long first = random.nextInt(4) == 0 ? random.nextInt(30990) : 30715 + random.nextInt(10);
       long last = first + random.nextInt(3);
       SectorRange range = new SectorRange(first * 8, last * 8 + 1);
-      if (ignoringIo(() -> bitmap.startWrite(range))) {
+      if (tryIo(() -> bitmap.startWrite(range))) {
         for (long chunk = first; chunk <= last; chunk++) {
           storage.writeData(chunk);
         }
@@ -108,7 +108,7 @@ class BitmapStressTest {
         for (long chunk = first; chunk <= last; chunk++) {
           storage.writeData(chunk);
           if (!onAllMembers) {
-            storage.missed(chunk);
+            storage.recordMissedWrite(chunk);
           }
         }
         bitmap.endWrite(range, onAllMembers);
@@ -121,7 +121,7 @@ class BitmapStressTest {
     while (next.isPresent()) {
       long chunk = next.getAsLong();
       if (bitmap.startSync(chunk)) {
-        boolean copied = chunk % 7 > 0 || !storage.faults;
+        boolean copied = chunk % 7 > 0 || !storage.injectsFaults;
         if (copied) {
           storage.copyData(chunk);
         }
@@ -142,18 +142,18 @@ class BitmapStressTest {
     }
   }
 
-  private static void interruptSomebody(List<Thread> writers) {
+  private static void interruptRandomWriter(List<Thread> writers) {
     writers.get((int) (System.identityHashCode(new Object()) % (long) WRITERS)).interrupt();
     LockSupport.parkNanos(500_000);
   }
 
-  private void assertThatAllComesToRest() throws IOException {
-    storage.faults = false;
+  private void assertBitmapBecomesClean() throws IOException {
+    storage.injectsFaults = false;
     copyNeeded();
     bitmap.flushClean();
     assertThat(bitmap.dirtyRanges()).isEmpty();
     assertThat(bitmap.neededChunks()).isZero();
-    assertThat(storage.bits()).isZero();
-    assertThat(storage.broken).hasValue(null);
+    assertThat(storage.countSetBits()).isZero();
+    assertThat(storage.firstViolation).hasValue(null);
   }
 }

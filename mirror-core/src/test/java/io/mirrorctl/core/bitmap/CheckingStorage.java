@@ -21,36 +21,36 @@ import java.util.concurrent.locks.LockSupport;
 final class CheckingStorage implements BitmapStorage {
   private final BitmapGeometry geometry;
   private final byte[] slot;
-  private final AtomicLongArray dataWritten;
-  private final Set<Long> unequal = ConcurrentHashMap.newKeySet();
+  private final AtomicLongArray lastWriteTimes;
+  private final Set<Long> divergentChunks = ConcurrentHashMap.newKeySet();
   private final AtomicLong clock = new AtomicLong();
   private final AtomicBoolean busy = new AtomicBoolean();
 
   /** The first violation that was detected. */
-  final AtomicReference<AssertionError> broken = new AtomicReference<>();
+  final AtomicReference<AssertionError> firstViolation = new AtomicReference<>();
 
-  volatile boolean faults = true;
-  private volatile long flushed;
+  volatile boolean injectsFaults = true;
+  private volatile long flushedUpTo;
 
   CheckingStorage(BitmapGeometry geometry) {
     this.geometry = geometry;
     slot = new byte[(int) geometry.strideBytes()];
-    dataWritten = new AtomicLongArray((int) geometry.chunks());
+    lastWriteTimes = new AtomicLongArray((int) geometry.chunks());
   }
 
-  private boolean chance(int percent) {
-    return faults && ThreadLocalRandom.current().nextInt(100) < percent;
+  private boolean shouldInjectFault(int percent) {
+    return injectsFaults && ThreadLocalRandom.current().nextInt(100) < percent;
   }
 
-  private void dawdle() {
-    if (chance(50)) {
+  private void delayRandomly() {
+    if (shouldInjectFault(50)) {
       LockSupport.parkNanos(ThreadLocalRandom.current().nextInt(200_000));
     }
   }
 
   private void check(boolean holds, String message, long chunk) {
     if (!holds) {
-      broken.compareAndSet(null, new AssertionError(message + ": chunk " + chunk));
+      firstViolation.compareAndSet(null, new AssertionError(message + ": chunk " + chunk));
     }
   }
 
@@ -59,12 +59,12 @@ final class CheckingStorage implements BitmapStorage {
    */
   void writeData(long chunk) {
     check(bit(chunk), "data written without a durable bit", chunk);
-    changed(chunk);
+    recordChange(chunk);
   }
 
   /** Records that a write that is still open did not reach a member. */
-  void missed(long chunk) {
-    unequal.add(chunk);
+  void recordMissedWrite(long chunk) {
+    divergentChunks.add(chunk);
   }
 
   /**
@@ -73,13 +73,13 @@ final class CheckingStorage implements BitmapStorage {
    * without its bit is still being written.
    */
   void copyData(long chunk) {
-    if (unequal.remove(chunk)) {
-      changed(chunk);
+    if (divergentChunks.remove(chunk)) {
+      recordChange(chunk);
     }
   }
 
-  private void changed(long chunk) {
-    dataWritten.set((int) chunk, clock.incrementAndGet());
+  private void recordChange(long chunk) {
+    lastWriteTimes.set((int) chunk, clock.incrementAndGet());
   }
 
   boolean bit(long chunk) {
@@ -88,7 +88,7 @@ final class CheckingStorage implements BitmapStorage {
     }
   }
 
-  int bits() {
+  int countSetBits() {
     synchronized (slot) {
       return java.util.BitSet.valueOf(FakeSlotStorage.bitsIn(slot, geometry)).cardinality();
     }
@@ -98,13 +98,13 @@ final class CheckingStorage implements BitmapStorage {
   public void writePages(List<BitmapPage> pages) throws IOException {
     check(busy.compareAndSet(false, true), "two writes of pages at once", -1);
     try {
-      dawdle();
-      if (chance(2)) {
+      delayRandomly();
+      if (shouldInjectFault(2)) {
         throw new IOException("pages not written");
       }
-      pages.forEach(this::land);
-      dawdle();
-      if (chance(2)) {
+      pages.forEach(this::persistPage);
+      delayRandomly();
+      if (shouldInjectFault(2)) {
         throw new IOException("pages written, but nobody knows");
       }
     } finally {
@@ -112,7 +112,7 @@ final class CheckingStorage implements BitmapStorage {
     }
   }
 
-  private void land(BitmapPage page) {
+  private void persistPage(BitmapPage page) {
     synchronized (slot) {
       byte[] before = slot.clone();
       page.image().duplicate().get(slot, (int) page.offsetBytes(), BitmapPage.BYTES);
@@ -124,9 +124,12 @@ final class CheckingStorage implements BitmapStorage {
           for (int bit = 0; bit < 8; bit++) {
             long chunk = (i - BitmapGeometry.HEADER_BYTES) * 8L + bit;
             boolean lost = (before[i] & ~slot[i] & (1 << bit)) != 0;
-            check(!lost || !unequal.contains(chunk), "bit lost while the members differ", chunk);
             check(
-                !lost || dataWritten.get((int) chunk) <= flushed,
+                !lost || !divergentChunks.contains(chunk),
+                "bit lost while the members differ",
+                chunk);
+            check(
+                !lost || lastWriteTimes.get((int) chunk) <= flushedUpTo,
                 "bit lost before the flush",
                 chunk);
           }
@@ -137,16 +140,16 @@ final class CheckingStorage implements BitmapStorage {
 
   @Override
   public void flushMembers() throws IOException {
-    long behind = clock.get();
-    dawdle();
-    if (chance(2)) {
+    long flushStartedAt = clock.get();
+    delayRandomly();
+    if (shouldInjectFault(2)) {
       throw new IOException("not flushed");
     }
-    flushed = behind;
+    flushedUpTo = flushStartedAt;
   }
 
   @Override
   public OptionalLong clearableAtEvents() {
-    return chance(2) ? OptionalLong.empty() : OptionalLong.of(clock.get() / 5000);
+    return shouldInjectFault(2) ? OptionalLong.empty() : OptionalLong.of(clock.get() / 5000);
   }
 }

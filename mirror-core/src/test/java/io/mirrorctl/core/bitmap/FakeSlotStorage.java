@@ -20,8 +20,8 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 class FakeSlotStorage implements BitmapStorage {
   /** A hook that runs in the middle of a page write or a flush. */
-  interface Interlude {
-    void play() throws IOException;
+  interface Hook {
+    void run() throws IOException;
   }
 
   /** The requests received, in order, such as {@code write 0 2} and {@code flush}. */
@@ -29,8 +29,8 @@ class FakeSlotStorage implements BitmapStorage {
 
   final AtomicInteger writes = new AtomicInteger();
   volatile OptionalLong clearable = OptionalLong.of(1);
-  volatile Interlude beforeLanding = () -> {};
-  volatile Interlude duringFlush = () -> {};
+  volatile Hook beforePersist = () -> {};
+  volatile Hook duringFlush = () -> {};
 
   private final byte[] slot;
 
@@ -55,7 +55,7 @@ class FakeSlotStorage implements BitmapStorage {
     pages.forEach(page -> indices.add("" + page.index()));
     log.add("write " + String.join(" ", indices));
     writes.incrementAndGet();
-    beforeLanding.play();
+    beforePersist.run();
     synchronized (slot) {
       pages.forEach(p -> p.image().duplicate().get(slot, (int) p.offsetBytes(), BitmapPage.BYTES));
     }
@@ -64,7 +64,7 @@ class FakeSlotStorage implements BitmapStorage {
   @Override
   public void flushMembers() throws IOException {
     log.add("flush");
-    duringFlush.play();
+    duringFlush.run();
   }
 
   @Override

@@ -21,7 +21,7 @@ class LargeBitmapTest {
   private static final long MIB = 1 << 20;
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(15 * MIB * MIB / 512, MIB);
 
-  private static final class Counting implements BitmapStorage {
+  private static final class CountingStorage implements BitmapStorage {
     int writes;
     int pages;
 
@@ -40,11 +40,11 @@ class LargeBitmapTest {
     }
   }
 
-  private final Counting storage = new Counting();
+  private final CountingStorage storage = new CountingStorage();
   private final byte[] bits = new byte[(int) GEOMETRY.bitmapBytes()];
-  private final long before = heapBytes();
+  private final long initialHeapBytes = heapBytes();
 
-  private WriteIntentBitmap loaded() {
+  private WriteIntentBitmap loadBitmap() {
     var bitmap =
         new WriteIntentBitmap(GEOMETRY, FakeSlotStorage.headerOf(GEOMETRY), storage, Env.system());
     bitmap.load(ByteBuffer.wrap(bits));
@@ -66,8 +66,8 @@ class LargeBitmapTest {
 
   @Test
   void aCleanBitmapTakesLessThan8MiB() throws IOException {
-    WriteIntentBitmap bitmap = loaded();
-    assertThat(heapBytes() - before).isLessThan(8 * MIB);
+    WriteIntentBitmap bitmap = loadBitmap();
+    assertThat(heapBytes() - initialHeapBytes).isLessThan(8 * MIB);
     assertThat(bitmap.dirtyChunks()).isZero();
     assertThat(bitmap.nextNeeded(0)).isEmpty();
   }
@@ -77,8 +77,8 @@ class LargeBitmapTest {
   void aBitmapThatIsAllDirtyTakesLessThan48MiBAndNextToNothingWhenItIsCleanAgain()
       throws IOException {
     Arrays.fill(bits, (byte) -1);
-    WriteIntentBitmap bitmap = loaded();
-    assertThat(heapBytes() - before).isLessThan(48 * MIB);
+    WriteIntentBitmap bitmap = loadBitmap();
+    assertThat(heapBytes() - initialHeapBytes).isLessThan(48 * MIB);
     assertThat(bitmap.dirtyChunks()).isEqualTo(15 * MIB);
     assertThat(bitmap.neededChunks()).isEqualTo(15 * MIB);
 
@@ -91,7 +91,7 @@ class LargeBitmapTest {
     }
     bitmap.flushClean();
     assertThat(bitmap.dirtyChunks()).isZero();
-    assertThat(heapBytes() - before).isLessThan(8 * MIB);
+    assertThat(heapBytes() - initialHeapBytes).isLessThan(8 * MIB);
     assertThat(storage.writes).isEqualTo(3);
   }
 }

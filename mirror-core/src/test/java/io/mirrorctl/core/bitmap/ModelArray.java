@@ -30,10 +30,10 @@ class ModelArray implements BitmapStorage {
   }
 
   /** Thrown when the invariant is violated. */
-  static final class BitMissing extends AssertionError {
+  static final class MissingBitError extends AssertionError {
     private static final long serialVersionUID = 1L;
 
-    BitMissing(String message) {
+    MissingBitError(String message) {
       super(message);
     }
   }
@@ -66,25 +66,25 @@ class ModelArray implements BitmapStorage {
   private static final int BLOCKS = CHUNKS.length * 2;
 
   private final Random random;
-  private final boolean assemblesByAll;
+  private final boolean mergesAllBitmaps;
 
   /** Counts the situations that this run has encountered, to verify that it had useful coverage. */
-  final Multiset<String> happened = HashMultiset.create();
+  final Multiset<String> eventCounts = HashMultiset.create();
 
   private final List<ModelMember> members = new ArrayList<>();
   private final List<Write> writes = new ArrayList<>();
   private WriteIntentBitmap bitmap;
   private long events = 1;
-  private boolean eventsDue;
+  private boolean hasUnrecordedFailure;
   private int lastValue;
   private long stepsToPowerCut;
 
   /** The index in CHUNKS of the chunk that is being copied, or -1 if there is none. */
-  private int copying = -1;
+  private int copyingIndex = -1;
 
-  private boolean full;
-  private int recovered;
-  private boolean faults = true;
+  private boolean fullRebuild;
+  private int rebuiltBlocks;
+  private boolean injectsFaults = true;
 
   ModelArray(long seed) {
     this(seed, false);
@@ -93,33 +93,33 @@ class ModelArray implements BitmapStorage {
   /**
    * Creates the model.
    *
-   * @param assemblesByAll whether assembly loads the bits of all members that appear to be in sync.
-   *     Otherwise, it reads one member, and the superblocks record a failed member before more data
-   *     is written
+   * @param mergesAllBitmaps whether assembly loads the bits of all members that appear to be in
+   *     sync. Otherwise, it reads one member, and the superblocks record a failed member before
+   *     more data is written
    */
-  ModelArray(long seed, boolean assemblesByAll) {
+  ModelArray(long seed, boolean mergesAllBitmaps) {
     random = new Random(seed);
-    this.assemblesByAll = assemblesByAll;
+    this.mergesAllBitmaps = mergesAllBitmaps;
     for (String name : List.of("a", "b", "c")) {
       State state = members.size() < ROLES ? State.IN_SYNC : State.SPARE;
       members.add(new ModelMember(name, state, BLOCKS, (int) GEOMETRY.strideBytes()));
     }
-    bitmap = assembled(FakeSlotStorage.headerOf(GEOMETRY));
+    bitmap = newBitmap(FakeSlotStorage.headerOf(GEOMETRY));
     members.forEach(member -> member.events = member.state == State.SPARE ? -1 : events);
-    plugIn();
+    schedulePowerCut();
   }
 
-  private WriteIntentBitmap assembled(io.mirrorctl.core.format.BitmapHeader header) {
+  private WriteIntentBitmap newBitmap(io.mirrorctl.core.format.BitmapHeader header) {
     Env real = Env.system();
     Env env = new Env(real.ticker(), real.wallClock(), random, Runnable::run, real.timer());
     return new WriteIntentBitmap(GEOMETRY, header, this, env);
   }
 
-  private interface Io {
+  private interface IoAction {
     void run() throws IOException;
   }
 
-  private static boolean ignoringIo(Io io) {
+  private static boolean tryIo(IoAction io) {
     try {
       io.run();
       return true;
@@ -128,11 +128,11 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  private boolean chance(double probability) {
-    return faults && random.nextDouble() < probability;
+  private boolean shouldInjectFault(double probability) {
+    return injectsFaults && random.nextDouble() < probability;
   }
 
-  private List<ModelMember> in(State state) {
+  private List<ModelMember> membersIn(State state) {
     return members.stream().filter(m -> m.state == state).toList();
   }
 
@@ -155,7 +155,7 @@ class ModelArray implements BitmapStorage {
                   m -> m.state == State.IN_SYNC || (m.state == State.OUT && m.events >= cleared))
               .toList();
       for (int block = 0; block < BLOCKS; block++) {
-        List<ModelMember> read = assemblesByAll ? holders : List.of(holder);
+        List<ModelMember> read = mergesAllBitmaps ? holders : List.of(holder);
         long chunk = CHUNKS[block / 2];
         if (read.stream().noneMatch(member -> FakeSlotStorage.bitIn(member.slot, chunk))) {
           checkEqual(block, comparable, holder);
@@ -176,10 +176,10 @@ class ModelArray implements BitmapStorage {
 
   private static void checkEqual(int block, List<ModelMember> comparable, ModelMember holder) {
     Set<Integer> outcomes = new HashSet<>();
-    comparable.forEach(member -> outcomes.addAll(member.outcomes(block)));
+    comparable.forEach(member -> outcomes.addAll(member.possibleValues(block)));
     if (outcomes.size() > 1) {
       List<String> names = comparable.stream().map(m -> m.name).toList();
-      throw new BitMissing(
+      throw new MissingBitError(
           "chunk %d of %s may hold %s, and its bit on %s is clear"
               .formatted(CHUNKS[block / 2], names, outcomes, holder.name));
     }
@@ -192,11 +192,11 @@ class ModelArray implements BitmapStorage {
     List<ModelMember> targets = new ArrayList<>(members);
     Collections.shuffle(targets, random);
     for (ModelMember member : targets) {
-      if (member.isWritten() && !writeAll(member, pages)) {
+      if (member.receivesWrites() && !writeAll(member, pages)) {
         fail(member);
       }
     }
-    if (chance(0.02)) {
+    if (shouldInjectFault(0.02)) {
       throw new IOException("pages not written");
     }
   }
@@ -210,19 +210,19 @@ class ModelArray implements BitmapStorage {
     }
     Collections.shuffle(sectors, random);
     for (int[] s : sectors) {
-      if (chance(0.0005) && mayFail(member)) {
+      if (shouldInjectFault(0.0005) && mayFail(member)) {
         return false;
       }
       BitmapPage page = pages.get(s[0]);
       byte[] bytes = new byte[512];
       page.image().get(s[1] * 512, bytes);
-      land(member, (int) page.offsetBytes() + s[1] * 512, bytes);
+      persistSector(member, (int) page.offsetBytes() + s[1] * 512, bytes);
     }
     return true;
   }
 
   /** Makes one sector of the slot durable. */
-  protected void land(ModelMember member, int offset, byte[] sector) {
+  protected void persistSector(ModelMember member, int offset, byte[] sector) {
     if (java.util.Arrays.mismatch(member.slot, offset, offset + 512, sector, 0, 512) >= 0) {
       System.arraycopy(sector, 0, member.slot, offset, 512);
       step();
@@ -232,10 +232,10 @@ class ModelArray implements BitmapStorage {
   @Override
   public void flushMembers() throws IOException {
     for (ModelMember member : members) {
-      if (!member.isWritten()) {
+      if (!member.receivesWrites()) {
         continue;
       }
-      if (chance(0.02) && mayFail(member)) {
+      if (shouldInjectFault(0.02) && mayFail(member)) {
         fail(member);
       } else {
         member.flush();
@@ -246,7 +246,7 @@ class ModelArray implements BitmapStorage {
 
   @Override
   public OptionalLong clearableAtEvents() {
-    return in(State.IN_SYNC).size() == ROLES && !eventsDue
+    return membersIn(State.IN_SYNC).size() == ROLES && !hasUnrecordedFailure
         ? OptionalLong.of(events)
         : OptionalLong.empty();
   }
@@ -254,15 +254,15 @@ class ModelArray implements BitmapStorage {
   // The array
 
   private boolean mayFail(ModelMember member) {
-    return member.state == State.RECEIVING || in(State.IN_SYNC).size() > 1;
+    return member.state == State.RECEIVING || membersIn(State.IN_SYNC).size() > 1;
   }
 
   private void fail(ModelMember member) {
-    happened.add("member failed");
+    eventCounts.add("member failed");
     boolean wasInSync = member.state == State.IN_SYNC;
-    member.state = wasInSync || !full ? State.OUT : State.SPARE;
+    member.state = wasInSync || !fullRebuild ? State.OUT : State.SPARE;
     if (wasInSync) {
-      eventsDue = true;
+      hasUnrecordedFailure = true;
     }
   }
 
@@ -270,21 +270,21 @@ class ModelArray implements BitmapStorage {
    * Records failed members in the superblocks. This happens before a write that missed such a
    * member is acknowledged, and before any data is written whose bits the member may lack.
    */
-  private void settle() throws IOException {
-    while (eventsDue) {
-      eventsDue = false;
+  private void recordFailures() throws IOException {
+    while (hasUnrecordedFailure) {
+      hasUnrecordedFailure = false;
       boolean written = false;
       try {
         raiseEvents();
         written = true;
       } finally {
-        eventsDue |= !written;
+        hasUnrecordedFailure |= !written;
       }
     }
   }
 
-  private boolean settledBeforeData() {
-    return assemblesByAll || ignoringIo(this::settle);
+  private boolean tryPrepareDataWrite() {
+    return mergesAllBitmaps || tryIo(this::recordFailures);
   }
 
   private void raiseEvents() throws IOException {
@@ -301,18 +301,18 @@ class ModelArray implements BitmapStorage {
     if (random.nextBoolean() && neighbour) {
       blocks.add(first + 1);
     }
-    if (blocks.stream().anyMatch(b -> isWriting(b) || b / 2 == copying)) {
+    if (blocks.stream().anyMatch(b -> isWriting(b) || b / 2 == copyingIndex)) {
       return;
     }
     SectorRange range =
         new SectorRange(sector(first), sector(blocks.getLast()) + SECTORS_PER_BLOCK);
-    if (ignoringIo(() -> bitmap.startWrite(range))) {
-      if (!settledBeforeData()) {
+    if (tryIo(() -> bitmap.startWrite(range))) {
+      if (!tryPrepareDataWrite()) {
         bitmap.endWrite(range, true);
         return;
       }
       List<ModelMember> targets =
-          new ArrayList<>(members.stream().filter(ModelMember::isWritten).toList());
+          new ArrayList<>(members.stream().filter(ModelMember::receivesWrites).toList());
       writes.add(new Write(range, blocks, targets, ++lastValue));
     }
   }
@@ -332,21 +332,21 @@ class ModelArray implements BitmapStorage {
     Write write = writes.get(random.nextInt(writes.size()));
     if (!write.pending.isEmpty()) {
       ModelMember member = write.pending.remove(random.nextInt(write.pending.size()));
-      if (chance(0.02)) {
+      if (shouldInjectFault(0.02)) {
         write.missed |= !mayFail(member) || random.nextBoolean();
-        if (member.isWritten() && mayFail(member)) {
+        if (member.receivesWrites() && mayFail(member)) {
           fail(member);
         }
-      } else if (member.isWritten()) {
+      } else if (member.receivesWrites()) {
         write.blocks.forEach(block -> member.write(block, write.value));
       }
       step();
     }
-    if (chance(0.02)) {
+    if (shouldInjectFault(0.02)) {
       write.missed |= !write.pending.isEmpty();
       write.pending.clear();
     }
-    if (write.pending.isEmpty() && ignoringIo(this::settle)) {
+    if (write.pending.isEmpty() && tryIo(this::recordFailures)) {
       endWrite(write.range, !write.missed);
       writes.remove(write);
     }
@@ -357,25 +357,26 @@ class ModelArray implements BitmapStorage {
   }
 
   /** Tries to complete all requests, and returns whether none is in flight. */
-  private boolean drained() {
+  private boolean tryDrain() {
     for (int i = 0; i < 50 && !writes.isEmpty(); i++) {
       continueWrite();
     }
-    return writes.isEmpty() && copying < 0 && !eventsDue;
+    return writes.isEmpty() && copyingIndex < 0 && !hasUnrecordedFailure;
   }
 
   /** Assigns the vacant role to a failed or new member. */
   private void addMember() {
-    boolean missing = in(State.IN_SYNC).size() < ROLES && in(State.RECEIVING).isEmpty();
-    if (!missing || !drained()) {
+    boolean missing =
+        membersIn(State.IN_SYNC).size() < ROLES && membersIn(State.RECEIVING).isEmpty();
+    if (!missing || !tryDrain()) {
       return;
     }
     List<ModelMember> candidates =
         members.stream().filter(m -> m.state == State.OUT || m.state == State.SPARE).toList();
     ModelMember member = candidates.get(random.nextInt(candidates.size()));
-    full = member.state == State.SPARE || member.events < bitmap.header().eventsCleared();
-    recovered = 0;
-    if (full) {
+    fullRebuild = member.state == State.SPARE || member.events < bitmap.header().eventsCleared();
+    rebuiltBlocks = 0;
+    if (fullRebuild) {
       member.events = -1;
     } else {
       bitmap.markDirtyNeeded();
@@ -384,58 +385,61 @@ class ModelArray implements BitmapStorage {
   }
 
   private void recoverBlock() {
-    for (ModelMember member : in(State.RECEIVING)) {
-      while (full && random.nextInt(4) > 0 && recovered < BLOCKS && !isWriting(recovered)) {
-        member.write(recovered, in(State.IN_SYNC).getFirst().read(recovered));
-        recovered++;
+    for (ModelMember member : membersIn(State.RECEIVING)) {
+      while (fullRebuild
+          && random.nextInt(4) > 0
+          && rebuiltBlocks < BLOCKS
+          && !isWriting(rebuiltBlocks)) {
+        member.write(rebuiltBlocks, membersIn(State.IN_SYNC).getFirst().read(rebuiltBlocks));
+        rebuiltBlocks++;
         step();
       }
     }
   }
 
   private void activateMember() throws IOException {
-    List<ModelMember> receiving = in(State.RECEIVING);
-    boolean done = full ? recovered == BLOCKS : bitmap.neededChunks() == 0;
-    if (receiving.isEmpty() || !done || !drained()) {
+    List<ModelMember> receiving = membersIn(State.RECEIVING);
+    boolean done = fullRebuild ? rebuiltBlocks == BLOCKS : bitmap.neededChunks() == 0;
+    if (receiving.isEmpty() || !done || !tryDrain()) {
       return;
     }
     bitmap.rewriteAll();
     ModelMember member = receiving.getFirst();
     flushMembers();
-    if (member.state == State.RECEIVING && !eventsDue) {
+    if (member.state == State.RECEIVING && !hasUnrecordedFailure) {
       long next = events + 1;
       bitmap.updateHeader(h -> h.toBuilder().events(next).build());
-      if (member.state == State.RECEIVING && !eventsDue) {
+      if (member.state == State.RECEIVING && !hasUnrecordedFailure) {
         events = next;
         member.state = State.IN_SYNC;
-        in(State.IN_SYNC).forEach(m -> m.events = next);
-        happened.add(full ? "recovery in full" : "recovery by bitmap");
+        membersIn(State.IN_SYNC).forEach(m -> m.events = next);
+        eventCounts.add(fullRebuild ? "recovery in full" : "recovery by bitmap");
         step();
       }
     }
   }
 
   private void copyChunk() {
-    if (copying < 0) {
+    if (copyingIndex < 0) {
       OptionalLong next = bitmap.nextNeeded(CHUNKS[random.nextInt(CHUNKS.length)]);
       int index = next.isEmpty() ? -1 : java.util.Arrays.binarySearch(CHUNKS, next.getAsLong());
       if (index >= 0 && !isWriting(index * 2) && !isWriting(index * 2 + 1)) {
-        copying = index;
+        copyingIndex = index;
         assertTrue(bitmap.startSync(CHUNKS[index]), "a needed chunk is not to be copied");
       } else if (next.isPresent() && index < 0) {
         copyUnused(next.getAsLong());
       }
       return;
     }
-    if (!settledBeforeData()) {
+    if (!tryPrepareDataWrite()) {
       return;
     }
     boolean copied = true;
-    ModelMember source = in(State.IN_SYNC).getFirst();
-    for (int block = copying * 2; block < copying * 2 + 2; block++) {
+    ModelMember source = membersIn(State.IN_SYNC).getFirst();
+    for (int block = copyingIndex * 2; block < copyingIndex * 2 + 2; block++) {
       for (ModelMember member : members) {
-        if (member != source && member.isWritten()) {
-          copied &= !chance(0.05);
+        if (member != source && member.receivesWrites()) {
+          copied &= !shouldInjectFault(0.05);
           if (copied) {
             member.write(block, source.read(block));
             step();
@@ -443,16 +447,16 @@ class ModelArray implements BitmapStorage {
         }
       }
     }
-    bitmap.endSync(CHUNKS[copying], copied);
-    happened.add(copied ? "chunk copied" : "copy failed");
-    copying = -1;
+    bitmap.endSync(CHUNKS[copyingIndex], copied);
+    eventCounts.add(copied ? "chunk copied" : "copy failed");
+    copyingIndex = -1;
   }
 
   /** Copies a chunk whose bit was set in advance for writes that never came. */
   private void copyUnused(long chunk) {
     assertTrue(bitmap.startSync(chunk), "a needed chunk is not to be copied");
     bitmap.endSync(chunk, true);
-    happened.add("chunk copied in vain");
+    eventCounts.add("chunk copied in vain");
   }
 
   private static void assertTrue(boolean holds, String message) {
@@ -463,9 +467,10 @@ class ModelArray implements BitmapStorage {
 
   private void sweep() {
     long dirty = bitmap.dirtyChunks();
-    ignoringIo(bitmap::sweep);
+    tryIo(bitmap::sweep);
     if (bitmap.dirtyChunks() < dirty) {
-      happened.add(in(State.OUT).isEmpty() ? "bits cleared" : "bits cleared, a member is out");
+      eventCounts.add(
+          membersIn(State.OUT).isEmpty() ? "bits cleared" : "bits cleared, a member is out");
     }
   }
 
@@ -476,7 +481,7 @@ class ModelArray implements BitmapStorage {
     recover();
     for (int i = 0; i < operations; i++) {
       try {
-        doSomething();
+        performRandomOperation();
         check();
       } catch (PowerCut cut) {
         recover();
@@ -484,50 +489,50 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  private void doSomething() {
+  private void performRandomOperation() {
     switch (random.nextInt(26)) {
       case 0, 1, 2, 3 -> startWrite();
       case 4, 5, 6, 7, 8, 9, 10 -> continueWrite();
       case 11, 12, 13 -> sweep();
-      case 14 -> ignoringIo(random.nextInt(4) == 0 ? bitmap::flushClean : bitmap::rewriteAll);
+      case 14 -> tryIo(random.nextInt(4) == 0 ? bitmap::flushClean : bitmap::rewriteAll);
       case 15, 16, 17 -> copyChunk();
       case 18, 23 -> addMember();
       case 19, 20 -> recoverBlock();
-      case 21, 24 -> ignoringIo(this::activateMember);
-      case 22 -> ignoringIo(this::flushMembers);
+      case 21, 24 -> tryIo(this::activateMember);
+      case 22 -> tryIo(this::flushMembers);
       default -> {
         int block = random.nextInt(BLOCKS);
         if (random.nextInt(8) == 0) {
-          ignoringIo(() -> bitmap.markNeeded(SectorRange.ofLength(sector(block), 1)));
+          tryIo(() -> bitmap.markNeeded(SectorRange.ofLength(sector(block), 1)));
         }
       }
     }
   }
 
-  private void plugIn() {
+  private void schedulePowerCut() {
     stepsToPowerCut = 1L + random.nextInt(800);
   }
 
   private void recover() {
-    happened.add("power cut");
+    eventCounts.add("power cut");
     boolean cutAgain = true;
     while (cutAgain) {
       cutAgain = false;
       members.forEach(member -> member.cutPower(random));
       writes.clear();
-      copying = -1;
-      plugIn();
-      for (ModelMember member : in(State.RECEIVING)) {
-        member.state = full ? State.SPARE : State.OUT;
+      copyingIndex = -1;
+      schedulePowerCut();
+      for (ModelMember member : membersIn(State.RECEIVING)) {
+        member.state = fullRebuild ? State.SPARE : State.OUT;
       }
       inSyncAfterPowerCut().forEach(member -> member.state = State.IN_SYNC);
-      eventsDue = false;
-      List<ModelMember> inSync = in(State.IN_SYNC);
+      hasUnrecordedFailure = false;
+      List<ModelMember> inSync = membersIn(State.IN_SYNC);
       byte[] slot = inSync.get(random.nextInt(inSync.size())).slot.clone();
       bitmap =
-          assembled(
+          newBitmap(
               slot[0] == 0 ? FakeSlotStorage.headerOf(GEOMETRY) : FakeSlotStorage.headerIn(slot));
-      for (ModelMember member : assemblesByAll ? inSync : List.<ModelMember>of()) {
+      for (ModelMember member : mergesAllBitmaps ? inSync : List.<ModelMember>of()) {
         bitmap.load(FakeSlotStorage.bitsIn(member.slot, GEOMETRY));
       }
       bitmap.load(FakeSlotStorage.bitsIn(slot, GEOMETRY));
@@ -535,7 +540,7 @@ class ModelArray implements BitmapStorage {
         check();
         boolean ready = false;
         while (!ready) {
-          ready = ignoringIo(bitmap::rewriteAll);
+          ready = tryIo(bitmap::rewriteAll);
         }
       } catch (PowerCut again) {
         cutAgain = true;
@@ -547,7 +552,7 @@ class ModelArray implements BitmapStorage {
    * Completes all operations successfully. All bits must then be clear, and all members identical.
    */
   void quiesce() {
-    faults = false;
+    injectsFaults = false;
     stepsToPowerCut = Long.MAX_VALUE;
     for (int i = 0; i < 3000; i++) {
       switch (i % 4) {
@@ -556,15 +561,15 @@ class ModelArray implements BitmapStorage {
         case 2 -> {
           addMember();
           recoverBlock();
-          ignoringIo(this::settle);
+          tryIo(this::recordFailures);
         }
-        default -> ignoringIo(this::activateMember);
+        default -> tryIo(this::activateMember);
       }
     }
-    ignoringIo(bitmap::flushClean);
+    tryIo(bitmap::flushClean);
     check();
     assertTrue(bitmap.dirtyChunks() == 0, "still dirty: " + bitmap.dirtyRanges());
-    List<ModelMember> inSync = in(State.IN_SYNC);
+    List<ModelMember> inSync = membersIn(State.IN_SYNC);
     assertTrue(inSync.size() == ROLES, "the array did not come to rest");
     assertTrue(
         IntStream.range(0, BLOCKS).allMatch(b -> inSync.get(0).read(b) == inSync.get(1).read(b)),

@@ -41,7 +41,7 @@ final class ModelMember {
     }
   }
 
-  boolean isWritten() {
+  boolean receivesWrites() {
     return state == State.IN_SYNC || state == State.RECEIVING;
   }
 
@@ -55,7 +55,7 @@ final class ModelMember {
   }
 
   /** Returns the values that the block may contain if the power fails now. */
-  Set<Integer> outcomes(int block) {
+  Set<Integer> possibleValues(int block) {
     Set<Integer> outcomes = new HashSet<>(cache.get(block));
     outcomes.add(stable[block]);
     return outcomes;
@@ -70,7 +70,7 @@ final class ModelMember {
 
   void cutPower(Random random) {
     for (int block = 0; block < stable.length; block++) {
-      List<Integer> outcomes = List.copyOf(outcomes(block));
+      List<Integer> outcomes = List.copyOf(possibleValues(block));
       stable[block] = outcomes.get(random.nextInt(outcomes.size()));
       cache.get(block).clear();
     }

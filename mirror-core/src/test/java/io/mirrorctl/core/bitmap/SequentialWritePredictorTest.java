@@ -56,11 +56,11 @@ class SequentialWritePredictorTest {
    */
   @ParameterizedTest
   @CsvSource({"1, 40", "4, 140", "16, 500", "64, 1000"})
-  void aSequentialWriterWaitsTwice(int chunkMib, int mostPageWrites) throws IOException {
+  void aSequentialWriterWaitsTwice(int chunkMib, int maxPageWrites) throws IOException {
     open(chunkMib * MIB);
     writeAll(0, CHUNKS);
     assertThat(waits).isEqualTo(2);
-    assertThat(disk.writes.get()).isLessThanOrEqualTo(mostPageWrites);
+    assertThat(disk.writes.get()).isLessThanOrEqualTo(maxPageWrites);
   }
 
   @Test
@@ -130,12 +130,12 @@ class SequentialWritePredictorTest {
   void aFailedPageWriteWithoutWaitersIsRetriedForTheFirstWaiter() throws IOException {
     open(MIB);
     writeAll(0, 2);
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("no page is written now");
         };
     write(2); // This sets more bits ahead, and no writer needs the result.
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     waits = 0;
     write(3);
     assertThat(waits).isEqualTo(1);

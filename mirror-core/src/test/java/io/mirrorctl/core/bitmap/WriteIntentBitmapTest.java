@@ -239,7 +239,7 @@ class WriteIntentBitmapTest {
   void nothingIsClearedIfTheArrayChangedWhileTheHeaderWasWritten() throws IOException {
     write(5);
     bitmap.sweep();
-    disk.beforeLanding = () -> disk.clearable = OptionalLong.empty();
+    disk.beforePersist = () -> disk.clearable = OptionalLong.empty();
     bitmap.sweep();
     assertThat(disk.bit(5)).isTrue();
     assertThat(bitmap.dirtyChunks()).isEqualTo(1);
@@ -287,21 +287,21 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aBitThatIsSetAgainBeforeItsClearingIsWrittenCostsNoWrite() throws IOException {
+  void aBitThatIsSetAfterItsClearingFailedIsWrittenAgain() throws IOException {
     write(5);
     bitmap.sweep();
     bitmap.sweep();
     write(5);
     bitmap.sweep();
     disk.log.clear();
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("no write");
         };
     assertThatThrownBy(bitmap::sweep).hasRootCauseMessage("no write");
     assertThat(bitmap.dirtyChunks()).isZero();
     assertThat(disk.bit(5)).isTrue();
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     write(5);
     assertThat(disk.log).containsExactly("flush", "write 0", "write 0");
   }
@@ -312,13 +312,13 @@ class WriteIntentBitmapTest {
     bitmap.sweep();
     disk.clearable = OptionalLong.of(0);
     bitmap.updateHeader(h -> h);
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IOException("no write");
         };
     assertThatThrownBy(bitmap::sweep).hasRootCauseMessage("no write");
     assertThat(disk.bit(5)).isTrue();
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     bitmap.sweep();
     assertThat(disk.bit(5)).isFalse();
   }
@@ -440,7 +440,7 @@ class WriteIntentBitmapTest {
 
   @Test
   void aWriteWhoseBitsCannotBeWrittenIsNotCounted() throws IOException {
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new DeviceException(IoFailure.NO_SPACE, "sda: full");
         };
@@ -449,7 +449,7 @@ class WriteIntentBitmapTest {
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE))
         .hasMessageContaining("sda: full");
     assertThatThrownBy(() -> bitmap.endWrite(chunk(5), true)).isInstanceOf(AssertionError.class);
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     write(6);
     assertThat(disk.bit(5)).isTrue();
     assertThat(disk.bit(6)).isTrue();
@@ -460,14 +460,14 @@ class WriteIntentBitmapTest {
 
   @Test
   void aStorageThatThrowsAnythingElseFailsTheWriteToo() {
-    disk.beforeLanding =
+    disk.beforePersist =
         () -> {
           throw new IllegalStateException("a bug");
         };
     assertThatThrownBy(() -> bitmap.startWrite(chunk(5)))
         .isInstanceOf(IOException.class)
         .hasRootCauseMessage("a bug");
-    disk.beforeLanding = () -> {};
+    disk.beforePersist = () -> {};
     assertThat(disk.bit(5)).isFalse();
   }
 

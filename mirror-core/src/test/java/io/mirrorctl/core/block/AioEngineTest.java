@@ -30,7 +30,7 @@ class AioEngineTest extends TransferContract {
 
   @Override
   protected BlockDevice open() throws Exception {
-    loop = closing(LoopDevice.over(sparseFile(directory, BLOCK * BLOCKS), BLOCK));
+    loop = closeAfterTest(LoopDevice.over(sparseFile(directory, BLOCK * BLOCKS), BLOCK));
     return FileDevice.open(loop.path(), new DeviceAccess.Exclusive());
   }
 
@@ -137,11 +137,12 @@ class AioEngineTest extends TransferContract {
       awaitDone(1);
       assertThat(back).isEqualTo(filled(BLOCK, 5));
 
-      Batch patient = submissions().blockingBatch();
+      Batch blockingBatch = aioEngine().blockingBatch();
       for (int i = 0; i < 64; i++) {
-        assertThat(other.start(patient, (long) i * BLOCK, filled(BLOCK, i), write())).isTrue();
+        assertThat(other.start(blockingBatch, (long) i * BLOCK, filled(BLOCK, i), write()))
+            .isTrue();
       }
-      patient.submit();
+      blockingBatch.submit();
       awaitDone(64);
       other.read(63L * BLOCK, back.clear());
       assertThat(back.flip()).isEqualTo(filled(BLOCK, 63));
@@ -151,8 +152,8 @@ class AioEngineTest extends TransferContract {
   /** The batch's thread blocks in the kernel until the file system is thawed. */
   @ParameterizedTest
   @CsvSource({"false, false", "false, true", "true, false", "true, true"})
-  void requestsToOtherDisksCompleteWhileAFileSystemIsFrozen(boolean otherFirst, boolean tells)
-      throws Exception {
+  void requestsToOtherDisksCompleteWhileAFileSystemIsFrozen(
+      boolean otherFirst, boolean deliversCompletions) throws Exception {
     Path image = sparseFile(Files.createDirectory(directory.resolve("image")), 32 << 20);
     Path mountPoint = Files.createDirectory(directory.resolve("m"));
     Path others = Files.createDirectory(directory.resolve("other"));
@@ -164,18 +165,22 @@ class AioEngineTest extends TransferContract {
       FileDevice other = otherFirst ? first : second;
       frozen.write(0, filled(BLOCK * BLOCKS, 1));
       other.write(0, filled(BLOCK * BLOCKS, 1));
-      Batch patient = submissions().blockingBatch();
+      Batch blockingBatch = aioEngine().blockingBatch();
       var held = new LinkedBlockingQueue<Transfer.Outcome>();
       HostCommands.run("fsfreeze", "--freeze", mountPoint.toString());
       Thread submitter;
       try {
-        assertThat(frozen.start(patient, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
+        assertThat(
+                frozen.start(blockingBatch, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
             .isTrue();
-        assertThat(other.start(patient, 0, filled(BLOCK, 7), write())).isTrue();
-        assertThat(device().start(patient, 0, filled(BLOCK, 7), write())).isTrue();
-        submitter = Thread.ofPlatform().start(tells ? patient::submitAndDeliver : patient::submit);
+        assertThat(other.start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
+        assertThat(device().start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
+        submitter =
+            Thread.ofPlatform()
+                .start(
+                    deliversCompletions ? blockingBatch::submitAndDeliver : blockingBatch::submit);
         for (int ended = 0; ended < 2; ) {
-          submissions().assistBlockedThreads();
+          aioEngine().assistBlockedThreads();
           Transfer.Outcome outcome = outcomes().poll(10, TimeUnit.MILLISECONDS);
           if (outcome != null) {
             assertThat(outcome).isEqualTo(Transfer.Outcome.DONE);
@@ -197,27 +202,28 @@ class AioEngineTest extends TransferContract {
   void theCompletionsOfABlockedThreadAreReportedByAnother() throws Exception {
     Path image = sparseFile(Files.createDirectory(directory.resolve("image")), 32 << 20);
     Path mountPoint = Files.createDirectory(directory.resolve("m"));
-    try (var slow = new FreezingDisk("slow");
+    try (var slow = new FreezableDisk("slow");
         var mounted = MountedDirectory.ext4(image, mountPoint);
         FileDevice frozen = file(mounted.path())) {
       frozen.write(0, filled(BLOCK, 1));
       slow.freeze();
-      Batch patient = submissions().blockingBatch();
-      assertThat(slow.device.start(patient, 0, filled(BLOCK, 7), write())).isTrue();
-      assertThat(device().start(patient, 0, filled(BLOCK, 7), write())).isTrue();
-      assertThat(patient.submitAndDeliverSome(TestTimeout.AFTER.toNanos())).isTrue();
+      Batch blockingBatch = aioEngine().blockingBatch();
+      assertThat(slow.device.start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
+      assertThat(device().start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
+      assertThat(blockingBatch.submitAndDeliverSome(TestTimeout.AFTER.toNanos())).isTrue();
       awaitDone(1);
 
       var held = new LinkedBlockingQueue<Transfer.Outcome>();
       HostCommands.run("fsfreeze", "--freeze", mountPoint.toString());
       Thread submitter;
       try {
-        assertThat(frozen.start(patient, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
+        assertThat(
+                frozen.start(blockingBatch, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
             .isTrue();
-        submitter = Thread.ofPlatform().start(() -> tellAll(patient));
+        submitter = Thread.ofPlatform().start(() -> deliverAll(blockingBatch));
         slow.thaw();
         while (outcomes().isEmpty()) {
-          submissions().assistBlockedThreads();
+          aioEngine().assistBlockedThreads();
           Thread.onSpinWait();
         }
         awaitDone(1);
@@ -230,7 +236,7 @@ class AioEngineTest extends TransferContract {
     }
   }
 
-  private static void tellAll(Batch batch) {
+  private static void deliverAll(Batch batch) {
     boolean more = true;
     while (more) {
       more = batch.submitAndDeliverSome(TestTimeout.AFTER.toNanos());
@@ -239,38 +245,38 @@ class AioEngineTest extends TransferContract {
 
   @Test
   void aThreadThatWaitsForItsOwnRequestsReportsTheirCompletions() throws Exception {
-    List<Thread> tellers = new CopyOnWriteArrayList<>();
+    List<Thread> deliveringThreads = new CopyOnWriteArrayList<>();
     do { // Another thread takes over if the disk is slow.
-      tellers.clear();
-      var over = new CountDownLatch(2);
+      deliveringThreads.clear();
+      var completed = new CountDownLatch(2);
       for (int i = 0; i < 2; i++) {
         Transfer transfer =
             Transfer.write(
                 false,
                 _ -> {
-                  tellers.add(Thread.currentThread());
-                  over.countDown();
+                  deliveringThreads.add(Thread.currentThread());
+                  completed.countDown();
                 });
         assertThat(device().start(batch(), (long) i * BLOCK, filled(BLOCK, 3), transfer)).isTrue();
       }
       batch().submitAndDeliver();
-      over.await();
-    } while (!tellers.equals(List.of(Thread.currentThread(), Thread.currentThread())));
+      completed.await();
+    } while (!deliveringThreads.equals(List.of(Thread.currentThread(), Thread.currentThread())));
   }
 
   @Test
   void aThreadWithManyRequestsInFlightReportsTheirCompletionsItself() throws Exception {
-    List<Thread> tellers = new CopyOnWriteArrayList<>();
+    List<Thread> deliveringThreads = new CopyOnWriteArrayList<>();
     int writes = 16;
     do { // Another thread takes over if the disk is slow.
-      tellers.clear();
-      var over = new CountDownLatch(writes);
+      deliveringThreads.clear();
+      var completed = new CountDownLatch(writes);
       Transfer write =
           Transfer.write(
               false,
               _ -> {
-                tellers.add(Thread.currentThread());
-                over.countDown();
+                deliveringThreads.add(Thread.currentThread());
+                completed.countDown();
               });
       boolean more = false;
       for (int i = 0; i < writes; i++) {
@@ -282,9 +288,9 @@ class AioEngineTest extends TransferContract {
       while (more) {
         more = batch().submitAndDeliverSome(20_000_000);
       }
-      over.await();
-    } while (!Set.copyOf(tellers).equals(Set.of(Thread.currentThread())));
-    assertThat(tellers).hasSize(writes);
+      completed.await();
+    } while (!Set.copyOf(deliveringThreads).equals(Set.of(Thread.currentThread())));
+    assertThat(deliveringThreads).hasSize(writes);
   }
 
   @Test
@@ -302,7 +308,7 @@ class AioEngineTest extends TransferContract {
 
   @Test
   void aThreadWithManyRequestsInFlightIsNotBlockedByOneThatHangs() throws Exception {
-    try (var hanging = new FreezingDisk("hanging")) {
+    try (var hanging = new FreezableDisk("hanging")) {
       hanging.freeze();
       assertThat(hanging.device.start(batch(), 0, filled(BLOCK, 7), write())).isTrue();
       for (int i = 0; i < 8; i++) {
@@ -343,8 +349,8 @@ class AioEngineTest extends TransferContract {
   /** Otherwise, an array would also treat the slow disk as hung, and would fail both disks. */
   @Test
   void aCompletionOnASlowDiskIsReportedWhileAnotherHangs() throws Exception {
-    try (var slow = new FreezingDisk("slow");
-        var hanging = new FreezingDisk("hanging")) {
+    try (var slow = new FreezableDisk("slow");
+        var hanging = new FreezableDisk("hanging")) {
       slow.freeze();
       hanging.freeze();
       assertThat(hanging.device.start(batch(), 0, filled(BLOCK, 7), write())).isTrue();
@@ -360,13 +366,13 @@ class AioEngineTest extends TransferContract {
   }
 
   /** A block device backed by a file system that can be frozen. */
-  private final class FreezingDisk implements Closeable {
+  private final class FreezableDisk implements Closeable {
     private final MountedDirectory mounted;
     private final LoopDevice loop;
     private final FileDevice device;
     private boolean frozen;
 
-    FreezingDisk(String name) throws Exception {
+    FreezableDisk(String name) throws Exception {
       Path image = sparseFile(Files.createDirectory(directory.resolve(name + "-image")), 32 << 20);
       mounted = MountedDirectory.ext4(image, Files.createDirectory(directory.resolve(name)));
       loop = LoopDevice.over(sparseFile(mounted.path(), BLOCK * BLOCKS), BLOCK);
@@ -396,16 +402,16 @@ class AioEngineTest extends TransferContract {
 
   @Test
   void deferredWorkRunsOnceAfterTheLastCompletion() throws Exception {
-    var told = new ArrayList<String>();
-    Runnable afterwards = () -> told.add("afterwards");
+    var calls = new ArrayList<String>();
+    Runnable afterwards = () -> calls.add("afterwards");
     IoCompletionGroup.deliver(() -> {
       IoCompletionGroup.defer(afterwards);
-      told.add("first");
+      calls.add("first");
       IoCompletionGroup.defer(afterwards);
-      told.add("second");
+      calls.add("second");
     });
     IoCompletionGroup.defer(afterwards);
-    assertThat(told).containsExactly("first", "second", "afterwards", "afterwards");
+    assertThat(calls).containsExactly("first", "second", "afterwards", "afterwards");
   }
 
   /**

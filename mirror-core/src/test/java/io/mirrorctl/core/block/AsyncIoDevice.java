@@ -20,15 +20,15 @@ public final class AsyncIoDevice extends ForwardingDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    var end = new CompletableFuture<Transfer.Outcome>();
+    var completion = new CompletableFuture<Transfer.Outcome>();
     var read =
         new Transfer.Read() {
           @Override
           public void ended(Outcome outcome) {
-            end.complete(outcome);
+            completion.complete(outcome);
           }
         };
-    if (isDone(offset, into, read, end)) {
+    if (tryAsyncTransfer(offset, into, read, completion)) {
       into.position(into.limit());
     } else {
       super.read(offset, into);
@@ -37,15 +37,15 @@ public final class AsyncIoDevice extends ForwardingDevice {
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    var end = new CompletableFuture<Transfer.Outcome>();
+    var completion = new CompletableFuture<Transfer.Outcome>();
     var write =
         new Transfer.Write(!options.isEmpty()) {
           @Override
           public void ended(Outcome outcome) {
-            end.complete(outcome);
+            completion.complete(outcome);
           }
         };
-    if (isDone(offset, from, write, end)) {
+    if (tryAsyncTransfer(offset, from, write, completion)) {
       from.position(from.limit());
     } else {
       super.write(offset, from, options);
@@ -56,8 +56,11 @@ public final class AsyncIoDevice extends ForwardingDevice {
    * Returns whether the transfer was started and has completed. If not, the request must use the
    * blocking path.
    */
-  private boolean isDone(
-      long offset, ByteBuffer buffer, Transfer transfer, CompletableFuture<Transfer.Outcome> end)
+  private boolean tryAsyncTransfer(
+      long offset,
+      ByteBuffer buffer,
+      Transfer transfer,
+      CompletableFuture<Transfer.Outcome> completion)
       throws IOException {
     Optional<Batch> batch = AioEngine.threadBatch();
     if (batch.isEmpty()
@@ -66,7 +69,7 @@ public final class AsyncIoDevice extends ForwardingDevice {
       return false;
     }
     batch.get().submit();
-    Transfer.Outcome outcome = end.join();
+    Transfer.Outcome outcome = completion.join();
     if (outcome instanceof Transfer.Failed(DeviceException cause)) {
       throw cause;
     }

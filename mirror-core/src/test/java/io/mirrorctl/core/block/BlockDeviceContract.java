@@ -70,7 +70,7 @@ public abstract class BlockDeviceContract {
   void writtenDataIsReadBack() throws Exception {
     byte[] data = randomBytes(1, 8 * unit);
     write(3L * unit, data);
-    same(read(3L * unit, data.length), data);
+    assertSameBytes(read(3L * unit, data.length), data);
     assertThat(read(2L * unit, unit)).containsOnly(0);
     assertThat(read(11L * unit, unit)).containsOnly(0);
   }
@@ -80,8 +80,8 @@ public abstract class BlockDeviceContract {
     byte[] data = randomBytes(2, unit);
     write(0, data);
     write(device.sizeBytes() - unit, data);
-    same(read(0, unit), data);
-    same(read(device.sizeBytes() - unit, unit), data);
+    assertSameBytes(read(0, unit), data);
+    assertSameBytes(read(device.sizeBytes() - unit, unit), data);
   }
 
   @Test
@@ -110,7 +110,7 @@ public abstract class BlockDeviceContract {
       assertThat(into.hasRemaining()).isFalse();
       byte[] got = new byte[data.length];
       into.get(start, got);
-      same(got, data);
+      assertSameBytes(got, data);
     }
     AlignedBuffers.shared().release(aligned);
   }
@@ -120,27 +120,28 @@ public abstract class BlockDeviceContract {
     int bytes = device.blockSizes().maximum();
     byte[] data = randomBytes(4, Math.min(bytes, BYTES - unit));
     write(unit, data);
-    same(read(unit, data.length), data);
+    assertSameBytes(read(unit, data.length), data);
   }
 
   @Test
   void aRequestAboveTheMaximumSizeIsRejected() {
     assumeTrue(device.blockSizes().maximum() < 1 << 30);
     ByteBuffer tooLong = ByteBuffer.allocate(device.blockSizes().maximum() + unit);
-    refused(IoFailure.INVALID, () -> device.read(0, tooLong));
-    refused(IoFailure.INVALID, () -> device.write(0, tooLong, WriteOption.NONE));
+    assertFailsWith(IoFailure.INVALID, () -> device.read(0, tooLong));
+    assertFailsWith(IoFailure.INVALID, () -> device.write(0, tooLong, WriteOption.NONE));
   }
 
   @Test
   void aRequestOutsideTheDeviceIsRefused() throws Exception {
     long size = device.sizeBytes();
     for (long offset : new long[] {size, size - unit, -unit, Long.MAX_VALUE / unit * unit}) {
-      refused(IoFailure.INVALID, () -> read(offset, 2 * unit));
-      refused(IoFailure.INVALID, () -> write(offset, new byte[2 * unit]));
-      refused(IoFailure.INVALID, () -> device.discard(offset, 2L * unit, WriteOption.NONE));
-      refused(IoFailure.INVALID, () -> device.writeZeroes(offset, 2L * unit, WriteOption.NONE));
+      assertFailsWith(IoFailure.INVALID, () -> read(offset, 2 * unit));
+      assertFailsWith(IoFailure.INVALID, () -> write(offset, new byte[2 * unit]));
+      assertFailsWith(IoFailure.INVALID, () -> device.discard(offset, 2L * unit, WriteOption.NONE));
+      assertFailsWith(
+          IoFailure.INVALID, () -> device.writeZeroes(offset, 2L * unit, WriteOption.NONE));
     }
-    refused(
+    assertFailsWith(
         IoFailure.INVALID,
         () -> device.writeZeroes(unit, Long.MAX_VALUE / unit * unit, WriteOption.NONE));
     assertThat(read(size - unit, unit)).containsOnly(0);
@@ -153,13 +154,13 @@ public abstract class BlockDeviceContract {
     write(0, before);
     byte[] ones = new byte[2 * unit];
     Arrays.fill(ones, (byte) 1);
-    refused(IoFailure.INVALID, () -> read(unit / 2, unit));
-    refused(IoFailure.INVALID, () -> read(0, unit / 2));
-    refused(IoFailure.INVALID, () -> write(1, Arrays.copyOf(ones, unit)));
-    refused(IoFailure.INVALID, () -> write(0, Arrays.copyOf(ones, unit + 1)));
-    refused(IoFailure.INVALID, () -> device.discard(0, unit / 2, WriteOption.NONE));
-    refused(IoFailure.INVALID, () -> device.writeZeroes(unit / 2, unit, WriteOption.NONE));
-    same(read(0, 2 * unit), before);
+    assertFailsWith(IoFailure.INVALID, () -> read(unit / 2, unit));
+    assertFailsWith(IoFailure.INVALID, () -> read(0, unit / 2));
+    assertFailsWith(IoFailure.INVALID, () -> write(1, Arrays.copyOf(ones, unit)));
+    assertFailsWith(IoFailure.INVALID, () -> write(0, Arrays.copyOf(ones, unit + 1)));
+    assertFailsWith(IoFailure.INVALID, () -> device.discard(0, unit / 2, WriteOption.NONE));
+    assertFailsWith(IoFailure.INVALID, () -> device.writeZeroes(unit / 2, unit, WriteOption.NONE));
+    assertSameBytes(read(0, 2 * unit), before);
   }
 
   @Test
@@ -170,7 +171,7 @@ public abstract class BlockDeviceContract {
     write(device.sizeBytes(), new byte[0]);
     device.discard(0, 0, WriteOption.NONE);
     device.writeZeroes(0, 0, WriteOption.ONLY_DURABLE);
-    same(read(0, unit), before);
+    assertSameBytes(read(0, unit), before);
   }
 
   @Test
@@ -178,27 +179,27 @@ public abstract class BlockDeviceContract {
     for (int blocks : new int[] {1, 8, 2050}) {
       byte[] data = randomBytes(blocks, blocks * unit);
       device.write(unit, ByteBuffer.wrap(data), WriteOption.ONLY_DURABLE);
-      same(read(unit, data.length), data);
+      assertSameBytes(read(unit, data.length), data);
     }
     device.flush();
   }
 
   @Test
   void zeroingWorksWithEveryOption() throws Exception {
-    List<Set<WriteOption>> ways =
+    List<Set<WriteOption>> optionSets =
         List.of(
             WriteOption.NONE,
             WriteOption.ONLY_DURABLE,
             EnumSet.of(WriteOption.KEEP_ALLOCATED),
             EnumSet.of(WriteOption.KEEP_ALLOCATED, WriteOption.DURABLE));
-    for (Set<WriteOption> way : ways) {
+    for (Set<WriteOption> options : optionSets) {
       byte[] data = randomBytes(7, 1 << 20);
       write(0, data);
       long from = 3L * unit;
       long length = (1 << 19) + 5L * unit;
-      device.writeZeroes(from, length, way);
+      device.writeZeroes(from, length, options);
       Arrays.fill(data, (int) from, (int) (from + length), (byte) 0);
-      same(read(0, data.length), data);
+      assertSameBytes(read(0, data.length), data);
     }
   }
 
@@ -213,10 +214,10 @@ public abstract class BlockDeviceContract {
       }
       try {
         device.writeZeroes(0, data.length, options);
-        same(read(0, data.length), new byte[data.length]);
+        assertSameBytes(read(0, data.length), new byte[data.length]);
       } catch (DeviceException e) {
         assertThat(e.failure()).isEqualTo(IoFailure.NOT_SUPPORTED);
-        same(read(0, data.length), data);
+        assertSameBytes(read(0, data.length), data);
       }
     }
   }
@@ -236,10 +237,10 @@ public abstract class BlockDeviceContract {
     } else {
       System.arraycopy(after, (int) from, expected, (int) from, end - (int) from);
     }
-    same(after, expected);
+    assertSameBytes(after, expected);
     byte[] again = randomBytes(10, 4 * unit);
     write(from, again);
-    same(read(from, again.length), again);
+    assertSameBytes(read(from, again.length), again);
   }
 
   @Test
@@ -259,7 +260,7 @@ public abstract class BlockDeviceContract {
         if (extent.zero()) {
           for (long piece = at; piece < at + extent.length(); piece += 1 << 20) {
             int length = (int) Math.min(1 << 20, at + extent.length() - piece);
-            same(read(piece, length), new byte[length]);
+            assertSameBytes(read(piece, length), new byte[length]);
           }
         }
         at += extent.length();
@@ -274,7 +275,7 @@ public abstract class BlockDeviceContract {
     int blocks = 512;
     byte[] model = new byte[threads * blocks * unit];
     inParallel(threads, thread -> churn(new Random(thread), thread, threads, blocks, model));
-    same(read(0, model.length), model);
+    assertSameBytes(read(0, model.length), model);
     device.flush();
   }
 
@@ -292,7 +293,7 @@ public abstract class BlockDeviceContract {
           device.writeZeroes(at, unit, WriteOption.NONE);
           Arrays.fill(model, at, at + unit, (byte) 0);
         }
-        case 1, 2 -> same(read(at, unit), Arrays.copyOfRange(model, at, at + unit));
+        case 1, 2 -> assertSameBytes(read(at, unit), Arrays.copyOfRange(model, at, at + unit));
         case 3 -> {
           if (i % 16 == 0) {
             device.flush();
@@ -301,8 +302,8 @@ public abstract class BlockDeviceContract {
         default -> {
           byte[] data = new byte[unit];
           random.nextBytes(data);
-          Set<WriteOption> how = i % 16 == 0 ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
-          device.write(at, ByteBuffer.wrap(data), how);
+          Set<WriteOption> options = i % 16 == 0 ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
+          device.write(at, ByteBuffer.wrap(data), options);
           System.arraycopy(data, 0, model, at, unit);
         }
       }
@@ -329,7 +330,7 @@ public abstract class BlockDeviceContract {
         Thread.interrupted();
       }
     }
-    same(read(0, unit), before);
+    assertSameBytes(read(0, unit), before);
   }
 
   @Test
@@ -356,7 +357,7 @@ public abstract class BlockDeviceContract {
     for (int i = 0; i < 100; i++) {
       victims.get(i % 2).interrupt();
       write(0, data);
-      same(read(0, unit), data);
+      assertSameBytes(read(0, unit), data);
     }
     assertThat(victims).allMatch(Thread::isAlive);
     done.countDown();
@@ -369,21 +370,21 @@ public abstract class BlockDeviceContract {
   void aClosedDeviceRefusesEverything() throws Exception {
     device.close();
     device.close();
-    refused(IoFailure.CLOSED, () -> read(0, unit));
-    refused(IoFailure.CLOSED, () -> write(0, new byte[unit]));
-    refused(IoFailure.CLOSED, () -> device.flush());
-    refused(IoFailure.CLOSED, () -> device.discard(0, unit, WriteOption.NONE));
-    refused(IoFailure.CLOSED, () -> device.writeZeroes(0, unit, WriteOption.NONE));
+    assertFailsWith(IoFailure.CLOSED, () -> read(0, unit));
+    assertFailsWith(IoFailure.CLOSED, () -> write(0, new byte[unit]));
+    assertFailsWith(IoFailure.CLOSED, () -> device.flush());
+    assertFailsWith(IoFailure.CLOSED, () -> device.discard(0, unit, WriteOption.NONE));
+    assertFailsWith(IoFailure.CLOSED, () -> device.writeZeroes(0, unit, WriteOption.NONE));
   }
 
   @Test
   void closingUnderLoadCompletesRequestsInFlightAndRejectsNewOnes() throws Exception {
     CountDownLatch started = new CountDownLatch(4);
     try (var executor = Executors.newFixedThreadPool(4)) {
-      List<Future<IoFailure>> ends = new ArrayList<>();
+      List<Future<IoFailure>> results = new ArrayList<>();
       for (int i = 0; i < 4; i++) {
         long at = (long) i << 20;
-        ends.add(
+        results.add(
             executor.submit(() -> {
               while (true) {
                 try {
@@ -398,7 +399,7 @@ public abstract class BlockDeviceContract {
       }
       started.await();
       device.close();
-      for (Future<IoFailure> end : ends) {
+      for (Future<IoFailure> end : results) {
         assertThat(end.get()).isEqualTo(IoFailure.CLOSED);
       }
     }
@@ -410,7 +411,7 @@ public abstract class BlockDeviceContract {
    * Registers a resource that the device depends on. Such resources are closed after the device, in
    * reverse order.
    */
-  protected final <T extends Closeable> T closing(T resource) {
+  protected final <T extends Closeable> T closeAfterTest(T resource) {
     resources.add(resource);
     return resource;
   }
@@ -443,32 +444,32 @@ public abstract class BlockDeviceContract {
    * Asserts that the arrays are equal. A failure reports the position of the difference instead of
    * printing the arrays.
    */
-  public static void same(byte[] actual, byte[] expected) {
+  public static void assertSameBytes(byte[] actual, byte[] expected) {
     assertThat(actual).hasSameSizeAs(expected);
     assertThat(Arrays.mismatch(actual, expected)).as("first byte that differs").isEqualTo(-1);
   }
 
   /** Asserts that the request throws a {@link DeviceException} of the given kind. */
-  public static void refused(IoFailure failure, ThrowingCallable request) {
+  public static void assertFailsWith(IoFailure failure, ThrowingCallable request) {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(request)
         .satisfies(e -> assertThat(e.failure()).isEqualTo(failure));
   }
 
   /** The work of one thread of {@link #inParallel}. */
-  protected interface Share {
+  protected interface ThreadTask {
     Void run(int thread) throws Exception;
   }
 
   /** Runs the task on several threads concurrently, and fails if any of them fails. */
-  protected static void inParallel(int threads, Share share) throws Exception {
+  protected static void inParallel(int threads, ThreadTask task) throws Exception {
     try (var executor = Executors.newFixedThreadPool(threads)) {
-      List<Callable<Void>> shares = new ArrayList<>();
+      List<Callable<Void>> tasks = new ArrayList<>();
       for (int i = 0; i < threads; i++) {
         int thread = i;
-        shares.add(() -> share.run(thread));
+        tasks.add(() -> task.run(thread));
       }
-      for (Future<Void> result : executor.invokeAll(shares)) {
+      for (Future<Void> result : executor.invokeAll(tasks)) {
         result.get();
       }
     }

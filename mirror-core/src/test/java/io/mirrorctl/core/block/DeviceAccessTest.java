@@ -1,7 +1,7 @@
 package io.mirrorctl.core.block;
 
+import static io.mirrorctl.core.block.BlockDeviceContract.assertFailsWith;
 import static io.mirrorctl.core.block.BlockDeviceContract.inParallel;
-import static io.mirrorctl.core.block.BlockDeviceContract.refused;
 import static io.mirrorctl.core.block.FileDeviceContractTest.sparseFile;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -44,12 +44,12 @@ class DeviceAccessTest {
   @Test
   void anExclusiveUserExcludesAllOthersUntilItCloses() throws Exception {
     try (var _ = open(EXCLUSIVE)) {
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
-      refused(IoFailure.BUSY, () -> open(NORTH));
-      try (var looking = open(READ_ONLY)) {
-        assertThat(looking.sizeBytes()).isEqualTo(1 << 20);
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
+      try (var reader = open(READ_ONLY)) {
+        assertThat(reader.sizeBytes()).isEqualTo(1 << 20);
       }
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
     }
     open(EXCLUSIVE).close();
     open(NORTH).close();
@@ -59,21 +59,21 @@ class DeviceAccessTest {
   void onlyNodesOfTheSameClusterShareADisk() throws Exception {
     try (var _ = open(NORTH)) {
       try (var _ = open(NORTH)) {
-        refused(IoFailure.BUSY, () -> open(SOUTH));
-        refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+        assertFailsWith(IoFailure.BUSY, () -> open(SOUTH));
+        assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
       }
-      refused(IoFailure.BUSY, () -> open(SOUTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(SOUTH));
     }
     try (var _ = open(SOUTH)) {
-      refused(IoFailure.BUSY, () -> open(NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
     }
   }
 
   @Test
   void aRefusedUserLeavesNoTrace() throws Exception {
     try (var _ = open(NORTH)) {
-      refused(IoFailure.BUSY, () -> open(SOUTH));
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(SOUTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
     }
     open(EXCLUSIVE).close();
   }
@@ -85,7 +85,7 @@ class DeviceAccessTest {
       Files.readAllBytes(file);
       FileChannel.open(file, StandardOpenOption.READ, StandardOpenOption.WRITE).close();
       open(READ_ONLY).close();
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
       try (var other = ClaimHolder.start(file, "")) {
         assertThat(other.answer()).startsWith("BUSY");
       }
@@ -97,8 +97,8 @@ class DeviceAccessTest {
     Path link = Files.createLink(directory.resolve("hard"), file);
     Path symbolic = Files.createSymbolicLink(directory.resolve("symbolic"), link);
     try (var _ = open(EXCLUSIVE)) {
-      refused(IoFailure.BUSY, () -> FileDevice.open(link, EXCLUSIVE));
-      refused(IoFailure.BUSY, () -> FileDevice.open(symbolic, NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(link, EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(symbolic, NORTH));
     }
   }
 
@@ -107,21 +107,21 @@ class DeviceAccessTest {
     for (int round = 0; round < 10; round++) {
       Set<DeviceAccess> winners = ConcurrentHashMap.newKeySet();
       AtomicInteger exclusive = new AtomicInteger();
-      CyclicBarrier together = new CyclicBarrier(6);
+      CyclicBarrier barrier = new CyclicBarrier(6);
       inParallel(
           6,
           thread -> {
             DeviceAccess access = thread % 3 == 0 ? NORTH : thread % 3 == 1 ? SOUTH : EXCLUSIVE;
-            together.await();
+            barrier.await();
             try (var _ = open(access)) {
               winners.add(access);
               if (access.equals(EXCLUSIVE)) {
                 exclusive.incrementAndGet();
               }
-              together.await();
+              barrier.await();
             } catch (DeviceException e) {
               assertThat(e.failure()).isEqualTo(IoFailure.BUSY);
-              together.await();
+              barrier.await();
             }
             return null;
           });
@@ -138,7 +138,7 @@ class DeviceAccessTest {
       assertThat(other.answer()).isEqualTo("held");
       assertThatThrownBy(() -> open(EXCLUSIVE))
           .hasMessageContaining(file + " is in use by process " + other.pid() + " (java)");
-      refused(IoFailure.BUSY, () -> open(NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
       try (var third = ClaimHolder.start(file, "north/vol0")) {
         assertThat(third.answer()).startsWith("BUSY");
       }
@@ -155,7 +155,7 @@ class DeviceAccessTest {
       assertThatThrownBy(() -> open(SOUTH))
           .hasMessageStartingWith(
               file + " is in use by process " + other.pid() + " (java); stop that first");
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
     }
     open(SOUTH).close();
   }
@@ -181,7 +181,7 @@ class DeviceAccessTest {
       commands.flush();
       qemu.inputReader().readLine(); // QEMU has opened the file now.
       assertThatThrownBy(() -> open(EXCLUSIVE)).hasMessageContaining("(qemu-io)");
-      refused(IoFailure.BUSY, () -> open(NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
     }
     qemu.onExit().join();
     open(EXCLUSIVE).close();
@@ -206,8 +206,8 @@ class DeviceAccessTest {
     int qemu = Libc.open(file, Libc.O_RDWR);
     try {
       assertThat(Libc.setLock(qemu, Libc.LOCK_READ, 101, 1)).isZero();
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
-      refused(IoFailure.BUSY, () -> open(NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
     } finally {
       Libc.close(qemu);
     }
@@ -219,7 +219,7 @@ class DeviceAccessTest {
     int qemu = Libc.open(file, Libc.O_RDONLY);
     try {
       assertThat(Libc.setLock(qemu, Libc.LOCK_READ, 201, 1)).isZero();
-      refused(IoFailure.BUSY, () -> open(EXCLUSIVE));
+      assertFailsWith(IoFailure.BUSY, () -> open(EXCLUSIVE));
     } finally {
       Libc.close(qemu);
     }
@@ -231,13 +231,13 @@ class DeviceAccessTest {
   void aClaimOfABlockDeviceWorksAsOnAFile() throws Exception {
     try (var loop = LoopDevice.over(file, 512)) {
       try (var _ = FileDevice.open(loop.path(), EXCLUSIVE)) {
-        refused(IoFailure.BUSY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
-        refused(IoFailure.BUSY, () -> FileDevice.open(loop.path(), NORTH));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(loop.path(), NORTH));
       }
       try (var _ = FileDevice.open(loop.path(), NORTH);
           var _ = FileDevice.open(loop.path(), NORTH)) {
-        refused(IoFailure.BUSY, () -> FileDevice.open(loop.path(), SOUTH));
-        refused(IoFailure.BUSY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(loop.path(), SOUTH));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
       }
       FileDevice.open(loop.path(), EXCLUSIVE).close();
     }
@@ -269,8 +269,8 @@ class DeviceAccessTest {
       Path second = directory.resolve("node");
       HostCommands.run("cp", "--archive", loop.path().toString(), second.toString());
       try (var _ = FileDevice.open(loop.path(), EXCLUSIVE)) {
-        refused(IoFailure.BUSY, () -> FileDevice.open(second, EXCLUSIVE));
-        refused(IoFailure.BUSY, () -> FileDevice.open(second, NORTH));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(second, EXCLUSIVE));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(second, NORTH));
       }
     }
   }
@@ -279,11 +279,11 @@ class DeviceAccessTest {
   void nodesOfAClusterCanOpenADiskConcurrently() throws Exception {
     try (var loop = LoopDevice.over(file, 512)) {
       for (int round = 0; round < 20; round++) {
-        CyclicBarrier together = new CyclicBarrier(6);
+        CyclicBarrier barrier = new CyclicBarrier(6);
         inParallel(
             6,
             _ -> {
-              together.await();
+              barrier.await();
               FileDevice.open(loop.path(), NORTH).close();
               return null;
             });
@@ -296,11 +296,11 @@ class DeviceAccessTest {
     Path image = sparseFile(directory, 16 << 20);
     Path mountPoint = Files.createDirectory(directory.resolve("mounted here"));
     try (var mounted = MountedDirectory.ext4(image, mountPoint)) {
-      Path disk = mounted.below().path();
+      Path disk = mounted.loopDevice().path();
       for (DeviceAccess access : new DeviceAccess[] {EXCLUSIVE, NORTH}) {
         assertThatThrownBy(() -> FileDevice.open(disk, access))
             .hasMessageContaining(disk + " cannot be opened exclusively: mounted at " + mountPoint);
-        refused(IoFailure.BUSY, () -> FileDevice.open(disk, access));
+        assertFailsWith(IoFailure.BUSY, () -> FileDevice.open(disk, access));
       }
       FileDevice.open(disk, READ_ONLY).close();
     }
@@ -317,7 +317,7 @@ class DeviceAccessTest {
   void aFileUnderALoopDeviceIsRefusedUnlessTheLoopDeviceOnlyReads() throws Exception {
     try (var loop = LoopDevice.over(file, 512)) {
       assertThatThrownBy(() -> open(EXCLUSIVE)).hasMessageContaining(loop.path().toString());
-      refused(IoFailure.BUSY, () -> open(NORTH));
+      assertFailsWith(IoFailure.BUSY, () -> open(NORTH));
       open(READ_ONLY).close();
     }
     try (var _ = LoopDevice.readOnlyOver(file)) {

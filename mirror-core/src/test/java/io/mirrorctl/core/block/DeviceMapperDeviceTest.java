@@ -19,33 +19,33 @@ class DeviceMapperDeviceTest {
   private static final Target THIN = new Target("thin", ImmutableList.of("253:0", "1"));
   private static final Target LINEAR = new Target("linear", ImmutableList.of("8:1", "2048"));
 
-  private static ByteBuffer answer(Target... targets) {
-    ByteBuffer answer = ByteBuffer.allocate(1024).order(ByteOrder.nativeOrder());
-    answer.putInt(12, answer.capacity()).putInt(16, HEADER_BYTES).putInt(20, targets.length);
+  private static ByteBuffer response(Target... targets) {
+    ByteBuffer response = ByteBuffer.allocate(1024).order(ByteOrder.nativeOrder());
+    response.putInt(12, response.capacity()).putInt(16, HEADER_BYTES).putInt(20, targets.length);
     int at = HEADER_BYTES;
     for (Target target : targets) {
       byte[] arguments =
           (String.join(" ", target.arguments()) + " \0").getBytes(StandardCharsets.US_ASCII);
       int next = Math.ceilDiv(at + SPEC_BYTES + arguments.length, 8) * 8;
-      answer.putInt(at + 20, next - HEADER_BYTES);
-      answer.put(at + 24, target.type().getBytes(StandardCharsets.US_ASCII));
-      answer.put(at + SPEC_BYTES, arguments);
+      response.putInt(at + 20, next - HEADER_BYTES);
+      response.put(at + 24, target.type().getBytes(StandardCharsets.US_ASCII));
+      response.put(at + SPEC_BYTES, arguments);
       at = next;
     }
-    return answer;
+    return response;
   }
 
   @Test
   void theTableHasTypesAndArguments() {
-    assertThat(DeviceMapperDevice.parseTargets(answer())).isEmpty();
-    assertThat(DeviceMapperDevice.parseTargets(answer(THIN))).containsExactly(THIN);
-    assertThat(DeviceMapperDevice.parseTargets(answer(LINEAR, THIN, LINEAR)))
+    assertThat(DeviceMapperDevice.parseTargets(response())).isEmpty();
+    assertThat(DeviceMapperDevice.parseTargets(response(THIN))).containsExactly(THIN);
+    assertThat(DeviceMapperDevice.parseTargets(response(LINEAR, THIN, LINEAR)))
         .containsExactly(LINEAR, THIN, LINEAR);
   }
 
   @Test
   void aTruncatedTableIsIgnored() {
-    assertThat(DeviceMapperDevice.parseTargets(answer(THIN).putInt(28, 1 << 8))).isEmpty();
+    assertThat(DeviceMapperDevice.parseTargets(response(THIN).putInt(28, 1 << 8))).isEmpty();
   }
 
   @Test
@@ -53,17 +53,17 @@ class DeviceMapperDeviceTest {
     RandomValues.times(
         5_000,
         draw -> {
-          ByteBuffer answer = answer(LINEAR, THIN);
+          ByteBuffer response = response(LINEAR, THIN);
           for (int i = draw.between(1, 3); i > 0; i--) {
             int at =
                 draw.anyBoolean()
                     ? LENGTHS_AND_COUNTS[draw.between(0, LENGTHS_AND_COUNTS.length - 1)]
                     : HEADER_BYTES + 4 * draw.between(0, 30);
-            answer.putInt(at, draw.anyBoolean() ? draw.anyInt() : draw.between(0, 2048));
+            response.putInt(at, draw.anyBoolean() ? draw.anyInt() : draw.between(0, 2048));
           }
-          int bytes = draw.between(0, answer.capacity());
-          ByteBuffer cut = answer.slice(0, bytes).order(ByteOrder.nativeOrder());
-          assertThat(DeviceMapperDevice.parseTargets(cut))
+          int bytes = draw.between(0, response.capacity());
+          ByteBuffer truncated = response.slice(0, bytes).order(ByteOrder.nativeOrder());
+          assertThat(DeviceMapperDevice.parseTargets(truncated))
               .hasSizeLessThanOrEqualTo(bytes / SPEC_BYTES);
         });
   }

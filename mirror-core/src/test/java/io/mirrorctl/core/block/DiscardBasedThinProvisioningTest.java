@@ -117,11 +117,11 @@ class DiscardBasedThinProvisioningTest {
         .isInstanceOf(DiscardBasedThinProvisioning.class);
     for (DeviceAccess access :
         List.of(new DeviceAccess.SharedBy("lab/vol"), new DeviceAccess.ReadOnly())) {
-      BooleanSupplier unasked =
+      BooleanSupplier failIfQueried =
           () -> {
             throw new AssertionError("the disk was asked");
           };
-      assertThat(BlockDeviceThinProvisioning.of(queue, access, unasked))
+      assertThat(BlockDeviceThinProvisioning.of(queue, access, failIfQueried))
           .isInstanceOf(BlockDeviceThinProvisioning.class);
     }
   }

@@ -33,7 +33,7 @@ class FileDeviceContractTest {
     @Override
     protected BlockDevice open() throws Exception {
       Path file = sparseFile(Path.of("/dev/shm"), BYTES);
-      closing(() -> Files.delete(file));
+      closeAfterTest(() -> Files.delete(file));
       return FileDevice.open(file, new DeviceAccess.Exclusive());
     }
   }
@@ -48,9 +48,9 @@ class FileDeviceContractTest {
 
     @Override
     protected BlockDevice open() throws Exception {
-      closing(MountedDirectory.ramfs(directory));
+      closeAfterTest(MountedDirectory.ramfs(directory));
       Path file = sparseFile(directory, BYTES);
-      FileDevice device = closing(FileDevice.open(file, new DeviceAccess.Exclusive()));
+      FileDevice device = closeAfterTest(FileDevice.open(file, new DeviceAccess.Exclusive()));
       assertThat(device.direct()).isFalse();
       return device;
     }
@@ -64,7 +64,7 @@ class FileDeviceContractTest {
     @Override
     protected BlockDevice open() throws Exception {
       Path image = sparseFile(directory, BYTES);
-      var export = closing(QemuFuseExport.of(image, directory.resolve("exported")));
+      var export = closeAfterTest(QemuFuseExport.of(image, directory.resolve("exported")));
       return FileDevice.open(export.path(), new DeviceAccess.Exclusive());
     }
   }
@@ -76,8 +76,9 @@ class FileDeviceContractTest {
 
     @Override
     protected BlockDevice open() throws Exception {
-      var loop = closing(LoopDevice.over(sparseFile(directory, BYTES), sectorBytes()));
-      FileDevice device = closing(FileDevice.open(loop.path(), new DeviceAccess.Exclusive()));
+      var loop = closeAfterTest(LoopDevice.over(sparseFile(directory, BYTES), sectorBytes()));
+      FileDevice device =
+          closeAfterTest(FileDevice.open(loop.path(), new DeviceAccess.Exclusive()));
       assertThat(device.blockSizes().minimum()).isEqualTo(sectorBytes());
       return device;
     }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.block;
 
+import static io.mirrorctl.core.block.BlockDeviceContract.assertFailsWith;
 import static io.mirrorctl.core.block.BlockDeviceContract.randomBytes;
-import static io.mirrorctl.core.block.BlockDeviceContract.refused;
 import static io.mirrorctl.core.block.FileDeviceContractTest.sparseFile;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
@@ -68,7 +68,7 @@ class FileDeviceTest {
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       assertThat(device.sizeBytes()).isEqualTo(3 * 4096);
       device.writeZeroes(0, device.sizeBytes(), WriteOption.NONE);
-      refused(
+      assertFailsWith(
           IoFailure.INVALID,
           () -> device.write(3 * 4096, ByteBuffer.allocate(512), WriteOption.NONE));
     }
@@ -112,10 +112,10 @@ class FileDeviceTest {
     try (var device = FileDevice.open(file, READ_ONLY)) {
       assertThat(device.features())
           .containsExactlyInAnyOrder(DeviceFeature.READ_ONLY, DeviceFeature.SHARED_FLUSH);
-      refused(
+      assertFailsWith(
           IoFailure.READ_ONLY, () -> device.write(0, ByteBuffer.allocate(512), WriteOption.NONE));
-      refused(IoFailure.READ_ONLY, () -> device.writeZeroes(0, 512, WriteOption.NONE));
-      refused(IoFailure.READ_ONLY, () -> device.discard(0, 512, WriteOption.NONE));
+      assertFailsWith(IoFailure.READ_ONLY, () -> device.writeZeroes(0, 512, WriteOption.NONE));
+      assertFailsWith(IoFailure.READ_ONLY, () -> device.discard(0, 512, WriteOption.NONE));
       assertThat(read(device, 0, 512)).isEqualTo(before);
     }
   }
@@ -127,7 +127,7 @@ class FileDeviceTest {
       mounted.makeReadOnly();
       assertThatThrownBy(() -> FileDevice.open(file, EXCLUSIVE))
           .hasMessage("opening " + file + " for writing: Read-only file system");
-      refused(IoFailure.READ_ONLY, () -> FileDevice.open(file, EXCLUSIVE));
+      assertFailsWith(IoFailure.READ_ONLY, () -> FileDevice.open(file, EXCLUSIVE));
       try (var device = FileDevice.open(file, READ_ONLY)) {
         assertThat(read(device, 0, 512)).containsOnly(0);
       }
@@ -137,7 +137,7 @@ class FileDeviceTest {
   @Test
   void aReadOnlyBlockDeviceOpensOnlyForReading() throws Exception {
     try (var loop = LoopDevice.readOnlyOver(sparseFile(directory, MIB))) {
-      refused(IoFailure.READ_ONLY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
+      assertFailsWith(IoFailure.READ_ONLY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
       try (var device = FileDevice.open(loop.path(), READ_ONLY)) {
         assertThat(device.sizeBytes()).isEqualTo(MIB);
         assertThat(read(device, 0, 512)).containsOnly(0);
@@ -210,7 +210,7 @@ class FileDeviceTest {
     Path file = sparseFile(Path.of("/dev/shm"), MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       device.writeZeroes(0, MIB, EnumSet.of(WriteOption.FAST_ONLY));
-      refused(
+      assertFailsWith(
           IoFailure.NOT_SUPPORTED,
           () ->
               device.writeZeroes(
@@ -228,7 +228,7 @@ class FileDeviceTest {
   void everyDurableChangeOfABlockDeviceReachesTheMedium() throws Exception {
     try (var loop = LoopDevice.over(sparseFile(directory, 16 * MIB), 512);
         var device = FileDevice.open(loop.path(), EXCLUSIVE)) {
-      for (Callable<?> change : changesToBeDurable(device)) {
+      for (Callable<?> change : durableChanges(device)) {
         long before = loop.flushes();
         change.call();
         assertThat(loop.flushes()).isGreaterThan(before);
@@ -246,17 +246,17 @@ class FileDeviceTest {
     try (var mounted = MountedDirectory.ext4(image, Files.createDirectory(directory.resolve("m")));
         var device = FileDevice.open(sparseFile(mounted.path(), 16 * MIB), EXCLUSIVE)) {
       // Repeat several times, because the file system also flushes its own journal occasionally.
-      for (Callable<?> change : changesToBeDurable(device)) {
-        long before = mounted.below().flushes();
+      for (Callable<?> change : durableChanges(device)) {
+        long before = mounted.loopDevice().flushes();
         for (int i = 0; i < 4; i++) {
           change.call();
         }
-        assertThat(mounted.below().flushes()).isGreaterThanOrEqualTo(before + 4);
+        assertThat(mounted.loopDevice().flushes()).isGreaterThanOrEqualTo(before + 4);
       }
     }
   }
 
-  private static List<Callable<Void>> changesToBeDurable(FileDevice device) {
+  private static List<Callable<Void>> durableChanges(FileDevice device) {
     byte[] data = randomBytes(5, 3 << 20);
     ByteBuffer aligned = AlignedBuffers.shared().acquire(8192).put(data, 0, 8192).flip();
     return List.of(
@@ -321,8 +321,8 @@ class FileDeviceTest {
       assertThatThrownBy(() -> read(device, MIB, 4096))
           .hasMessage(
               "pread 4096 bytes at 1048576 of %s: Input/output error".formatted(export.path()));
-      refused(IoFailure.MEDIUM, () -> read(device, MIB, 512));
-      refused(
+      assertFailsWith(IoFailure.MEDIUM, () -> read(device, MIB, 512));
+      assertFailsWith(
           IoFailure.MEDIUM,
           () -> device.write(2 * MIB, ByteBuffer.wrap(data), WriteOption.ONLY_DURABLE));
       assertThat(read(device, MIB + 512, 3584)).isEqualTo(Arrays.copyOfRange(data, 512, 4096));
@@ -337,11 +337,12 @@ class FileDeviceTest {
     try (var export = QemuFuseExport.of(image, directory.resolve("exported"), bad);
         var device = FileDevice.open(export.path(), EXCLUSIVE)) {
       device.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
-      refused(IoFailure.MEDIUM, device::flush);
-      refused(
+      assertFailsWith(IoFailure.MEDIUM, device::flush);
+      assertFailsWith(
           IoFailure.MEDIUM,
           () -> device.write(0, ByteBuffer.allocate(4096), WriteOption.ONLY_DURABLE));
-      refused(IoFailure.MEDIUM, () -> device.writeZeroes(0, 4096, WriteOption.ONLY_DURABLE));
+      assertFailsWith(
+          IoFailure.MEDIUM, () -> device.writeZeroes(0, 4096, WriteOption.ONLY_DURABLE));
     }
   }
 
@@ -354,9 +355,9 @@ class FileDeviceTest {
         var device = FileDevice.openBuffered(export.path(), EXCLUSIVE)) {
       assertThat(device.direct()).isFalse();
       device.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
-      refused(IoFailure.MEDIUM, device::flush);
+      assertFailsWith(IoFailure.MEDIUM, device::flush);
       assertThatThrownBy(device::flush).hasMessageContaining("an earlier flush of");
-      refused(
+      assertFailsWith(
           IoFailure.MEDIUM,
           () -> device.write(0, ByteBuffer.allocate(4096), WriteOption.ONLY_DURABLE));
     }
@@ -367,8 +368,9 @@ class FileDeviceTest {
     try (var export = QemuFuseExport.of(sparseFile(directory, MIB), directory.resolve("exported"));
         var device = FileDevice.open(export.path(), EXCLUSIVE)) {
       export.kill();
-      refused(IoFailure.GONE, () -> read(device, 0, 512));
-      refused(IoFailure.GONE, () -> device.write(0, ByteBuffer.allocate(512), WriteOption.NONE));
+      assertFailsWith(IoFailure.GONE, () -> read(device, 0, 512));
+      assertFailsWith(
+          IoFailure.GONE, () -> device.write(0, ByteBuffer.allocate(512), WriteOption.NONE));
     }
   }
 
@@ -382,13 +384,13 @@ class FileDeviceTest {
       assertThatThrownBy(() -> read(device, 0, 16384))
           .hasMessageContaining("may have been truncated")
           .hasMessageContaining("4196");
-      refused(IoFailure.GONE, () -> read(device, 0, 4096));
-      refused(IoFailure.GONE, () -> device.write(MIB - 512, ByteBuffer.allocate(512)));
+      assertFailsWith(IoFailure.GONE, () -> read(device, 0, 4096));
+      assertFailsWith(IoFailure.GONE, () -> device.write(MIB - 512, ByteBuffer.allocate(512)));
       assertThat(file).hasSize(4096 + 100);
       try (var f = new RandomAccessFile(file.toFile(), "rw")) {
         f.setLength(MIB);
       }
-      refused(IoFailure.GONE, () -> read(device, 0, 4096));
+      assertFailsWith(IoFailure.GONE, () -> read(device, 0, 4096));
     }
   }
 
@@ -412,9 +414,9 @@ class FileDeviceTest {
       }
       ByteBuffer into = ByteBuffer.allocate(5000).position(4);
       into.limit(4 + 4096);
-      refused(IoFailure.GONE, () -> device.read(4096, into));
+      assertFailsWith(IoFailure.GONE, () -> device.read(4096, into));
       assertThat(into.position()).isEqualTo(4);
-      refused(IoFailure.INVALID, () -> device.write(MIB, into, WriteOption.NONE));
+      assertFailsWith(IoFailure.INVALID, () -> device.write(MIB, into, WriteOption.NONE));
       assertThat(into.position()).isEqualTo(4);
     }
   }

@@ -27,7 +27,7 @@ class FileLockHolderFinderTest {
         process.resolve("fdinfo/7"), "pos:\t0\nflags:\t0100002\nlock:\t" + lock + "\n");
   }
 
-  private List<String> found() {
+  private List<String> findHolders() {
     return FileLockHolderFinder.find(proc, INODE);
   }
 
@@ -40,40 +40,41 @@ class FileLockHolderFinderTest {
     process(24, "java", "/disk", CLAIM.replace("OFDLCK", "POSIX "));
     process(25, "java", "/disk", QEMU.replace(" 100 ", " 50 "));
 
-    assertThat(found()).containsExactlyInAnyOrder("process 20 (java)", "process 21 (qemu-nbd)");
+    assertThat(findHolders())
+        .containsExactlyInAnyOrder("process 20 (java)", "process 21 (qemu-nbd)");
   }
 
   @Test
   void otherProgramsAreScannedIfNoneOfTheUsualOnesHoldsTheLock() throws IOException {
     process(20, "java", "/disk", CLAIM.replace("1234", "99"));
     process(21, "launcher", "/disk", CLAIM);
-    assertThat(found()).containsExactly("process 21 (launcher)");
+    assertThat(findHolders()).containsExactly("process 21 (launcher)");
 
     process(22, "java", "/disk", CLAIM);
-    assertThat(found()).containsExactly("process 22 (java)");
+    assertThat(findHolders()).containsExactly("process 22 (java)");
   }
 
   @Test
   void socketsAreNotInspected() throws IOException {
     process(20, "java", "socket:[77]", CLAIM);
 
-    assertThat(found()).isEmpty();
+    assertThat(findHolders()).isEmpty();
   }
 
   @Test
   void noProcessIsScannedIfTheKernelHasNoSuchLock() throws IOException {
     process(20, "java", "/disk", CLAIM);
     Files.writeString(proc.resolve("locks"), CLAIM.replace("1234", "99") + "\n");
-    assertThat(found()).isEmpty();
+    assertThat(findHolders()).isEmpty();
 
     Files.writeString(proc.resolve("locks"), QEMU.replace("1234", "99") + "\n" + QEMU + "\n");
-    assertThat(found()).containsExactly("process 20 (java)");
+    assertThat(findHolders()).containsExactly("process 20 (java)");
   }
 
   @Test
   void thisProcessIsCalledByItsOwnName() throws IOException {
     process((int) ProcessHandle.current().pid(), "java", "/disk", CLAIM);
 
-    assertThat(found()).containsExactly("this process itself");
+    assertThat(findHolders()).containsExactly("this process itself");
   }
 }

@@ -7,7 +7,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class IoCompletionGroupTest {
-  private final List<String> told = new ArrayList<>();
+  private final List<String> completedTasks = new ArrayList<>();
 
   /**
    * Otherwise, the thread that reports completions would die, and no later request would complete.
@@ -18,9 +18,9 @@ class IoCompletionGroupTest {
       IoCompletionGroup.defer(() -> {
         throw new IllegalStateException("planted");
       });
-      IoCompletionGroup.defer(() -> told.add("other"));
+      IoCompletionGroup.defer(() -> completedTasks.add("other"));
     });
-    IoCompletionGroup.deliver(() -> IoCompletionGroup.defer(() -> told.add("next")));
-    assertThat(told).containsExactly("other", "next");
+    IoCompletionGroup.deliver(() -> IoCompletionGroup.defer(() -> completedTasks.add("next")));
+    assertThat(completedTasks).containsExactly("other", "next");
   }
 }

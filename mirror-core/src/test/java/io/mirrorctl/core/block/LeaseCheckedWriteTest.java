@@ -28,19 +28,19 @@ class LeaseCheckedWriteTest {
   /** A lease that becomes invalid as soon as the first byte of a file is zero. */
   private static final class Lease implements IoLease {
     private final Path file;
-    private final boolean comesBack;
-    private boolean back;
-    private int late;
+    private final boolean renewable;
+    private boolean renewed;
+    private int lateWrites;
 
-    private Lease(Path file, boolean comesBack) {
+    private Lease(Path file, boolean renewable) {
       this.file = file;
-      this.comesBack = comesBack;
+      this.renewable = renewable;
     }
 
     @Override
     public boolean isValid() {
       try (var in = Files.newInputStream(file)) {
-        return back || in.read() != 0;
+        return renewed || in.read() != 0;
       } catch (IOException e) {
         throw new UncheckedIOException(e);
       }
@@ -49,8 +49,8 @@ class LeaseCheckedWriteTest {
     @Override
     public void await() throws DeviceException {
       if (!isValid()) {
-        back = comesBack;
-        if (!back) {
+        renewed = renewable;
+        if (!renewed) {
           throw new DeviceException(IoFailure.CLOSED, "the lease is over");
         }
       }
@@ -58,16 +58,17 @@ class LeaseCheckedWriteTest {
 
     @Override
     public void reportLateWrite(String device, SectorRange range) {
-      late++;
+      lateWrites++;
     }
   }
 
   /** An operation that zeroes a whole file. */
   private interface Change {
-    void make(Path file, IoLease lease) throws IOException;
+    void apply(Path file, IoLease lease) throws IOException;
   }
 
-  private static void on(Path file, IoLease lease, LeasedDeviceUse use) throws IOException {
+  private static void withLeasedDevice(Path file, IoLease lease, LeasedDeviceUse use)
+      throws IOException {
     var access = new DeviceAccess.SharedBy("lab/vol");
     try (var device = new LeasedDevice(FileDevice.open(file, access), lease)) {
       use.run(device);
@@ -84,9 +85,10 @@ class LeaseCheckedWriteTest {
    */
   private static final List<Change> CHANGES =
       List.of(
-          (file, lease) -> on(file, lease, device -> device.writeZeroes(0, BYTES, KEEP)),
           (file, lease) ->
-              on(
+              withLeasedDevice(file, lease, device -> device.writeZeroes(0, BYTES, KEEP)),
+          (file, lease) ->
+              withLeasedDevice(
                   file,
                   lease,
                   device -> device.write(0, ByteBuffer.allocate(BYTES), WriteOption.NONE)));
@@ -97,7 +99,7 @@ class LeaseCheckedWriteTest {
     return data;
   }
 
-  private static void holdsZeroes(Path file, int bytes) throws IOException {
+  private static void assertZeroedPrefix(Path file, int bytes) throws IOException {
     byte[] expected = filled();
     Arrays.fill(expected, 0, bytes, (byte) 0);
     assertThat(Arrays.mismatch(Files.readAllBytes(file), expected)).isEqualTo(-1);
@@ -111,11 +113,11 @@ class LeaseCheckedWriteTest {
       try {
         Files.write(file, filled());
         var lease = new Lease(file, false);
-        assertThatThrownBy(() -> change.make(file, lease))
+        assertThatThrownBy(() -> change.apply(file, lease))
             .isInstanceOfSatisfying(
                 DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.CLOSED));
-        holdsZeroes(file, MIB);
-        assertThat(lease.late).as("the first part may have been late").isEqualTo(1);
+        assertZeroedPrefix(file, MIB);
+        assertThat(lease.lateWrites).as("the first part may have been late").isEqualTo(1);
       } finally {
         Files.delete(file);
       }
@@ -129,9 +131,9 @@ class LeaseCheckedWriteTest {
       try {
         Files.write(file, filled());
         var lease = new Lease(file, true);
-        change.make(file, lease);
-        holdsZeroes(file, BYTES);
-        assertThat(lease.late).isZero();
+        change.apply(file, lease);
+        assertZeroedPrefix(file, BYTES);
+        assertThat(lease.lateWrites).isZero();
       } finally {
         Files.delete(file);
       }
@@ -150,9 +152,9 @@ class LeaseCheckedWriteTest {
     try {
       var change = new LeaseCheckedWrite(new Lease(file, false));
       assertThat(change.run(() -> disk.zero(fd, 0, BYTES, KEEP))).isFalse();
-      holdsZeroes(file, MIB);
+      assertZeroedPrefix(file, MIB);
       assertThat(disk.zero(fd, 0, BYTES, KEEP)).as("alone").isZero();
-      holdsZeroes(file, BYTES);
+      assertZeroedPrefix(file, BYTES);
     } finally {
       Libc.close(fd);
     }
@@ -163,7 +165,7 @@ class LeaseCheckedWriteTest {
   void theLeaseIsCheckedAgainWhenTheDiskHasWaited() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
     var lease = new Lease(file, false);
-    var waits =
+    var stallingDisk =
         new ForwardingDevice(FileDevice.open(file, new DeviceAccess.SharedBy("lab/vol"))) {
           @Override
           public void write(long offset, ByteBuffer from, Set<WriteOption> options)
@@ -173,11 +175,11 @@ class LeaseCheckedWriteTest {
             super.write(offset, from, options);
           }
         };
-    try (var device = new LeasedDevice(waits, lease)) {
+    try (var device = new LeasedDevice(stallingDisk, lease)) {
       assertThatThrownBy(() -> device.write(0, ByteBuffer.wrap(filled()), WriteOption.NONE))
           .isInstanceOf(DeviceException.class);
     }
-    holdsZeroes(file, BYTES);
-    assertThat(lease.late).as("nothing was written").isZero();
+    assertZeroedPrefix(file, BYTES);
+    assertThat(lease.lateWrites).as("nothing was written").isZero();
   }
 }

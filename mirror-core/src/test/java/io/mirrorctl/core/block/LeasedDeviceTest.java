@@ -31,7 +31,7 @@ class LeasedDeviceTest {
       OVER
     }
 
-    private final List<String> late = new ArrayList<>();
+    private final List<String> lateWrites = new ArrayList<>();
     private State state = State.VALID;
     private int waiting;
 
@@ -71,16 +71,16 @@ class LeasedDeviceTest {
 
     @Override
     public synchronized void reportLateWrite(String name, SectorRange range) {
-      late.add(name + " " + range);
+      lateWrites.add(name + " " + range);
     }
 
     synchronized List<String> reportLateWrite() {
-      return List.copyOf(late);
+      return List.copyOf(lateWrites);
     }
   }
 
   private interface Request {
-    void on(BlockDevice device) throws IOException;
+    void runOn(BlockDevice device) throws IOException;
   }
 
   private static List<Request> changes() {
@@ -103,7 +103,7 @@ class LeasedDeviceTest {
         .daemon()
         .start(() -> {
           try {
-            request.on(device);
+            request.runOn(device);
             done.complete(null);
           } catch (Throwable e) {
             done.completeExceptionally(e);
@@ -129,7 +129,7 @@ class LeasedDeviceTest {
   void nothingIsSubmittedAfterTheLeaseHasEnded() {
     lease.state(TestLease.State.OVER);
     for (Request request : all()) {
-      assertThatThrownBy(() -> request.on(device))
+      assertThatThrownBy(() -> request.runOn(device))
           .isInstanceOfSatisfying(
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.CLOSED));
     }
@@ -156,7 +156,7 @@ class LeasedDeviceTest {
 
   @Test
   void noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreReported() throws Exception {
-    int told = 0;
+    int expectedLateWrites = 0;
     for (Request request : all()) {
       lease.state(TestLease.State.VALID);
       CountDownLatch begun = new CountDownLatch(1);
@@ -174,8 +174,8 @@ class LeasedDeviceTest {
       lease.state(TestLease.State.OVER);
       go.countDown();
       assertClosed(inFlight);
-      told = Math.min(changes().size(), told + 1);
-      assertThat(lease.reportLateWrite()).hasSize(told);
+      expectedLateWrites = Math.min(changes().size(), expectedLateWrites + 1);
+      assertThat(lease.reportLateWrite()).hasSize(expectedLateWrites);
     }
     assertThat(lease.reportLateWrite()).containsOnly("disk 1..2");
   }

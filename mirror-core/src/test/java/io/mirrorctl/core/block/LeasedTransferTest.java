@@ -14,11 +14,11 @@ class LeasedTransferTest {
   private final Lease lease = new Lease();
   private final List<Transfer> started = new ArrayList<>();
   private final List<Transfer.Outcome> outcomes = new ArrayList<>();
-  private final LeasedDevice device = new LeasedDevice(new Starting(), lease);
+  private final LeasedDevice device = new LeasedDevice(new ManualCompletionDevice(), lease);
 
   /** A device that holds started transfers until the test completes them. */
-  private final class Starting extends ForwardingDevice {
-    private Starting() {
+  private final class ManualCompletionDevice extends ForwardingDevice {
+    private ManualCompletionDevice() {
       super(new SimDisk("disk", 1 << 20));
     }
 
@@ -29,14 +29,14 @@ class LeasedTransferTest {
   }
 
   private static final class Lease implements IoLease {
-    private final List<SectorRange> late = new ArrayList<>();
+    private final List<SectorRange> lateWrites = new ArrayList<>();
     private boolean valid = true;
-    private boolean over;
+    private boolean leaseEnded;
     private int submitted;
 
     @Override
     public void await() throws DeviceException {
-      if (over) {
+      if (leaseEnded) {
         throw new DeviceException(IoFailure.CLOSED, "the lease is over");
       }
       valid = true; // The lease has been renewed.
@@ -60,7 +60,7 @@ class LeasedTransferTest {
 
     @Override
     public void reportLateWrite(String name, SectorRange range) {
-      late.add(range);
+      lateWrites.add(range);
     }
   }
 
@@ -145,12 +145,12 @@ class LeasedTransferTest {
   void anUnsubmittedTransferDoesNotStartAfterTheLeaseEnds() {
     assertThat(startWrite()).isTrue();
     lease.valid = false;
-    lease.over = true;
+    lease.leaseEnded = true;
     assertThat(started.getFirst().mayBegin()).isFalse();
     started.getFirst().ended(Transfer.Outcome.UNFINISHED);
 
     assertThat(outcomes).containsExactly(Transfer.Outcome.UNFINISHED);
-    assertThat(lease.late).isEmpty();
+    assertThat(lease.lateWrites).isEmpty();
     assertThat(lease.submitted).isZero();
   }
 
@@ -171,11 +171,11 @@ class LeasedTransferTest {
     assertThat(startWrite()).isTrue();
     assertThat(started.getFirst().mayBegin()).isTrue();
     lease.valid = false;
-    lease.over = true;
+    lease.leaseEnded = true;
     started.getFirst().ended(Transfer.Outcome.DONE);
 
     assertThatThrownBy(result()::await).hasMessage("the lease is over");
-    assertThat(lease.late).containsExactly(new SectorRange(1, 3));
+    assertThat(lease.lateWrites).containsExactly(new SectorRange(1, 3));
   }
 
   @Test
@@ -183,11 +183,11 @@ class LeasedTransferTest {
     assertThat(startRead()).isTrue();
     assertThat(started.getFirst().mayBegin()).isTrue();
     lease.valid = false;
-    lease.over = true;
+    lease.leaseEnded = true;
     started.getFirst().ended(Transfer.Outcome.DONE);
 
     assertThatThrownBy(result()::await).hasMessage("the lease is over");
-    assertThat(lease.late).isEmpty();
+    assertThat(lease.lateWrites).isEmpty();
   }
 
   private Transfer.Result result() {

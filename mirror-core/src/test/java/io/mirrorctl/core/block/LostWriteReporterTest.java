@@ -12,12 +12,12 @@ class LostWriteReporterTest {
   private final SimDisk disk = new SimDisk("disk", 4096);
   private final LostWriteReporter user = new LostWriteReporter(disk);
 
-  private void failsToFlush(LostWriteReporter by, IoFailure failure) {
-    assertThatThrownBy(by::flush).hasFieldOrPropertyWithValue("failure", failure);
+  private void assertFlushFails(LostWriteReporter reporter, IoFailure failure) {
+    assertThatThrownBy(reporter::flush).hasFieldOrPropertyWithValue("failure", failure);
   }
 
-  private void loseWrites(IoFailure told) {
-    disk.inject(SimFault.flushes(told));
+  private void loseWrites(IoFailure failure) {
+    disk.inject(SimFault.flushes(failure));
     assertThatThrownBy(disk::flush).isInstanceOf(IOException.class);
     disk.heal();
   }
@@ -27,9 +27,9 @@ class LostWriteReporterTest {
     disk.setHook(_ -> {
       disk.setHook(_ -> {});
       loseWrites(IoFailure.OTHER);
-      failsToFlush(user, IoFailure.VOLATILE_LOSS);
+      assertFlushFails(user, IoFailure.VOLATILE_LOSS);
     });
-    failsToFlush(user, IoFailure.VOLATILE_LOSS);
+    assertFlushFails(user, IoFailure.VOLATILE_LOSS);
     user.flush();
   }
 
@@ -39,7 +39,7 @@ class LostWriteReporterTest {
     disk.setHook(_ -> {
       throw new DeviceException(IoFailure.OTHER, "planted");
     });
-    failsToFlush(user, IoFailure.OTHER);
+    assertFlushFails(user, IoFailure.OTHER);
     disk.setHook(_ -> {});
     other.flush();
     user.flush();
@@ -49,9 +49,9 @@ class LostWriteReporterTest {
   @Test
   void aLossDoesNotCountAsReportedByAFlushThatIsRepeated() throws IOException {
     disk.inject(SimFault.flushes(IoFailure.BUSY));
-    failsToFlush(user, IoFailure.BUSY);
+    assertFlushFails(user, IoFailure.BUSY);
     disk.heal();
-    failsToFlush(user, IoFailure.VOLATILE_LOSS);
+    assertFlushFails(user, IoFailure.VOLATILE_LOSS);
     assertThat(user.reportedLosses()).isEqualTo(1);
     user.flush();
   }

@@ -7,7 +7,7 @@ import java.nio.file.Path;
 import org.awaitility.Awaitility;
 
 /** A file system that is mounted for a test. Requires root. */
-record MountedDirectory(Path path, LoopDevice below) implements Closeable {
+record MountedDirectory(Path path, LoopDevice loopDevice) implements Closeable {
 
   /**
    * Mounts a file system that supports neither direct I/O, hole punching nor any other optional
@@ -36,10 +36,10 @@ record MountedDirectory(Path path, LoopDevice below) implements Closeable {
     try {
       Awaitility.await("nothing is open in " + path)
           .atMost(TestTimeout.AFTER)
-          .until(this::unmounted);
+          .until(this::tryUnmount);
     } finally {
-      if (below != null) {
-        below.close();
+      if (loopDevice != null) {
+        loopDevice.close();
       }
     }
   }
@@ -48,7 +48,7 @@ record MountedDirectory(Path path, LoopDevice below) implements Closeable {
    * Tries to unmount the file system and returns whether that succeeded. It fails while the kernel
    * is still closing a file there.
    */
-  private boolean unmounted() throws IOException {
+  private boolean tryUnmount() throws IOException {
     HostCommands.Result result = HostCommands.tryToRun("umount", path.toString());
     if (result.exitCode() != 0 && !result.output().contains("busy")) {
       throw new IOException(result.output());

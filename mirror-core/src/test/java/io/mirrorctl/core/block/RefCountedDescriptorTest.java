@@ -1,6 +1,6 @@
 package io.mirrorctl.core.block;
 
-import static io.mirrorctl.core.block.BlockDeviceContract.refused;
+import static io.mirrorctl.core.block.BlockDeviceContract.assertFailsWith;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.awaitility.Awaitility.await;
@@ -53,10 +53,10 @@ class RefCountedDescriptorTest {
               }
             });
     await().until(() -> closer.getState() == Thread.State.WAITING);
-    refused(IoFailure.CLOSED, descriptor::enter);
+    assertFailsWith(IoFailure.CLOSED, descriptor::enter);
     assertThat(isOpen()).isTrue();
     descriptor.leave();
-    refused(IoFailure.CLOSED, descriptor::enter);
+    assertFailsWith(IoFailure.CLOSED, descriptor::enter);
     assertThat(isOpen()).isTrue();
     assertThat(closed).isNotDone();
     descriptor.leave();
@@ -101,7 +101,7 @@ class RefCountedDescriptorTest {
     Path other = Files.write(directory.resolve("other"), new byte[512]);
     int reused = Libc.open(other, Libc.O_RDWR);
     descriptor.close();
-    refused(IoFailure.CLOSED, descriptor::enter);
+    assertFailsWith(IoFailure.CLOSED, descriptor::enter);
     assertThat(FileStatus.of(reused, "other").sizeBytes()).isEqualTo(512);
     Libc.close(reused);
   }

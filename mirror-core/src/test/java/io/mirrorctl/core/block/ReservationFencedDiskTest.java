@@ -62,12 +62,12 @@ class ReservationFencedDiskTest {
   void onlyNodesOfTheClusterCanWrite() throws Exception {
     ReservationFencedDisk a = open("a", 1, 5);
     ReservationFencedDisk b = open("b", 2, 6);
-    KernelDisk stranger = lun.path("c", Runnable::run);
-    write(stranger); // The cluster has not registered with the disk yet.
+    KernelDisk unregisteredHost = lun.path("c", Runnable::run);
+    write(unregisteredHost); // The cluster has not registered with the disk yet.
     write(a);
     write(b);
 
-    assertRefused(stranger);
+    assertRefused(unregisteredHost);
     assertThat(writers).containsExactly("c", "a", "b");
   }
 
@@ -117,12 +117,12 @@ class ReservationFencedDiskTest {
   @Test
   void aNodeDoesNotCountAsFencedWhileAnotherIsStillPreemptingIt() throws Exception {
     var commands = new AtomicInteger();
-    var ends = new AtomicReference<Runnable>(() -> {});
+    var finishPreemption = new AtomicReference<Runnable>(() -> {});
     var busy =
         new SharedLun(
             command -> {
               if (commands.incrementAndGet() == 20) {
-                ends.get().run();
+                finishPreemption.get().run();
               }
               command.run();
             },
@@ -132,10 +132,10 @@ class ReservationFencedDiskTest {
     var reservations = new DiskReservations("b", busy.path("b", Runnable::run));
     ReservationKey other = key(2, 6);
     reservations.register(other.busy(true));
-    var over = new AtomicBoolean();
+    var preemptionFinished = new AtomicBoolean();
     commands.set(0);
-    ends.set(() -> {
-      over.set(true);
+    finishPreemption.set(() -> {
+      preemptionFinished.set(true);
       try {
         reservations.replaceKey(other.busy(true).encode(), other.encode());
       } catch (DeviceException e) {
@@ -145,7 +145,7 @@ class ReservationFencedDiskTest {
 
     assertThat(a.fence(Map.of(3, 4L))).isEqualTo(FenceableDevice.FenceResult.DONE);
 
-    assertThat(over).isTrue();
+    assertThat(preemptionFinished).isTrue();
   }
 
   /** The node may have been suspended, and may resume after all other nodes have left. */

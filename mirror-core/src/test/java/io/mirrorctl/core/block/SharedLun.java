@@ -45,14 +45,14 @@ public final class SharedLun {
   private static final int REGISTRANTS_ONLY = 3;
   private static final int ALL_REGISTRANTS = 5;
 
-  private final Executor time;
-  private final Executor medium;
-  private final BiConsumer<String, ByteBuffer> written;
+  private final Executor commandExecutor;
+  private final Executor writeExecutor;
+  private final BiConsumer<String, ByteBuffer> writeListener;
   private final Map<String, Long> keys = new LinkedHashMap<>();
-  private final List<Write> underWay = new ArrayList<>();
+  private final List<Write> writesInFlight = new ArrayList<>();
 
   /** Writes of each host that it has no answer to. */
-  private final Map<String, Integer> unanswered = new HashMap<>();
+  private final Map<String, Integer> pendingWritesByHost = new HashMap<>();
 
   private final Map<String, Outage> outages = new HashMap<>();
   private boolean nvme;
@@ -69,14 +69,17 @@ public final class SharedLun {
   }
 
   /**
-   * @param time runs what the disk does when it comes to it
-   * @param medium runs what it writes
-   * @param written hears what a host has written, when it has taken effect
+   * @param commandExecutor runs what the disk does when it comes to it
+   * @param writeExecutor runs what it writes
+   * @param writeListener hears what a host has written, when it has taken effect
    */
-  public SharedLun(Executor time, Executor medium, BiConsumer<String, ByteBuffer> written) {
-    this.time = time;
-    this.medium = medium;
-    this.written = written;
+  public SharedLun(
+      Executor commandExecutor,
+      Executor writeExecutor,
+      BiConsumer<String, ByteBuffer> writeListener) {
+    this.commandExecutor = commandExecutor;
+    this.writeExecutor = writeExecutor;
+    this.writeListener = writeListener;
   }
 
   /** Turns the disk into an NVMe namespace. Call this before a host opens it. */
@@ -115,7 +118,7 @@ public final class SharedLun {
 
   /** Whether the disk has, and gets, nothing more to do for a host that has stopped. */
   public boolean isIdle(String host) {
-    return unanswered.getOrDefault(host, 0) == 0;
+    return pendingWritesByHost.getOrDefault(host, 0) == 0;
   }
 
   /** An operator removes all keys. */
@@ -133,18 +136,20 @@ public final class SharedLun {
     return new Path(host, process);
   }
 
-  private int register(String host, long old, long next, boolean ignores) {
+  private int register(String host, long old, long next, boolean ignoreExistingKey) {
     long registered = keys.getOrDefault(host, 0L);
     if (nvme) {
       // The driver sends "register" if the old key is 0, and "replace" otherwise. Neither
       // unregisters.
-      if (old == 0 ? keys.containsKey(host) && registered != next : !ignores && old != registered) {
+      if (old == 0
+          ? keys.containsKey(host) && registered != next
+          : !ignoreExistingKey && old != registered) {
         return CONFLICT;
       }
       keys.put(host, next);
       return 0;
     }
-    if (!ignores && old != registered) {
+    if (!ignoreExistingKey && old != registered) {
       return CONFLICT;
     }
     if (next != 0) {
@@ -156,7 +161,7 @@ public final class SharedLun {
 
   private int unregister(String host) {
     keys.remove(host);
-    passOnReservation();
+    transferReservation();
     boolean held = type == ALL_REGISTRANTS ? !keys.isEmpty() : !holder.equals(host);
     type = held ? type : 0;
     return 0;
@@ -165,7 +170,7 @@ public final class SharedLun {
   /**
    * Linux's NVMe target always records one holder, and chooses the oldest registrant as the next.
    */
-  private void passOnReservation() {
+  private void transferReservation() {
     if (type == ALL_REGISTRANTS && !keys.containsKey(holder)) {
       holder = keys.keySet().stream().findFirst().orElse("");
     }
@@ -175,21 +180,21 @@ public final class SharedLun {
     return keys.getOrDefault(host, 0L) == key;
   }
 
-  private int reserve(String host, long key, int wanted) {
+  private int reserve(String host, long key, int requestedType) {
     if (!isRegistered(host, key)
-        || (type != 0 && type != wanted)
+        || (type != 0 && type != requestedType)
         || (type != 0 && (nvme || type != ALL_REGISTRANTS) && !holder.equals(host))) {
       return CONFLICT;
     }
     if (type == 0) {
-      type = wanted;
+      type = requestedType;
       holder = host;
     }
     return 0;
   }
 
   private CompletableFuture<Integer> preempt(
-      String host, long key, long victim, int wanted, boolean aborts) {
+      String host, long key, long victim, int requestedType, boolean aborts) {
     List<String> victims =
         keys.entrySet().stream()
             .filter(one -> one.getValue() == victim)
@@ -199,14 +204,14 @@ public final class SharedLun {
       return CompletableFuture.completedFuture(CONFLICT);
     }
     victims.forEach(keys::remove);
-    passOnReservation();
+    transferReservation();
     if (type == REGISTRANTS_ONLY && victims.contains(holder)) {
-      type = wanted;
+      type = requestedType;
       holder = host;
     }
     var done = new CompletableFuture<Integer>();
-    time.execute(() -> {
-      underWay.forEach(write -> write.aborted |= aborts && victims.contains(write.host));
+    commandExecutor.execute(() -> {
+      writesInFlight.forEach(write -> write.aborted |= aborts && victims.contains(write.host));
       done.complete(0);
     });
     return done;
@@ -217,12 +222,12 @@ public final class SharedLun {
       return CompletableFuture.completedFuture(EBADE);
     }
     var write = new Write(host);
-    underWay.add(write);
+    writesInFlight.add(write);
     var result = new CompletableFuture<Integer>();
-    medium.execute(() -> {
-      underWay.remove(write);
+    writeExecutor.execute(() -> {
+      writesInFlight.remove(write);
       if (!write.aborted) {
-        written.accept(host, data);
+        writeListener.accept(host, data);
       }
       result.complete(write.aborted ? Errno.EIO.result() : 0);
     });
@@ -232,10 +237,10 @@ public final class SharedLun {
   private final class Path implements KernelDisk {
     private final String host;
     private final Executor process;
-    private Consumer<DiskCalls> last = _ -> {};
+    private Consumer<DiskCalls> closeAction = _ -> {};
     private int calls;
     private boolean closed;
-    private final CompletableFuture<Void> silent = new CompletableFuture<>();
+    private final CompletableFuture<Void> drained = new CompletableFuture<>();
 
     Path(String host, Executor process) {
       this.host = host;
@@ -243,14 +248,14 @@ public final class SharedLun {
     }
 
     /** Sends the disk a command, and waits for its answer. */
-    private <T> T ask(Supplier<CompletableFuture<T>> command) {
+    private <T> T sendAndAwait(Supplier<CompletableFuture<T>> command) {
       var answer = new CompletableFuture<T>();
-      time.execute(() -> {
+      commandExecutor.execute(() -> {
         var _ =
             command
                 .get()
-                .thenAccept(
-                    result -> time.execute(() -> process.execute(() -> answer.complete(result))));
+                .thenAccept(result ->
+                    commandExecutor.execute(() -> process.execute(() -> answer.complete(result))));
       });
       return answer.join();
     }
@@ -264,7 +269,7 @@ public final class SharedLun {
 
     private void end() {
       if (--calls == 0 && closed) {
-        silent.complete(null);
+        drained.complete(null);
       }
     }
 
@@ -326,7 +331,7 @@ public final class SharedLun {
         case 0x0d -> {
           Invariant.check(command.get(JAVA_INT, 40) == 1, "the action is not Unregister");
           long key = data.get(JAVA_LONG, 0);
-          yield ask(() ->
+          yield sendAndAwait(() ->
               CompletableFuture.completedFuture(
                   isRegistered(host, key) ? unregister(host) : NVME_CONFLICT));
         }
@@ -334,7 +339,8 @@ public final class SharedLun {
           if (command.get(JAVA_INT, 44) != 1) {
             yield NVME_HOST_ID_INCONSISTENT;
           }
-          data.asByteBuffer().put(ask(() -> CompletableFuture.completedFuture(extendedReport())));
+          data.asByteBuffer()
+              .put(sendAndAwait(() -> CompletableFuture.completedFuture(extendedReport())));
           yield 0;
         }
         default -> throw new AssertionError("unexpected NVMe command");
@@ -361,15 +367,17 @@ public final class SharedLun {
       }
       long first = argument.get(JAVA_LONG, 0);
       if (number == 201) {
-        int wanted = argument.get(JAVA_INT, 8);
-        return ask(() -> CompletableFuture.completedFuture(reserve(host, first, wanted)));
+        int requestedType = argument.get(JAVA_INT, 8);
+        return sendAndAwait(
+            () -> CompletableFuture.completedFuture(reserve(host, first, requestedType)));
       }
       long second = argument.get(JAVA_LONG, 8);
       int third = argument.get(JAVA_INT, 16);
       return switch (number) {
         case 200 ->
-            ask(() -> CompletableFuture.completedFuture(register(host, first, second, third == 1)));
-        case 203, 204 -> ask(() -> preempt(host, first, second, third, number == 204));
+            sendAndAwait(
+                () -> CompletableFuture.completedFuture(register(host, first, second, third == 1)));
+        case 203, 204 -> sendAndAwait(() -> preempt(host, first, second, third, number == 204));
         default -> ENOTTY;
       };
     }
@@ -385,7 +393,7 @@ public final class SharedLun {
         return 0;
       }
       long[] all =
-          ask(() ->
+          sendAndAwait(() ->
               CompletableFuture.completedFuture(
                   keys.values().stream().mapToLong(Long::longValue).toArray()));
       into.putInt(0).putInt(all.length * Long.BYTES);
@@ -395,7 +403,7 @@ public final class SharedLun {
 
     @Override
     public void atEnd(Consumer<DiskCalls> task) {
-      last = task;
+      closeAction = task;
     }
 
     @Override
@@ -430,12 +438,12 @@ public final class SharedLun {
       begin();
       try {
         ByteBuffer data = ByteBuffer.allocate(from.remaining()).put(from).flip();
-        unanswered.merge(host, 1, Integer::sum);
+        pendingWritesByHost.merge(host, 1, Integer::sum);
         int result =
-            ask(() ->
+            sendAndAwait(() ->
                 SharedLun.this
                     .write(host, data)
-                    .whenComplete((_, _) -> unanswered.merge(host, -1, Integer::sum)));
+                    .whenComplete((_, _) -> pendingWritesByHost.merge(host, -1, Integer::sum)));
         if (result < 0) {
           throw Errno.exception(result, "writing to " + name());
         }
@@ -458,10 +466,10 @@ public final class SharedLun {
       if (!closed) {
         closed = true;
         if (calls == 0) {
-          silent.complete(null);
+          drained.complete(null);
         }
-        silent.join();
-        last.accept(this::call);
+        drained.join();
+        closeAction.accept(this::call);
       }
     }
   }

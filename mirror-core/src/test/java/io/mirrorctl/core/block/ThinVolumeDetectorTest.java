@@ -29,7 +29,7 @@ class ThinVolumeDetectorTest {
     return new Target(words.getFirst(), ImmutableList.copyOf(words.subList(1, words.size())));
   }
 
-  private boolean isOne(int minor) {
+  private boolean isZeroingThin(int minor) {
     return ThinVolumeDetector.isZeroingThinVolume(
         new DeviceMapperDevice(253, minor), device -> tables.getOrDefault(device, List.of()));
   }
@@ -40,7 +40,7 @@ class ThinVolumeDetectorTest {
   void aPoolZeroesNewlyAllocatedBlocks(String features) {
     table(0, POOL + features);
     table(1, "thin 253:0 1");
-    assertThat(isOne(1)).isTrue();
+    assertThat(isZeroingThin(1)).isTrue();
   }
 
   @ParameterizedTest
@@ -55,14 +55,14 @@ class ThinVolumeDetectorTest {
   void aPoolMayBeConfiguredToSkipZeroing(String features) {
     table(0, POOL + features);
     table(1, "thin 253:0 1");
-    assertThat(isOne(1)).isFalse();
+    assertThat(isZeroingThin(1)).isFalse();
   }
 
   @Test
   void aVolumeWithAnOriginReadsFromThere() {
     table(0, POOL + "0");
     table(1, "thin 253:0 1 8:16");
-    assertThat(isOne(1)).isFalse();
+    assertThat(isZeroingThin(1)).isFalse();
   }
 
   @Test
@@ -70,22 +70,22 @@ class ThinVolumeDetectorTest {
     table(0, POOL + "0");
     table(1, "thin 253:0 1");
     table(2, "linear 253:1 2048", "linear 253:1 8192");
-    assertThat(isOne(2)).isTrue();
+    assertThat(isZeroingThin(2)).isTrue();
     table(2, "linear 253:1 2048", "linear 8:0 8192");
-    assertThat(isOne(2)).isFalse();
+    assertThat(isZeroingThin(2)).isFalse();
     table(2, "crypt 253:1 2048");
-    assertThat(isOne(2)).isFalse();
+    assertThat(isZeroingThin(2)).isFalse();
   }
 
   @Test
   void aVolumeThatCannotBeIdentifiedIsNotThin() {
-    assertThat(isOne(1)).isFalse();
+    assertThat(isZeroingThin(1)).isFalse();
     table(1, "thin 253:0 1"); // The volume's pool does not respond.
-    assertThat(isOne(1)).isFalse();
+    assertThat(isZeroingThin(1)).isFalse();
     table(1, "thin pool 1");
-    assertThat(isOne(1)).isFalse();
+    assertThat(isZeroingThin(1)).isFalse();
     table(1, "thin 253:0 1");
- table(0, POOL + "0", POOL + "0");
-    assertThat(isOne(1)).isFalse();
+    table(0, POOL + "0", POOL + "0");
+    assertThat(isZeroingThin(1)).isFalse();
   }
 }

@@ -36,7 +36,7 @@ public abstract class TransferContract {
   @TempDir protected Path directory;
   private final BlockingQueue<Transfer.Outcome> outcomes = new LinkedBlockingQueue<>();
   private final List<Closeable> resources = new ArrayList<>();
-  private AioEngine submissions;
+  private AioEngine aioEngine;
   private Batch batch;
   private BlockDevice device;
 
@@ -45,8 +45,8 @@ public abstract class TransferContract {
 
   @BeforeEach
   void openTheDevice() throws Exception {
-    submissions = AioEngine.start(Env.system());
-    batch = submissions.batch();
+    aioEngine = AioEngine.start(Env.system());
+    batch = aioEngine.batch();
     device = open();
     device.write(0, filled(BLOCK * BLOCKS, 1));
     device.flush();
@@ -54,7 +54,7 @@ public abstract class TransferContract {
 
   @AfterEach
   void closeEverything() throws Exception {
-    submissions.close();
+    aioEngine.close();
     if (device != null) {
       device.close();
     }
@@ -67,7 +67,7 @@ public abstract class TransferContract {
    * Registers a resource that the device depends on. Such resources are closed after the device, in
    * reverse order.
    */
-  protected final <T extends Closeable> T closing(T resource) {
+  protected final <T extends Closeable> T closeAfterTest(T resource) {
     resources.add(resource);
     return resource;
   }
@@ -77,8 +77,8 @@ public abstract class TransferContract {
     return device;
   }
 
-  protected final AioEngine submissions() {
-    return submissions;
+  protected final AioEngine aioEngine() {
+    return aioEngine;
   }
 
   protected final Batch batch() {
@@ -146,20 +146,20 @@ public abstract class TransferContract {
   @Test
   void otherRequestsDoNotSubmitAPendingBatch() throws Exception {
     assertThat(device.start(batch, 0, filled(BLOCK, 5), write())).isTrue();
-    Batch other = submissions.batch();
+    Batch other = aioEngine.batch();
     assertThat(device.start(other, BLOCK, filled(BLOCK, 6), write())).isTrue();
     other.submit();
     awaitDone(1);
     device.write(2 * BLOCK, filled(BLOCK, 7));
-    ByteBuffer back = AlignedBuffers.shared().acquire(BLOCK);
-    device.read(0, back);
-    assertThat(back.flip()).isEqualTo(filled(BLOCK, 1));
+    ByteBuffer readBack = AlignedBuffers.shared().acquire(BLOCK);
+    device.read(0, readBack);
+    assertThat(readBack.flip()).isEqualTo(filled(BLOCK, 1));
     assertThat(outcomes).isEmpty();
 
     batch.submit();
     awaitDone(1);
-    device.read(0, back.clear());
-    assertThat(back.flip()).isEqualTo(filled(BLOCK, 5));
+    device.read(0, readBack.clear());
+    assertThat(readBack.flip()).isEqualTo(filled(BLOCK, 5));
   }
 
   /**
@@ -175,37 +175,37 @@ public abstract class TransferContract {
     var ended = new AtomicInteger();
     var all = new CountDownLatch(threads);
     for (int thread = 0; thread < threads; thread++) {
-      int own = thread;
+      int threadIndex = thread;
       Thread _ =
           Thread.ofPlatform()
               .start(() -> {
-                writeByChance(own, threads, last, busy, ended);
+                writeRandomBlocks(threadIndex, threads, last, busy, ended);
                 all.countDown();
               });
     }
     all.await();
     assertThat(ended.get()).isEqualTo(threads * 2_000);
-    ByteBuffer back = AlignedBuffers.shared().acquire(BLOCK * BLOCKS);
-    device.read(0, back);
+    ByteBuffer readBack = AlignedBuffers.shared().acquire(BLOCK * BLOCKS);
+    device.read(0, readBack);
     for (int block = 0; block < BLOCKS; block++) {
-      assertThat(back.get(block * BLOCK)).isEqualTo(last[block]);
-      assertThat(back.get(block * BLOCK + BLOCK - 1)).isEqualTo(last[block]);
+      assertThat(readBack.get(block * BLOCK)).isEqualTo(last[block]);
+      assertThat(readBack.get(block * BLOCK + BLOCK - 1)).isEqualTo(last[block]);
     }
   }
 
-  private void writeByChance(
-      int own, int threads, byte[] last, AtomicIntegerArray busy, AtomicInteger ended) {
-    var random = new Random(own);
-    Batch mine = submissions.batch();
-    var room = new Semaphore(16);
+  private void writeRandomBlocks(
+      int threadIndex, int threads, byte[] last, AtomicIntegerArray busy, AtomicInteger ended) {
+    var random = new Random(threadIndex);
+    Batch threadBatch = aioEngine.batch();
+    var permits = new Semaphore(16);
     for (int started = 0; started < 2_000; started++) {
-      int block = random.nextInt(BLOCKS / threads) * threads + own;
-      if (!room.tryAcquire()) {
-        mine.submit();
-        room.acquireUninterruptibly();
+      int block = random.nextInt(BLOCKS / threads) * threads + threadIndex;
+      if (!permits.tryAcquire()) {
+        threadBatch.submit();
+        permits.acquireUninterruptibly();
       }
       while (!busy.compareAndSet(block, 0, 1)) {
-        mine.submit();
+        threadBatch.submit();
         Thread.onSpinWait();
       }
       last[block] = (byte) random.nextInt();
@@ -220,15 +220,15 @@ public abstract class TransferContract {
               }
               AlignedBuffers.shared().release(buffer);
               busy.set(block, 0);
-              room.release();
+              permits.release();
             }
           };
-      if (!device.start(mine, (long) block * BLOCK, buffer, transfer)) {
+      if (!device.start(threadBatch, (long) block * BLOCK, buffer, transfer)) {
         throw new AssertionError("no room");
       }
     }
-    mine.submit();
-    room.acquireUninterruptibly(16);
+    threadBatch.submit();
+    permits.acquireUninterruptibly(16);
   }
 
   @Test
@@ -252,10 +252,10 @@ public abstract class TransferContract {
 
     assertThat(List.of(outcomes.take(), outcomes.take()))
         .containsExactlyInAnyOrder(Transfer.Outcome.DONE, Transfer.Outcome.UNFINISHED);
-    ByteBuffer back = AlignedBuffers.shared().acquire(2 * BLOCK);
-    device.read(0, back);
-    assertThat(back.get(0)).isEqualTo((byte) 1);
-    assertThat(back.get(BLOCK)).isEqualTo((byte) 9);
+    ByteBuffer readBack = AlignedBuffers.shared().acquire(2 * BLOCK);
+    device.read(0, readBack);
+    assertThat(readBack.get(0)).isEqualTo((byte) 1);
+    assertThat(readBack.get(BLOCK)).isEqualTo((byte) 9);
   }
 
   @Test

@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Test;
 
 /** The contract tests for every device that supports {@link BlockDevice#update}. */
 public abstract class UpdateContract extends BlockDeviceContract {
-  private static final BlockDevice.Update NOT_ASKED =
+  private static final BlockDevice.Update FAIL_IF_CALLED =
       _ -> {
         throw new AssertionError("asked");
       };
@@ -30,8 +30,8 @@ public abstract class UpdateContract extends BlockDeviceContract {
     cell = Math.max(device().blockSizes().minimum(), Long.BYTES);
   }
 
-  private static void increment(ByteBuffer held) {
-    held.putLong(0, held.getLong(0) + 1);
+  private static void increment(ByteBuffer contents) {
+    contents.putLong(0, contents.getLong(0) + 1);
   }
 
   @Test
@@ -43,12 +43,12 @@ public abstract class UpdateContract extends BlockDeviceContract {
             .update(
                 cell,
                 3 * cell,
-                held -> {
-                  byte[] all = new byte[held.remaining()];
-                  held.get(0, all);
-                  same(all, Arrays.copyOfRange(data, cell, 4 * cell));
+                contents -> {
+                  byte[] all = new byte[contents.remaining()];
+                  contents.get(0, all);
+                  assertSameBytes(all, Arrays.copyOfRange(data, cell, 4 * cell));
                   for (int i = 0; i < all.length; i++) {
-                    held.put(i, (byte) ~all[i]);
+                    contents.put(i, (byte) ~all[i]);
                   }
                   return true;
                 },
@@ -57,7 +57,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
     for (int i = cell; i < 4 * cell; i++) {
       data[i] = (byte) ~data[i];
     }
-    same(read(0, data.length), data);
+    assertSameBytes(read(0, data.length), data);
   }
 
   @Test
@@ -69,8 +69,8 @@ public abstract class UpdateContract extends BlockDeviceContract {
             .update(
                 cell,
                 cell,
-                held -> {
-                  held.put(0, new byte[cell]);
+                contents -> {
+                  contents.put(0, new byte[cell]);
                   return false;
                 },
                 WriteOption.NONE);
@@ -80,48 +80,49 @@ public abstract class UpdateContract extends BlockDeviceContract {
                 .update(
                     cell,
                     cell,
-                    held -> {
-                      held.put(0, new byte[cell]);
+                    contents -> {
+                      contents.put(0, new byte[cell]);
                       throw new IOException("changed my mind");
                     },
                     WriteOption.NONE))
         .hasMessage("changed my mind");
-    same(read(0, data.length), data);
+    assertSameBytes(read(0, data.length), data);
     write(cell, data); // The range is not locked.
   }
 
   @Test
   void theLongestUpdateIsServedAndInvalidOnesAreRefused() throws Exception {
     int longest = device().blockSizes().maximum() / 2;
-    var asked = new AtomicInteger();
+    var updateLength = new AtomicInteger();
     boolean written =
         device()
             .update(
                 cell,
                 longest,
-                held -> {
-                  asked.set(held.remaining());
-                  held.put(longest - 1, (byte) 7);
+                contents -> {
+                  updateLength.set(contents.remaining());
+                  contents.put(longest - 1, (byte) 7);
                   return true;
                 },
                 WriteOption.NONE);
     assertThat(written).isTrue();
-    assertThat(asked).hasValue(longest);
+    assertThat(updateLength).hasValue(longest);
     assertThat(read(cell + longest - cell, cell)[cell - 1]).isEqualTo((byte) 7);
 
     long size = device().sizeBytes();
-    refused(0, longest + cell);
-    refused(size - cell, 2 * cell);
-    refused(-cell, cell);
+    assertUpdateRefused(0, longest + cell);
+    assertUpdateRefused(size - cell, 2 * cell);
+    assertUpdateRefused(-cell, cell);
     if (device().blockSizes().minimum() > 1) {
-      refused(1, cell);
-      refused(0, cell - 1);
+      assertUpdateRefused(1, cell);
+      assertUpdateRefused(0, cell - 1);
     }
-    assertThat(device().update(0, 0, NOT_ASKED, WriteOption.NONE)).isFalse();
+    assertThat(device().update(0, 0, FAIL_IF_CALLED, WriteOption.NONE)).isFalse();
   }
 
-  private void refused(long offset, int length) {
-    refused(IoFailure.INVALID, () -> device().update(offset, length, NOT_ASKED, WriteOption.NONE));
+  private void assertUpdateRefused(long offset, int length) {
+    assertFailsWith(
+        IoFailure.INVALID, () -> device().update(offset, length, FAIL_IF_CALLED, WriteOption.NONE));
   }
 
   /**
@@ -151,17 +152,17 @@ public abstract class UpdateContract extends BlockDeviceContract {
             } else {
               update(pair, 2 * cell, UpdateContract::incrementBoth);
             }
-            same(read(own, cell), mine);
+            assertSameBytes(read(own, cell), mine);
           }
           return null;
         });
     assertThat(ByteBuffer.wrap(read(shared, cell)).getLong()).isEqualTo((long) threads * rounds);
   }
 
-  private static void incrementBoth(ByteBuffer held) {
-    int second = held.capacity() / 2;
-    assertThat(held.getLong(0)).isEqualTo(held.getLong(second));
-    held.putLong(0, held.getLong(0) + 1).putLong(second, held.getLong(second) + 1);
+  private static void incrementBoth(ByteBuffer contents) {
+    int second = contents.capacity() / 2;
+    assertThat(contents.getLong(0)).isEqualTo(contents.getLong(second));
+    contents.putLong(0, contents.getLong(0) + 1).putLong(second, contents.getLong(second) + 1);
   }
 
   private void update(long offset, int length, Consumer<ByteBuffer> change) throws IOException {
@@ -170,8 +171,8 @@ public abstract class UpdateContract extends BlockDeviceContract {
             .update(
                 offset,
                 length,
-                held -> {
-                  change.accept(held);
+                contents -> {
+                  change.accept(contents);
                   return true;
                 },
                 WriteOption.NONE);

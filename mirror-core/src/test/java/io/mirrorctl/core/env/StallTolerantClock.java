@@ -17,14 +17,14 @@ public final class StallTolerantClock extends Ticker implements InstantSource {
   /** The maximum time that a single step adds to the clock. */
   private static final long MAX_STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(10 * STEP_MILLIS);
 
-  private static final StallTolerantClock OF_PROCESS = new StallTolerantClock();
+  private static final StallTolerantClock INSTANCE = new StallTolerantClock();
 
   static {
     Future<?> _ =
         Env.system()
             .timer()
             .scheduleWithFixedDelay(
-                OF_PROCESS::read, STEP_MILLIS, STEP_MILLIS, TimeUnit.MILLISECONDS);
+                INSTANCE::read, STEP_MILLIS, STEP_MILLIS, TimeUnit.MILLISECONDS);
   }
 
   private final Instant start = Instant.now();
@@ -41,7 +41,7 @@ public final class StallTolerantClock extends Ticker implements InstantSource {
   /** Returns an environment with real threads and randomness, and with this clock. */
   public static Env env() {
     Env system = Env.system();
-    return new Env(OF_PROCESS, OF_PROCESS, system.random(), system.io(), system.timer());
+    return new Env(INSTANCE, INSTANCE, system.random(), system.io(), system.timer());
   }
 
   @Override

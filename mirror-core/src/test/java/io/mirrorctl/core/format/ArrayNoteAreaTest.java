@@ -58,20 +58,20 @@ class ArrayNoteAreaTest {
     byte[] old = disk.peek(AREA.range().startBytes(), (int) AREA.range().lengthBytes());
     var next = new Note(4, "d".repeat(15_000));
     AREA.write(disk, ARRAY, next);
-    byte[] whole = disk.peek(AREA.range().startBytes(), (int) AREA.range().lengthBytes());
+    byte[] updated = disk.peek(AREA.range().startBytes(), (int) AREA.range().lengthBytes());
 
     for (int i = 0; i < 200; i++) {
-      disk.corrupt(AREA.range().startBytes(), mixed(old, whole, random));
+      disk.corrupt(AREA.range().startBytes(), tornWrite(old, updated, random));
       assertThat(AREA.read(disk, ARRAY).orElseThrow()).isIn(new Note(3, "c".repeat(9000)), next);
     }
   }
 
   /** Returns a torn write, in which each sector has either its old or its new content. */
-  private static byte[] mixed(byte[] old, byte[] whole, RandomGenerator random) {
+  private static byte[] tornWrite(byte[] old, byte[] updated, RandomGenerator random) {
     byte[] mixed = old.clone();
     for (int at = 0; at < mixed.length; at += 512) {
       if (random.nextInt(4) > 0) {
-        System.arraycopy(whole, at, mixed, at, 512);
+        System.arraycopy(updated, at, mixed, at, 512);
       }
     }
     return mixed;

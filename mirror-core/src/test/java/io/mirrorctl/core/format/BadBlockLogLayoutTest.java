@@ -30,11 +30,11 @@ class BadBlockLogLayoutTest {
             && without.withBadBlockLog() instanceof Outcome.Fits(MemberLayout layout)) {
           int offset = layout.bblogOffset();
           for (int each : new int[] {offset, BadBlockLogLayout.alternateOffset(offset)}) {
-            var place = SectorRange.ofLength(Superblock.SUPER_OFFSET + each, 8);
-            assertThat(place.start())
+            var logRange = SectorRange.ofLength(Superblock.SUPER_OFFSET + each, 8);
+            assertThat(logRange.start())
                 .as("%s", layout)
                 .isGreaterThanOrEqualTo(layout.bitmapArea().orElseThrow().range().end());
-            assertThat(place.end())
+            assertThat(logRange.end())
                 .as("%s", layout)
                 .isLessThanOrEqualTo(layout.claimArea().orElseThrow().startSector());
             assertThat(BadBlockLogLayout.hasClusteredLog(member(layout.dataOffset(), each)))
@@ -87,8 +87,13 @@ class BadBlockLogLayoutTest {
   @ParameterizedTest
   @CsvFileSource(resources = "/golden/mdadm-layouts.csv", numLinesToSkip = 2)
   void mdadmNeverPlacesALogAtTheseOffsets(
-      long deviceSectors, long dataOffset, long chunkBytes, int behindBitmap, int withoutBitmap) {
-    assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, behindBitmap))).isFalse();
-    assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, withoutBitmap))).isFalse();
+      long deviceSectors,
+      long dataOffset,
+      long chunkBytes,
+      int offsetAfterBitmap,
+      int offsetWithoutBitmap) {
+    assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, offsetAfterBitmap))).isFalse();
+    assertThat(BadBlockLogLayout.hasClusteredLog(member(dataOffset, offsetWithoutBitmap)))
+        .isFalse();
   }
 }

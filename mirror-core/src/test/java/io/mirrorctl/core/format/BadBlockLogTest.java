@@ -114,10 +114,11 @@ class BadBlockLogTest {
             c -> assertThat(c.field()).isEqualTo("bblog_shift"));
   }
 
-  private static List<SectorRange> ranges(RandomValues draw, int most, int last, int longest) {
-    int length = draw.between(1, longest);
-    return Stream.generate(() -> SectorRange.ofLength(draw.between(0, last), length))
-        .limit(draw.between(0, most))
+  private static List<SectorRange> ranges(
+      RandomValues draw, int maxRanges, int maxStart, int maxLength) {
+    int length = draw.between(1, maxLength);
+    return Stream.generate(() -> SectorRange.ofLength(draw.between(0, maxStart), length))
+        .limit(draw.between(0, maxRanges))
         .toList();
   }
 
@@ -133,10 +134,10 @@ class BadBlockLogTest {
 
   @Test
   void addingAndRemovingBehaveLikeASetOfSectors() {
-    RandomValues.times(300, draw -> isAsForASetOfSectors(ranges(draw, 20, 300, 50)));
+    RandomValues.times(300, draw -> assertMatchesBitSet(ranges(draw, 20, 300, 50)));
   }
 
-  private static void isAsForASetOfSectors(List<SectorRange> ranges) {
+  private static void assertMatchesBitSet(List<SectorRange> ranges) {
     BadBlockLog log = BadBlockLog.EMPTY;
     BitSet model = new BitSet();
     boolean add = true;

@@ -34,10 +34,10 @@ class BitmapGeometryTest {
 
   @Test
   void everySectorMapsToTheChunkThatContainsIt() {
-    RandomValues.times(500, BitmapGeometryTest::liesInItsChunk);
+    RandomValues.times(500, BitmapGeometryTest::assertChunkContainsSector);
   }
 
-  private static void liesInItsChunk(RandomValues draw) {
+  private static void assertChunkContainsSector(RandomValues draw) {
     long sectors = draw.between(1, 16 * TIB_SECTORS);
     long sector = draw.between(0, sectors - 1);
     var geometry = new BitmapGeometry(sectors, 1L << draw.between(9, 31));

@@ -158,10 +158,10 @@ class BitmapHeaderCodecTest {
 
   @Test
   void everyValidHeaderRoundTrips() {
-    RandomValues.times(500, BitmapHeaderCodecTest::isDecodedAgain);
+    RandomValues.times(500, BitmapHeaderCodecTest::assertRoundTrip);
   }
 
-  private static void isDecodedAgain(RandomValues draw) {
+  private static void assertRoundTrip(RandomValues draw) {
     long events = draw.between(0, Long.MAX_VALUE);
     long eventsCleared = draw.between(0, Long.MAX_VALUE);
     boolean clustered = draw.anyBoolean();

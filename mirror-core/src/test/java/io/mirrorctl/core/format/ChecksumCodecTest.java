@@ -21,7 +21,7 @@ class ChecksumCodecTest {
   private static final long BYTES = 200_000_000_512L;
   private static final ChecksumArea AREA = new ChecksumArea(BYTES, 4, 1000);
 
-  private static ByteBuffer byHand(String magic, Consumer<ByteBuffer> fields) {
+  private static ByteBuffer literalBlock(String magic, Consumer<ByteBuffer> fields) {
     ByteBuffer block = ByteBuffer.allocate(4096);
     block.put(0, magic.getBytes(US_ASCII));
     block.putLong(24, ARRAY.getMostSignificantBits()).putLong(32, ARRAY.getLeastSignificantBits());
@@ -37,7 +37,7 @@ class ChecksumCodecTest {
   }
 
   private static ByteBuffer page() {
-    return byHand(
+    return literalBlock(
         "MirrorSumsValue\n", b -> b.putLong(40, 7).putLong(48, 3).putInt(96, 11).putInt(104, -2));
   }
 
@@ -54,7 +54,7 @@ class ChecksumCodecTest {
   @Test
   void aLabelIsValidOnlyForItsArraySizeAndSlotCount() {
     ByteBuffer bytes =
-        byHand(
+        literalBlock(
             "MirrorSumsLabel\n",
             b -> b.putLong(40, BYTES).putInt(48, 4).putInt(52, 1000).putInt(56, 1));
     var label = new Label(AREA, true);
@@ -68,7 +68,7 @@ class ChecksumCodecTest {
   @Test
   void marksAreValidOnlyAtTheirOwnPosition() {
     ByteBuffer bytes =
-        byHand(
+        literalBlock(
             "MirrorSumsMarks\n",
             b -> b.putLong(40, 1).putLong(48, 2).put(97, (byte) 2).put(4095, (byte) 0x80));
     var marks = new BitSet();
@@ -101,7 +101,8 @@ class ChecksumCodecTest {
       assertThat(ChecksumCodec.decodePage(bytes, ARRAY, 7)).as("byte %d", at).isEmpty();
     }
     assertThat(
-            ChecksumCodec.decodePage(byHand("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
+            ChecksumCodec.decodePage(
+                literalBlock("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
         .isEmpty();
   }
 }

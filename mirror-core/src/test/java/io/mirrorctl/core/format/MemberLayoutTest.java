@@ -65,14 +65,18 @@ class MemberLayoutTest {
   @ParameterizedTest
   @CsvFileSource(resources = "/golden/mdadm-layouts.csv", numLinesToSkip = 2)
   void theLayoutMatchesMdadmForEveryDevice(
-      long deviceSectors, long dataOffset, long chunkBytes, int behindBitmap, int withoutBitmap) {
+      long deviceSectors,
+      long dataOffset,
+      long chunkBytes,
+      int offsetAfterBitmap,
+      int offsetWithoutBitmap) {
     MemberLayout internal = plan(deviceSectors, 0, BitmapKind.INTERNAL, 0, 0);
     assertThat(internal.dataOffset()).isEqualTo(dataOffset);
     assertThat(internal.bitmapChunkBytes()).isEqualTo(chunkBytes);
-    assertThat(internal.bblogOffset()).isEqualTo(behindBitmap);
+    assertThat(internal.bblogOffset()).isEqualTo(offsetAfterBitmap);
     MemberLayout none = plan(deviceSectors, 0, BitmapKind.NONE, 0, 0);
     assertThat(none.dataOffset()).isEqualTo(dataOffset);
-    assertThat(none.bblogOffset()).isEqualTo(withoutBitmap);
+    assertThat(none.bblogOffset()).isEqualTo(offsetWithoutBitmap);
     MemberLayout clustered = plan(deviceSectors, 0, BitmapKind.CLUSTERED, 4, 0);
     assertThat(clustered.dataOffset()).isEqualTo(dataOffset);
     assertThat(clustered.bitmapChunkBytes()).isEqualTo(chunkBytes);
@@ -162,14 +166,14 @@ class MemberLayoutTest {
     RandomValues.times(
         1000,
         draw ->
-            hasEverythingAtAPlaceOfItsOwn(
+            assertNoAreasOverlap(
                 draw.between(0, 16 * TIB) >> draw.between(0, 30),
                 draw.oneOf(BitmapKind.values()),
                 draw.between(2, 256),
                 draw.between(11, 31)));
   }
 
-  private static void hasEverythingAtAPlaceOfItsOwn(
+  private static void assertNoAreasOverlap(
       long deviceSectors, BitmapKind kind, int nodes, int chunkLog) {
     long chunk = chunkLog == 11 ? 0 : 1L << chunkLog;
     Outcome outcome = MemberLayout.plan(deviceSectors, 0, kind, nodes, chunk);

@@ -20,9 +20,9 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class MemberMetadataTest {
   /** The number of bits in the first page of a slot, after the header. */
-  private static final long BITS_IN_A_PAGE = (4096 - 256) * 8L;
+  private static final long FIRST_PAGE_BITS = (4096 - 256) * 8L;
 
-  private static final BadBlockLog SOME_BAD =
+  private static final BadBlockLog BAD_BLOCK_LOG =
       BadBlockLog.of(List.of(new SectorRange(3000, 3008), new SectorRange(65535, 65536)));
 
   private static MemberMetadata read(Head head) throws IOException {
@@ -33,7 +33,8 @@ class MemberMetadataTest {
     return Samples.head().put(Samples.clustered(), Samples.clusteredHeader(nodes));
   }
 
-  private static BitmapHeaderReadResult.Corrupt corrupt(MemberMetadata metadata, int slot) {
+  private static BitmapHeaderReadResult.Corrupt assertCorruptHeader(
+      MemberMetadata metadata, int slot) {
     assertThat(metadata.bitmapHeaders().get(slot))
         .isInstanceOf(BitmapHeaderReadResult.Corrupt.class);
     return (BitmapHeaderReadResult.Corrupt) metadata.bitmapHeaders().get(slot);
@@ -59,12 +60,12 @@ class MemberMetadataTest {
   void allMetadataOfAMemberWithAnInternalBitmapAndBadBlocksIsRead() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.internal());
     MemberMetadata metadata =
-        read(Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD));
+        read(Samples.head().put(s, Samples.internalHeader()).put(s, BAD_BLOCK_LOG));
     assertThat(metadata.superblock()).isEqualTo(new SuperblockReadResult.Valid(s));
     assertThat(metadata.bitmapKind()).isEqualTo(BitmapKind.INTERNAL);
     assertThat(metadata.bitmapHeaders())
         .containsExactly(new BitmapHeaderReadResult.Valid(Samples.internalHeader()));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(SOME_BAD));
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(BAD_BLOCK_LOG));
     assertThat(metadata.badBlockArea()).contains(new SectorRange(24, 32));
   }
 
@@ -119,7 +120,7 @@ class MemberMetadataTest {
   @ValueSource(ints = {512, 1024, 4096, 16384, 65536})
   void theDevicesOwnBlockSizeIsRespected(int block) throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.internal());
-    byte[] head = Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD).bytes();
+    byte[] head = Samples.head().put(s, Samples.internalHeader()).put(s, BAD_BLOCK_LOG).bytes();
     var fine = MemberMetadata.read(new MemoryImage(head, 1 << 25, 512));
     var device = new MemoryImage(head, 1 << 25, block);
     var coarse = MemberMetadata.read(device);
@@ -132,7 +133,7 @@ class MemberMetadataTest {
   void aCorruptMagicInSlot2LeavesTheOtherSlotsAlone() throws IOException {
     var device = clusteredHead(4).fill(8192 + 2 * 4096, 4, 0x55).device();
     MemberMetadata metadata = MemberMetadata.read(device);
-    assertThat(corrupt(metadata, 2).toString())
+    assertThat(assertCorruptHeader(metadata, 2).toString())
         .isEqualTo("bitmap header is corrupt: magic is 55555555, expected 6d746962");
     assertThat(metadata.bitmapHeaders().get(1)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
     assertThat(metadata.bitmapHeaders().get(3)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
@@ -146,7 +147,7 @@ class MemberMetadataTest {
   @ValueSource(ints = {0, 1, 2, 3})
   void aZeroChunkSizeInAnySlotIsDamageNotACrash(int slot) throws IOException {
     MemberMetadata metadata = read(clusteredHead(4).fill(8192 + slot * 4096 + 52, 4, 0));
-    assertThat(corrupt(metadata, slot).toString())
+    assertThat(assertCorruptHeader(metadata, slot).toString())
         .isEqualTo(
             "bitmap header is corrupt: chunksize is 0, expected a power of two, at least 512");
     assertThat(metadata.bitmapHeaders()).hasSize(slot == 0 ? 1 : 4);
@@ -166,7 +167,7 @@ class MemberMetadataTest {
   void aBitmapOfAnotherArrayIsNotUsed() throws IOException {
     BitmapHeader foreign = Samples.clusteredHeader(4).toBuilder().uuid(new UUID(1, 2)).build();
     MemberMetadata metadata = read(Samples.head().put(Samples.clustered(), foreign));
-    assertThat(corrupt(metadata, 0))
+    assertThat(assertCorruptHeader(metadata, 0))
         .isEqualTo(
             new BitmapHeaderReadResult.Corrupt(
                 "uuid",
@@ -180,16 +181,16 @@ class MemberMetadataTest {
     MemberMetadata metadata = read(Samples.head().put(Samples.clustered(), other));
     assertThat(metadata.bitmapHeaders().getFirst())
         .isEqualTo(new BitmapHeaderReadResult.Valid(other));
-    long far = BITS_IN_A_PAGE * other.chunksize() / 512 + 1;
+    long far = FIRST_PAGE_BITS * other.chunksize() / 512 + 1;
     BitmapHeader larger = other.toBuilder().syncSize(far).build();
-    assertThat(corrupt(read(Samples.head().put(Samples.clustered(), larger)), 0))
+    assertThat(assertCorruptHeader(read(Samples.head().put(Samples.clustered(), larger)), 0))
         .isEqualTo(new BitmapHeaderReadResult.Corrupt("sync_size", "63488", Long.toString(far)));
   }
 
   @Test
   void aBitmapWithOneSlotDoesNotServeACluster() throws IOException {
     Head head = Samples.head().put(Samples.clustered(), Samples.internalHeader());
-    assertThat(corrupt(read(head), 0).field()).isEqualTo("version");
+    assertThat(assertCorruptHeader(read(head), 0).field()).isEqualTo("version");
   }
 
   @Test
@@ -214,7 +215,7 @@ class MemberMetadataTest {
       other.putInt(68, 0);
     }
     MemberMetadata metadata = read(clusteredHead(4).put(8192 + 4096, other));
-    assertThat(corrupt(metadata, 1).field()).isEqualTo(field);
+    assertThat(assertCorruptHeader(metadata, 1).field()).isEqualTo(field);
     assertThat(metadata.bitmapHeaders().get(2)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
   }
 
@@ -226,7 +227,7 @@ class MemberMetadataTest {
             Samples.head()
                 .put(Samples.internal(), Samples.clusteredHeader(3))
                 .put(8192 + 4096, internal));
-    assertThat(corrupt(metadata, 1))
+    assertThat(assertCorruptHeader(metadata, 1))
         .isEqualTo(new BitmapHeaderReadResult.Corrupt("version", "5 as in slot 0", "4"));
     Superblock level10 = Samples.clustered().toBuilder().level(10).build();
     ByteBuffer longer =
@@ -234,7 +235,7 @@ class MemberMetadataTest {
             Samples.clusteredHeader(3).toBuilder().syncSize(10_000_000).build());
     BitmapHeader first = Samples.clusteredHeader(3).toBuilder().syncSize(126_976).build();
     metadata = read(Samples.head().put(level10, first).put(8192 + 4096, longer));
-    assertThat(corrupt(metadata, 1))
+    assertThat(assertCorruptHeader(metadata, 1))
         .isEqualTo(
             new BitmapHeaderReadResult.Corrupt("sync_size", "126976 as in slot 0", "10000000"));
   }
@@ -287,7 +288,7 @@ class MemberMetadataTest {
     assertThat(metadata.bitmapHeaders()).hasSize(4);
     Superblock less = Samples.clustered().toBuilder().dataOffset(16 + 4 * 8 - 1).build();
     metadata = read(Samples.head().put(less, Samples.clusteredHeader(4)));
-    assertThat(corrupt(metadata, 0).field()).isEqualTo("nodes, chunksize");
+    assertThat(assertCorruptHeader(metadata, 0).field()).isEqualTo("nodes, chunksize");
   }
 
   @Test
@@ -296,7 +297,7 @@ class MemberMetadataTest {
     BitmapHeader header = Samples.clusteredHeader(256).toBuilder().chunksize(512).build();
     Head head = new Head(1 << 22).put(s).put(8192, BitmapHeaderCodec.encode(header));
     MemberMetadata metadata = read(head);
-    assertThat(corrupt(metadata, 0).toString())
+    assertThat(assertCorruptHeader(metadata, 0).toString())
         .isEqualTo(
             "bitmap header is corrupt: nodes, chunksize is 256 slots of 8192 bytes from sector 16,"
                 + " expected slots that end before sector 2048");
@@ -307,14 +308,15 @@ class MemberMetadataTest {
   @ValueSource(ints = {0, 4, -8, -100000, 2040, Integer.MAX_VALUE, Integer.MIN_VALUE})
   void aBitmapAtAnImpossiblePlaceIsNotRead(int bitmapOffset) throws IOException {
     Superblock s = Samples.internal().toBuilder().bitmapOffset(bitmapOffset).build();
-    assertThat(corrupt(read(Samples.head().put(s)), 0).field()).isEqualTo("bitmap_offset");
+    assertThat(assertCorruptHeader(read(Samples.head().put(s)), 0).field())
+        .isEqualTo("bitmap_offset");
   }
 
   @Test
   void theBadBlockLogIsReadOnlyWhenTheSuperblockSaysSo() throws IOException {
     Superblock s = Samples.internal().toBuilder().bblogOffset(16).bblogSize(8).build();
     MemberMetadata metadata =
-        read(Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD));
+        read(Samples.head().put(s, Samples.internalHeader()).put(s, BAD_BLOCK_LOG));
     assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Absent());
     assertThat(metadata.badBlockArea()).contains(new SectorRange(24, 32));
   }
@@ -335,8 +337,8 @@ class MemberMetadataTest {
   @Test
   void withoutABitmapTheLogMayBeginRightBehindTheSuperblock() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.plain()).toBuilder().bblogOffset(8).build();
-    MemberMetadata metadata = read(Samples.head().put(s).put(s, SOME_BAD));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(SOME_BAD));
+    MemberMetadata metadata = read(Samples.head().put(s).put(s, BAD_BLOCK_LOG));
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(BAD_BLOCK_LOG));
     assertThat(metadata.badBlockArea()).contains(new SectorRange(16, 24));
   }
 

@@ -99,10 +99,11 @@ class MetadataFuzzTest {
     long seed = Long.getLong("fuzz.seed", 20261120L + count + Seeds.first());
     long first = Long.getLong("fuzz.number", 0);
     long end = Long.getLong("fuzz.number") == null ? count : first + 1;
-    long most = 0;
+    long peakAllocated = 0;
     for (long number = first; number < end; number++) {
       try {
-        most = Math.max(most, examine(new MutatedMember(originals, seed, number).device()));
+        peakAllocated =
+            Math.max(peakAllocated, examine(new MutatedMember(originals, seed, number).device()));
       } catch (IOException | RuntimeException | AssertionError e) {
         throw new AssertionError(
             "member -Dfuzz.seed=%s -Dfuzz.number=%s".formatted(seed, number), e);
@@ -114,7 +115,7 @@ class MetadataFuzzTest {
             "{0} members, seed {1}, at most {2} bytes allocated: {3}",
             end - first,
             Long.toString(seed),
-            most,
+            peakAllocated,
             outcomes);
     if (end - first == count) {
       // Each kind of outcome must occur often, which shows that the mutations get past the first

@@ -37,8 +37,8 @@ class OwnershipClaimAreaTest {
   void aBadBlockLogRightBeforeTheDataIsLeftAlone() {
     Superblock log = Samples.clustered().toBuilder().bblogOffset(2048 - 8 - 8).bblogSize(8).build();
     assertThat(OwnershipClaimArea.of(log, BITMAP)).isEmpty();
-    Superblock behindBitmap = Samples.clustered().toBuilder().bblogOffset(16).bblogSize(8).build();
-    assertThat(OwnershipClaimArea.of(behindBitmap, BITMAP)).isPresent();
+    Superblock afterBitmap = Samples.clustered().toBuilder().bblogOffset(16).bblogSize(8).build();
+    assertThat(OwnershipClaimArea.of(afterBitmap, BITMAP)).isPresent();
     Superblock none = Samples.clustered().toBuilder().bblogOffset(2032).bblogSize(0).build();
     assertThat(OwnershipClaimArea.of(none, BITMAP)).isPresent();
   }

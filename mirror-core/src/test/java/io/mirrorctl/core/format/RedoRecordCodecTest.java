@@ -38,13 +38,13 @@ class RedoRecordCodecTest {
     return bytes;
   }
 
-  private static void assertBegins(ByteBuffer bytes, String magic) {
+  private static void assertHeader(ByteBuffer bytes, String magic) {
     assertThat(StandardCharsets.US_ASCII.decode(bytes.slice(0, 16)).toString()).isEqualTo(magic);
     assertThat(bytes.getInt(16)).isEqualTo(1);
     assertThat(bytes.getInt(24)).isEqualTo(0x5b427f44); // The bytes are 44 7f 42 5b, in this order.
   }
 
-  private static void assertEnds(ByteBuffer bytes, int at) {
+  private static void assertZeroFrom(ByteBuffer bytes, int at) {
     for (int i = at; i < bytes.capacity(); i++) {
       assertThat(bytes.get(i)).as("byte %d", i).isZero();
     }
@@ -54,19 +54,19 @@ class RedoRecordCodecTest {
   void theLabelHasTheDocumentedLayout() {
     ByteBuffer bytes = label();
 
-    assertBegins(bytes, "MirrorRedoLabel\n");
+    assertHeader(bytes, "MirrorRedoLabel\n");
     assertThat(bytes.getInt(20)).isEqualTo(0x757bc697);
     assertThat(bytes.getLong(40)).isEqualTo((64L << 20) - 4096 - 2 * (4096 + (1 << 20)));
     assertThat(bytes.getInt(48)).isEqualTo(2);
     assertThat(bytes.getInt(52)).isEqualTo(1 << 20);
-    assertEnds(bytes, 56);
+    assertZeroFrom(bytes, 56);
   }
 
   @Test
   void anEntryHasTheDocumentedLayout() {
     ByteBuffer bytes = entry();
 
-    assertBegins(bytes, "MirrorRedoWrite\n");
+    assertHeader(bytes, "MirrorRedoWrite\n");
     assertThat(bytes.getLong(40)).isEqualTo(81_920);
     assertThat(bytes.getInt(48)).isEqualTo(12_288);
     assertThat(bytes.getInt(52)).isEqualTo(1);
@@ -74,7 +74,7 @@ class RedoRecordCodecTest {
     byte[] hash = new byte[32];
     bytes.get(64, hash);
     assertThat(HashCode.fromBytes(hash)).isEqualTo(HASH);
-    assertEnds(bytes, 96);
+    assertZeroFrom(bytes, 96);
   }
 
   @Test

@@ -231,10 +231,10 @@ class SuperblockCodecTest {
 
   @Test
   void everySuperblockRoundTrips() {
-    RandomValues.times(500, SuperblockCodecTest::isDecodedAgain);
+    RandomValues.times(500, SuperblockCodecTest::assertRoundTrip);
   }
 
-  private static void isDecodedAgain(RandomValues draw) {
+  private static void assertRoundTrip(RandomValues draw) {
     long[] longs = LongStream.generate(draw::anyLong).limit(8).toArray();
     int[] ints = IntStream.generate(draw::anyInt).limit(11).toArray();
     int[] roles =

@@ -23,7 +23,7 @@ import java.util.zip.InflaterInputStream;
 final class Corpus {
   private static final Path DIRECTORY = Path.of("src/test/resources/fuzz");
   private static final String COMMENT = "#";
-  private static final int MOST = 150;
+  private static final int MAX_INPUTS = 150;
 
   private final Path file;
   private final List<String> lines;
@@ -47,21 +47,21 @@ final class Corpus {
    * below a comment are preserved.
    */
   void replaceWith(Collection<byte[]> inputs) throws IOException {
-    List<String> now = new ArrayList<>();
-    boolean named = false;
+    List<String> newLines = new ArrayList<>();
+    boolean followsComment = false;
     for (String line : lines) {
-      if (named || line.startsWith(COMMENT)) {
-        now.add(line);
+      if (followsComment || line.startsWith(COMMENT)) {
+        newLines.add(line);
       }
-      named = line.startsWith(COMMENT);
+      followsComment = line.startsWith(COMMENT);
     }
     inputs.stream()
         .map(Corpus::line)
-        .filter(line -> !now.contains(line))
+        .filter(line -> !newLines.contains(line))
         .sorted(Comparator.comparingInt(String::length).thenComparing(Comparator.naturalOrder()))
-        .limit(MOST)
-        .forEach(now::add);
-    Files.write(file, now);
+        .limit(MAX_INPUTS)
+        .forEach(newLines::add);
+    Files.write(file, newLines);
   }
 
   static String line(byte[] input) {

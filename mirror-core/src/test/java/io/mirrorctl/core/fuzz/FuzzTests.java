@@ -31,13 +31,13 @@ public final class FuzzTests {
     corpus.inputs().forEach(input -> check(target, input));
     Integer seconds = Integer.getInteger("fuzz.seconds");
     if (seconds == null) {
-      newInputs(target, corpus.inputs());
+      runMutations(target, corpus.inputs());
     } else {
       Jazzer.run(target, corpus, seconds);
     }
   }
 
-  private static void newInputs(FuzzTarget target, List<byte[]> known) {
+  private static void runMutations(FuzzTarget target, List<byte[]> known) {
     var random = new Random(target.name().hashCode()); // The inputs are the same in every build.
     long end = System.nanoTime() + MUTATION_TIME.toNanos();
     while (System.nanoTime() < end) {

@@ -49,16 +49,16 @@ public final class Jazzer {
       for (byte[] input : corpus.inputs()) {
         Files.write(Files.createTempFile(all, "kept", ""), input);
       }
-      int ended = process(target, all, found, seconds);
+      int exitStatus = runProcess(target, all, found, seconds);
       assertThat(read(found).stream().map(Corpus::line)).as("fails; for the corpus").isEmpty();
-      assertThat(ended).as("exit code of Jazzer").isZero();
+      assertThat(exitStatus).as("exit code of Jazzer").isZero();
       corpus.replaceWith(read(all));
     } finally {
       MoreFiles.deleteRecursively(directory, RecursiveDeleteOption.ALLOW_INSECURE);
     }
   }
 
-  private static int process(FuzzTarget target, Path all, Path found, int seconds)
+  private static int runProcess(FuzzTarget target, Path all, Path found, int seconds)
       throws IOException, InterruptedException {
     List<String> command = new ArrayList<>();
     command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());

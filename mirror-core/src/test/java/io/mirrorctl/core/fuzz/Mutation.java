@@ -7,7 +7,7 @@ import java.util.Random;
 
 /** Random mutations of a byte sequence, which are the same for the same seed. */
 public final class Mutation {
-  private static final int[] TELLING = {
+  private static final int[] BOUNDARY_VALUES = {
     0, 1, -1, 7, 8, 9, 12, 255, 4096, 65_535, 65_536, Integer.MAX_VALUE, Integer.MIN_VALUE, 1 << 30
   };
 
@@ -17,20 +17,21 @@ public final class Mutation {
   public static byte[] of(byte[] stream, Random random) {
     byte[] damaged = stream.clone();
     for (int changes = 1 + random.nextInt(3); changes > 0 && damaged.length > 8; changes--) {
-      damaged = one(damaged, random);
+      damaged = mutateOnce(damaged, random);
     }
     return damaged;
   }
 
-  private static byte[] one(byte[] stream, Random random) {
+  private static byte[] mutateOnce(byte[] stream, Random random) {
     int at = random.nextInt(stream.length);
-    int some = 1 + random.nextInt(Math.min(64, stream.length - at));
+    int count = 1 + random.nextInt(Math.min(64, stream.length - at));
     switch (random.nextInt(7)) {
       case 0 -> stream[at] ^= (byte) (1 << random.nextInt(8));
       case 1 -> stream[at] = (byte) random.nextInt();
       case 2 -> {
         int aligned = Math.min(at / 2 * 2, stream.length - 4);
-        words(stream, random).putInt(aligned, TELLING[random.nextInt(TELLING.length)]);
+        words(stream, random)
+            .putInt(aligned, BOUNDARY_VALUES[random.nextInt(BOUNDARY_VALUES.length)]);
       }
       case 3 -> {
         int aligned = Math.min(at, stream.length - 4);
@@ -38,12 +39,12 @@ public final class Mutation {
         words.putInt(aligned, words.getInt(aligned) + random.nextInt(-9, 10));
       }
       case 4 -> {
-        return join(stream, at, new byte[0], at + some);
+        return join(stream, at, new byte[0], at + count);
       }
       case 5 -> {
-        byte[] again = new byte[some];
-        System.arraycopy(stream, at, again, 0, some);
-        return join(stream, random.nextInt(stream.length), again, -1);
+        byte[] duplicate = new byte[count];
+        System.arraycopy(stream, at, duplicate, 0, count);
+        return join(stream, random.nextInt(stream.length), duplicate, -1);
       }
       default -> {
         return join(stream, at, new byte[0], stream.length);
@@ -64,10 +65,10 @@ public final class Mutation {
    */
   private static byte[] join(byte[] stream, int until, byte[] middle, int from) {
     var joined = new ByteArrayOutputStream();
-    int behind = from < 0 ? until : from;
+    int tailStart = from < 0 ? until : from;
     joined.write(stream, 0, until);
     joined.writeBytes(middle);
-    joined.write(stream, behind, stream.length - behind);
+    joined.write(stream, tailStart, stream.length - tailStart);
     return joined.toByteArray();
   }
 }

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 
 class ClientThrottleTest {
   private final AtomicLong nanos = new AtomicLong();
-  private final SyncSpeedLimiter pace = new SyncSpeedLimiter(env(), () -> 0);
+  private final SyncSpeedLimiter limiter = new SyncSpeedLimiter(env(), () -> 0);
 
   private Env env() {
     Env system = Env.system();
@@ -24,10 +24,10 @@ class ClientThrottleTest {
     return new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer());
   }
 
-  private void copy(int seconds, long bytesInEach) {
+  private void copy(int seconds, long bytesPerSecond) {
     for (int i = 0; i < seconds; i++) {
       nanos.addAndGet(1_000_000_000);
-      long _ = pace.pauseNanosAfter(bytesInEach, SyncSpeed.DEFAULT);
+      long _ = limiter.pauseNanosAfter(bytesPerSecond, SyncSpeed.DEFAULT);
     }
   }
 
@@ -39,16 +39,16 @@ class ClientThrottleTest {
       copy(1, 1 << 20);
       copy(1, 9 << 20);
     }
-    assertThat(pace.bytesPerSecond()).isCloseTo(5 << 20, Percentage.withPercentage(10));
+    assertThat(limiter.bytesPerSecond()).isCloseTo(5 << 20, Percentage.withPercentage(10));
     copy(100, 20 << 20);
-    assertThat(pace.bytesPerSecond()).isCloseTo(20 << 20, Percentage.withPercentage(5));
+    assertThat(limiter.bytesPerSecond()).isCloseTo(20 << 20, Percentage.withPercentage(5));
   }
 
   @Test
   void earlierCopyingCausesNoPauseWhenTheSpeedIsRaised() {
     long second = 1_000_000_000;
-    assertThat(pace.pauseNanosAfter(1 << 20, new SyncSpeed(1 << 10, 1 << 10)))
+    assertThat(limiter.pauseNanosAfter(1 << 20, new SyncSpeed(1 << 10, 1 << 10)))
         .isEqualTo(1024 * second);
-    assertThat(pace.pauseNanosAfter(1 << 20, new SyncSpeed(1 << 20, 1 << 20))).isEqualTo(second);
+    assertThat(limiter.pauseNanosAfter(1 << 20, new SyncSpeed(1 << 20, 1 << 20))).isEqualTo(second);
   }
 }

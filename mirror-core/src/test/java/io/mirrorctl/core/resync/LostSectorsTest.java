@@ -35,7 +35,7 @@ class LostSectorsTest extends SyncTestBase {
   /** The offsets of two bad sectors, of which the first is in the middle of a 4 KiB piece. */
   private static final List<Long> BAD = List.of(3L * MIB + 512, 5L * MIB);
 
-  private SimDisk sick;
+  private SimDisk failingDisk;
   private final SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
 
   @BeforeEach
@@ -46,7 +46,7 @@ class LostSectorsTest extends SyncTestBase {
       mirror.array().members().fail("disk1");
       mirror.array().members().remove("disk1");
     }
-    sick = reopen(disks).getFirst();
+    failingDisk = reopen(disks).getFirst();
   }
 
   private static void breakSectors(SimDisk disk, IoFailure failure) throws IOException {
@@ -55,15 +55,15 @@ class LostSectorsTest extends SyncTestBase {
     }
   }
 
-  private LocalMirror filled() throws IOException {
-    breakSectors(sick, IoFailure.MEDIUM);
-    LocalMirror mirror = assemble(List.of(sick));
+  private LocalMirror rebuiltMirror() throws IOException {
+    breakSectors(failingDisk, IoFailure.MEDIUM);
+    LocalMirror mirror = assemble(List.of(failingDisk));
     mirror.array().members().add(fresh, false);
     awaitInSync(mirror);
     return mirror;
   }
 
-  private static void assertHasAllBut(LocalMirror mirror, List<Long> lost) throws IOException {
+  private static void assertReadableExcept(LocalMirror mirror, List<Long> lost) throws IOException {
     for (long at = 0; at < 6 * MIB; at += 4096) {
       long start = at;
       if (lost.stream().anyMatch(bad -> bad / 4096 == start / 4096)) {
@@ -76,29 +76,29 @@ class LostSectorsTest extends SyncTestBase {
 
   @Test
   void allReadableDataIsCopiedAndTheLostSectorsAreKnownAfterARestart() throws Exception {
-    try (LocalMirror mirror = assemble(List.of(sick))) {
+    try (LocalMirror mirror = assemble(List.of(failingDisk))) {
       List<ArrayEvent> events = record(mirror);
-      breakSectors(sick, IoFailure.MEDIUM);
+      breakSectors(failingDisk, IoFailure.MEDIUM);
       mirror.array().members().add(fresh, false);
       awaitInSync(mirror);
-      assertThat(state(mirror, sick)).isInstanceOf(MemberState.InSync.class);
+      assertThat(state(mirror, failingDisk)).isInstanceOf(MemberState.InSync.class);
       assertThat(List.copyOf(events))
           .contains(new ArrayEvent.BadBlocksLogged("fresh", 2))
           .noneMatch(ArrayEvent.ReadFailed.class::isInstance); // No client received an error.
     }
-    try (LocalMirror mirror = assemble(reopen(List.of(sick, fresh)))) {
-      mirror.array().members().fail(sick.name());
-      assertHasAllBut(mirror, BAD);
+    try (LocalMirror mirror = assemble(reopen(List.of(failingDisk, fresh)))) {
+      mirror.array().members().fail(failingDisk.name());
+      assertReadableExcept(mirror, BAD);
       assertThat(read(mirror, 3 * MIB, 512)).isEqualTo(bytes(7, 512));
       write(mirror, 3 * MIB, 7, 4096);
-      assertHasAllBut(mirror, BAD.subList(1, 2));
+      assertReadableExcept(mirror, BAD.subList(1, 2));
     }
   }
 
   @Test
   void anErrorOtherThanAMediumErrorLosesNoSectors() throws Exception {
-    breakSectors(sick, IoFailure.OTHER);
-    try (LocalMirror mirror = assemble(List.of(sick))) {
+    breakSectors(failingDisk, IoFailure.OTHER);
+    try (LocalMirror mirror = assemble(List.of(failingDisk))) {
       mirror.array().members().add(fresh, false);
       Awaitility.await().until(() -> state(mirror, fresh) instanceof MemberState.Faulty);
       assertThat(((MemberState.Faulty) state(mirror, fresh)).cause()).contains("recovery stopped");
@@ -108,25 +108,25 @@ class LostSectorsTest extends SyncTestBase {
   @Test
   void aDiskWithLostSectorsCanRebuildAnotherOne() throws Exception {
     SimDisk next = new SimDisk("next", ArrayRig.DISK_BYTES);
-    try (LocalMirror mirror = filled()) {
+    try (LocalMirror mirror = rebuiltMirror()) {
       // This sector is valid again, unlike the others in its piece.
       write(mirror, BAD.getFirst(), 7, 512);
-      mirror.array().members().fail(sick.name());
-      mirror.array().members().remove(sick.name());
+      mirror.array().members().fail(failingDisk.name());
+      mirror.array().members().remove(failingDisk.name());
       write(mirror, 5 * MIB + 4096, 7, 4096);
       mirror.array().members().add(next, false);
       awaitInSync(mirror);
       mirror.array().members().fail(fresh.name());
-      assertHasAllBut(mirror, BAD.subList(1, 2));
+      assertReadableExcept(mirror, BAD.subList(1, 2));
     }
   }
 
   @Test
   void aResyncCopiesTheRestOfAChunkWithLostSectors() throws Exception {
-    LocalMirror mirror = filled();
+    LocalMirror mirror = rebuiltMirror();
     mirror.flush();
     write(mirror, 5 * MIB + 8192, 7, 512);
-    List<SimDisk> disks = List.of(sick, fresh);
+    List<SimDisk> disks = List.of(failingDisk, fresh);
     disks.forEach(disk -> disk.crashProcess(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     List<SimDisk> after = reopen(disks);
@@ -134,7 +134,7 @@ class LostSectorsTest extends SyncTestBase {
     breakSectors(after.get(0), IoFailure.MEDIUM);
     try (LocalMirror again = assemble(after)) {
       awaitInSync(again);
-      again.array().members().fail(sick.name());
+      again.array().members().fail(failingDisk.name());
       assertThat(read(again, 5 * MIB + 8192, 512)).isEqualTo(bytes(7, 512));
     }
   }
@@ -142,29 +142,29 @@ class LostSectorsTest extends SyncTestBase {
   /** The on-disk log must not mark sectors as bad that a client has written and flushed. */
   @Test
   void aWriteToALostSectorSurvivesACrash() throws Exception {
-    LocalMirror mirror = filled();
+    LocalMirror mirror = rebuiltMirror();
     write(mirror, BAD.getFirst(), 7, 512);
-    List<SimDisk> disks = List.of(sick, fresh);
+    List<SimDisk> disks = List.of(failingDisk, fresh);
     disks.forEach(disk -> disk.crashProcess(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     try (LocalMirror again = assemble(reopen(disks))) {
       awaitInSync(again);
-      again.array().members().fail(sick.name());
-      assertHasAllBut(again, BAD.subList(1, 2));
+      again.array().members().fail(failingDisk.name());
+      assertReadableExcept(again, BAD.subList(1, 2));
     }
   }
 
   @Test
   void aRepairRecoversSectorsThatAreReadableAgain() throws Exception {
-    try (LocalMirror mirror = filled()) {
+    try (LocalMirror mirror = rebuiltMirror()) {
       assertThat(mirror.sync().scrub(new Scrubbing.Correction.Off()).get().mismatches()).isEmpty();
       assertThat(member(mirror, fresh).badSectors()).isEqualTo(2);
-      sick.heal();
+      failingDisk.heal();
       var _ = mirror.sync().scrub(new Scrubbing.Correction.FromReader()).get();
       Awaitility.await().until(() -> member(mirror, fresh).badSectors() == 0);
       awaitInSync(mirror);
-      mirror.array().members().fail(sick.name());
-      assertHasAllBut(mirror, List.of());
+      mirror.array().members().fail(failingDisk.name());
+      assertReadableExcept(mirror, List.of());
     }
   }
 }

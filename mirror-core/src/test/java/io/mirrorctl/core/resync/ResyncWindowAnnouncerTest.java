@@ -31,25 +31,25 @@ class ResyncWindowAnnouncerTest {
   private static final long SPAN = 64;
 
   /** A stub for the other nodes. */
-  private static final class Others implements Permit {
-    private final Semaphore answers = new Semaphore(1_000_000);
-    private final List<List<Window>> heard = new CopyOnWriteArrayList<>();
-    private volatile List<Window> closed = List.of();
-    private volatile boolean deaf;
+  private static final class StubPeers implements Permit {
+    private final Semaphore replyPermits = new Semaphore(1_000_000);
+    private final List<List<Window>> announcements = new CopyOnWriteArrayList<>();
+    private volatile List<Window> acknowledged = List.of();
+    private volatile boolean unreachable;
 
     @Override
     public void announce(List<Window> windows) throws IOException {
       assertThat(windows).hasSizeLessThanOrEqualTo(2);
       if (windows.size() == 2) {
         assertThat(windows.getFirst().range().overlaps(windows.getLast().range())).isFalse();
-        assertThat(closed).contains(windows.getFirst());
+        assertThat(acknowledged).contains(windows.getFirst());
       }
-      heard.add(windows);
-      answers.acquireUninterruptibly();
-      if (deaf) {
+      announcements.add(windows);
+      replyPermits.acquireUninterruptibly();
+      if (unreachable) {
         throw new IOException("nobody hears");
       }
-      closed = windows;
+      acknowledged = windows;
     }
 
     @Override
@@ -68,9 +68,9 @@ class ResyncWindowAnnouncerTest {
 
   private final TreeSet<Integer> dirty = new TreeSet<>();
   private final AtomicLong clock = new AtomicLong();
-  private final Others others = new Others();
+  private final StubPeers peers = new StubPeers();
   private final ResyncWindowAnnouncer windows =
-      new ResyncWindowAnnouncer.Clustered(others, this::ahead, env());
+      new ResyncWindowAnnouncer.Clustered(peers, this::nextDirtyRange, env());
 
   private Env env() {
     Env system = Env.system();
@@ -84,7 +84,7 @@ class ResyncWindowAnnouncerTest {
     return new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer());
   }
 
-  private Optional<SectorRange> ahead(long from, long sectors) {
+  private Optional<SectorRange> nextDirtyRange(long from, long sectors) {
     if (dirty.contains((int) (from / CHUNK))) {
       return Optional.of(new SectorRange(from, (from / CHUNK + 1) * CHUNK));
     }
@@ -108,8 +108,8 @@ class ResyncWindowAnnouncerTest {
     assertThat(windows.enter(List.of(chunk(number)))).containsExactly(chunk(number));
   }
 
-  private void awaitHeard(List<Window> list) {
-    await().atMost(TestTimeout.AFTER).until(() -> others.heard.getLast().equals(list));
+  private void awaitAnnouncement(List<Window> list) {
+    await().atMost(TestTimeout.AFTER).until(() -> peers.announcements.getLast().equals(list));
   }
 
   private void dirty(int... chunks) {
@@ -122,39 +122,40 @@ class ResyncWindowAnnouncerTest {
   void theNextWindowIsAnnouncedWhileTheCurrentOneIsCopied() throws Exception {
     dirty(1, 3, 20, 22, 40);
     enter(1);
-    assertThat(others.heard.getFirst()).containsExactly(window(1, 3));
-    awaitHeard(List.of(window(1, 3), window(20, 22)));
+    assertThat(peers.announcements.getFirst()).containsExactly(window(1, 3));
+    awaitAnnouncement(List.of(window(1, 3), window(20, 22)));
     enter(3);
-    assertThat(others.heard).hasSize(2);
+    assertThat(peers.announcements).hasSize(2);
     enter(20);
-    awaitHeard(List.of(window(20, 22), window(40)));
+    awaitAnnouncement(List.of(window(20, 22), window(40)));
     enter(22);
     enter(40);
-    awaitHeard(List.of(window(40))); // The copied range is released, although no window follows it.
+    awaitAnnouncement(
+        List.of(window(40))); // The copied range is released, although no window follows it.
     windows.leave();
-    assertThat(others.heard).hasSize(5).last().isEqualTo(List.of());
+    assertThat(peers.announcements).hasSize(5).last().isEqualTo(List.of());
     windows.leave();
-    assertThat(others.heard).hasSize(5);
+    assertThat(peers.announcements).hasSize(5);
   }
 
   @Test
   void nothingIsCopiedInAWindowBeforeAllHaveAnswered() throws Exception {
     dirty(1, 20);
-    others.answers.drainPermits();
-    var first = entering(1);
+    peers.replyPermits.drainPermits();
+    var first = enterAsync(1);
     assertThatThrownBy(() -> first.get(50, TimeUnit.MILLISECONDS)).isNotNull();
-    others.answers.release();
+    peers.replyPermits.release();
     first.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-    awaitHeard(List.of(window(1), window(20)));
+    awaitAnnouncement(List.of(window(1), window(20)));
     enter(1);
-    var second = entering(20);
+    var second = enterAsync(20);
     assertThatThrownBy(() -> second.get(50, TimeUnit.MILLISECONDS)).isNotNull();
-    others.answers.release(1_000);
+    peers.replyPermits.release(1_000);
     second.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     windows.leave();
   }
 
-  private CompletableFuture<Void> entering(int number) {
+  private CompletableFuture<Void> enterAsync(int number) {
     return CompletableFuture.runAsync(() -> {
       try {
         enter(number);
@@ -168,28 +169,29 @@ class ResyncWindowAnnouncerTest {
   void aChunkThatBecameDirtyInsideAWindowIsAnnouncedBeforeItIsCopied() throws Exception {
     dirty(1, 3, 20);
     enter(1);
-    awaitHeard(List.of(window(1, 3), window(20)));
+    awaitAnnouncement(List.of(window(1, 3), window(20)));
     dirty(2);
     enter(2);
-    assertThat(others.closed.getFirst()).isEqualTo(new Window(List.of(new SectorRange(16, 32))));
+    assertThat(peers.acknowledged.getFirst())
+        .isEqualTo(new Window(List.of(new SectorRange(16, 32))));
     windows.leave();
   }
 
   @Test
   void aFailedAdvanceAnnouncementIsReportedWhenNeededAndHasNoEffect() throws Exception {
     dirty(1, 20);
-    others.answers.drainPermits();
-    others.answers.release();
+    peers.replyPermits.drainPermits();
+    peers.replyPermits.release();
     enter(1);
-    others.deaf = true;
-    others.answers.release(1_000);
+    peers.unreachable = true;
+    peers.replyPermits.release(1_000);
     assertThatThrownBy(() -> enter(20)).isInstanceOf(IOException.class).hasMessage("nobody hears");
     assertThatThrownBy(() -> enter(20)).isInstanceOf(IOException.class).hasMessage("nobody hears");
-    others.deaf = false;
+    peers.unreachable = false;
     enter(20);
-    assertThat(others.closed).containsExactly(window(20));
+    assertThat(peers.acknowledged).containsExactly(window(20));
     windows.leave();
-    assertThat(others.closed).isEmpty();
+    assertThat(peers.acknowledged).isEmpty();
   }
 
   @Test
@@ -198,7 +200,7 @@ class ResyncWindowAnnouncerTest {
     enter(1);
     clock.addAndGet(ResyncWindowSizer.MAX_WRITE_DELAY_NANOS + 1);
     enter(3);
-    assertThat(others.closed).containsExactly(window(3, 5));
+    assertThat(peers.acknowledged).containsExactly(window(3, 5));
     windows.leave();
   }
 
@@ -210,12 +212,12 @@ class ResyncWindowAnnouncerTest {
     assertThat(windows.prepareToPause(second, 2L * CHUNK)).as("chunk 3 is in the window").isZero();
     enter(3);
     assertThat(windows.prepareToPause(TimeUnit.MILLISECONDS.toNanos(1), 4L * CHUNK)).isZero();
-    assertThat(others.closed).isNotEmpty();
+    assertThat(peers.acknowledged).isNotEmpty();
     assertThat(windows.prepareToPause(second, 4L * CHUNK)).isEqualTo(second);
-    assertThat(others.closed).isEmpty();
-    int before = others.heard.size();
+    assertThat(peers.acknowledged).isEmpty();
+    int before = peers.announcements.size();
     enter(20);
-    assertThat(others.heard).hasSize(before + 1);
+    assertThat(peers.announcements).hasSize(before + 1);
     windows.leave();
   }
 
@@ -223,7 +225,7 @@ class ResyncWindowAnnouncerTest {
   void onlyRangesThatAllNodesHaveAcknowledgedAreCopied() throws Exception {
     long seed = System.nanoTime();
     var random = new SplittableRandom(seed);
-    for (int life = 0; life < 200; life++) {
+    for (int run = 0; run < 200; run++) {
       dirty.clear();
       for (int n = random.nextInt(40); n > 0; n--) {
         dirty(random.nextInt(100));
@@ -238,17 +240,17 @@ class ResyncWindowAnnouncerTest {
         if (dirty.contains(chunk)) {
           enter(chunk);
           SectorRange copied = chunk(chunk);
-          assertThat(others.closed)
-              .as("seed %d, life %d, chunk %d", seed, life, chunk)
+          assertThat(peers.acknowledged)
+              .as("seed %d, life %d, chunk %d", seed, run, chunk)
               .anyMatch(window -> window.holds(copied));
         }
         if (random.nextInt(20) == 0) {
           windows.leave();
-          assertThat(others.closed).isEmpty();
+          assertThat(peers.acknowledged).isEmpty();
         }
       }
       windows.leave();
-      assertThat(others.closed).as("seed %d", seed).isEmpty();
+      assertThat(peers.acknowledged).as("seed %d", seed).isEmpty();
     }
   }
 }

@@ -170,7 +170,7 @@ class ScrubTest extends SyncTestBase {
 
   @Test
   void aCheckIsServedThoughSomeChunkCannotBeCopied() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, (int) CHUNK);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, (int) CHUNK);
     for (SimDisk disk : disks) {
       disk.inject(SimFault.reads(onDisk(disk, 4096, 512), IoFailure.MEDIUM).times(200));
     }
@@ -179,21 +179,22 @@ class ScrubTest extends SyncTestBase {
       CompletableFuture<ScrubReport> check = mirror.sync().scrub(new Correction.Off());
       assertThatThrownBy(() -> check.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
           .hasMessageContaining("injected");
-      assertThat(finished(events, "failed")).isLessThan(6);
+      assertThat(countFinishedPasses(events, "failed")).isLessThan(6);
     }
   }
 
   @Test
   void aCheckThatNeverGetsAPermitFailsAndIsNotRetriedForever() throws Exception {
-    ClusterPort alone = ClusterPort.singleNode();
-    var asked = new AtomicInteger();
+    ClusterPort standalone = ClusterPort.singleNode();
+    var permitRequests = new AtomicInteger();
     ClusterPort leaving =
-        turns(() -> {
-          asked.incrementAndGet();
+        portWithPermits(() -> {
+          permitRequests.incrementAndGet();
           throw new IOException("the array is being stopped");
         });
     try (MirrorArray array =
-            MirrorArray.assemble("test", newDisks(2), ArrayOptions.DEFAULT, alone, Env.system());
+            MirrorArray.assemble(
+                "test", newDisks(2), ArrayOptions.DEFAULT, standalone, Env.system());
         SyncThread sync = new SyncThread(array, leaving, Env.system())) {
       sync.start();
       CompletableFuture<ScrubReport> check = sync.scrub(new Correction.Off());
@@ -202,7 +203,7 @@ class ScrubTest extends SyncTestBase {
           .withThrowableOfType(ExecutionException.class)
           .withMessageContaining("the array is being stopped");
       Awaitility.await().until(sync::isIdle);
-      assertThat(asked).hasValue(1);
+      assertThat(permitRequests).hasValue(1);
     }
   }
 

@@ -27,7 +27,8 @@ abstract class SyncTestBase {
   static final int MIB = 1 << 20;
 
   /** Marks all chunks that contain these bytes as dirty, and makes the members differ there. */
-  static List<SimDisk> leftDirty(List<SimDisk> disks, long offset, int length) throws Exception {
+  static List<SimDisk> crashWithDirtyChunks(List<SimDisk> disks, long offset, int length)
+      throws Exception {
     LocalMirror mirror = assemble(disks);
     write(mirror, offset, 7, length);
     mirror.flush();
@@ -39,7 +40,7 @@ abstract class SyncTestBase {
   }
 
   /** Returns the number of passes that have ended with an outcome that has this prefix. */
-  static long finished(List<ArrayEvent> events, String outcome) {
+  static long countFinishedPasses(List<ArrayEvent> events, String outcome) {
     synchronized (events) {
       return events.stream()
           .filter(e ->
@@ -50,15 +51,15 @@ abstract class SyncTestBase {
   }
 
   /** Returns a cluster port whose permits to copy come from the given function. */
-  static ClusterPort turns(Callable<ClusterPort.Permit> turn) {
-    ClusterPort alone = ClusterPort.singleNode();
+  static ClusterPort portWithPermits(Callable<ClusterPort.Permit> permitSource) {
+    ClusterPort standalone = ClusterPort.singleNode();
     return (ClusterPort)
         Proxy.newProxyInstance(
             ClusterPort.class.getClassLoader(),
             new Class<?>[] {ClusterPort.class},
             (_, method, args) ->
                 Set.of("beginResync", "beginCheck", "beginFill").contains(method.getName())
-                    ? turn.call()
-                    : method.invoke(alone, args));
+                    ? permitSource.call()
+                    : method.invoke(standalone, args));
   }
 }

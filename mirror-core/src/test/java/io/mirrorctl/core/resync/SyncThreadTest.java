@@ -51,10 +51,10 @@ import org.junit.jupiter.api.Test;
 /** Tests resyncs and rebuilds. */
 class SyncThreadTest extends SyncTestBase {
   /** An array whose events are recorded from before its first pass. */
-  private record Watched(MirrorArray array, SyncThread sync, List<ArrayEvent> events)
+  private record ObservedArray(MirrorArray array, SyncThread sync, List<ArrayEvent> events)
       implements AutoCloseable {
 
-    static Watched over(List<SimDisk> disks) throws IOException {
+    static ObservedArray over(List<SimDisk> disks) throws IOException {
       ClusterPort port = ClusterPort.singleNode();
       MirrorArray array =
           MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, port, Env.system());
@@ -62,11 +62,11 @@ class SyncThreadTest extends SyncTestBase {
       array.listen(events::add);
       SyncThread sync = new SyncThread(array, port, Env.system());
       sync.start();
-      return new Watched(array, sync, events);
+      return new ObservedArray(array, sync, events);
     }
 
     void awaitFailedPass() {
-      Awaitility.await().until(() -> finished(events, "failed: 1 chunks") > 0);
+      Awaitility.await().until(() -> countFinishedPasses(events, "failed: 1 chunks") > 0);
     }
 
     void awaitInSync() {
@@ -82,21 +82,21 @@ class SyncThreadTest extends SyncTestBase {
 
   @Test
   void aPassThatRanOutOfMemoryIsRetried() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, 4096);
-    ClusterPort alone = ClusterPort.singleNode();
-    var asked = new AtomicInteger();
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, 4096);
+    ClusterPort standalone = ClusterPort.singleNode();
+    var permitRequests = new AtomicInteger();
     ClusterPort port =
-        turns(() -> {
-          if (asked.getAndIncrement() == 0) {
+        portWithPermits(() -> {
+          if (permitRequests.getAndIncrement() == 0) {
             throw new OutOfMemoryError("planted");
           }
-          return alone.beginResync();
+          return standalone.beginResync();
         });
     try (MirrorArray array =
-            MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, alone, Env.system());
+            MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, standalone, Env.system());
         SyncThread sync = new SyncThread(array, port, Env.system())) {
       sync.start();
-      Awaitility.await().until(() -> asked.get() > 0);
+      Awaitility.await().until(() -> permitRequests.get() > 0);
       array.members().growMembers(3); // A change of the members triggers an immediate retry.
       Awaitility.await().until(sync::isIdle);
       assertEqualData(disks.get(0), disks.get(1));
@@ -106,7 +106,7 @@ class SyncThreadTest extends SyncTestBase {
   /** Covers T7: a node's own writes overlap with its copying. */
   @Test
   void aWriteToARangeBeingCopiedWaitsUntilTheOldDataIsCopied() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, 4096);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, 4096);
     var copying = new CountDownLatch(1);
     var go = new CountDownLatch(1);
     var first = new AtomicBoolean(true);
@@ -146,16 +146,16 @@ class SyncThreadTest extends SyncTestBase {
 
   @Test
   void anUnreadableChunkDoesNotKeepTheOthersFromBeingCopied() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, 20 * (int) CHUNK);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, 20 * (int) CHUNK);
     disks.get(1).corrupt(dataStart(disks.get(1)) + 19 * CHUNK, bytes(5, 512));
     for (SimDisk disk : disks) {
       disk.inject(SimFault.reads(onDisk(disk, 4 * CHUNK, 512), IoFailure.MEDIUM).healedByRewrite());
     }
-    try (Watched mirror = Watched.over(disks)) {
+    try (ObservedArray mirror = ObservedArray.over(disks)) {
       mirror.awaitFailedPass();
       assertThat(mirror.array().status().neededChunks()).isEqualTo(1);
       Thread.sleep(100);
-      assertThat(finished(mirror.events(), "failed"))
+      assertThat(countFinishedPasses(mirror.events(), "failed"))
           .as("passes over a chunk that cannot be read")
           .isLessThan(4);
       mirror.array().device().write(4 * CHUNK, ArrayRig.filled(3, 512), WriteOption.NONE);
@@ -168,7 +168,7 @@ class SyncThreadTest extends SyncTestBase {
 
   @Test
   void nothingIsCopiedOrConstantlyRetriedWhileALossCannotBeRecorded() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(3), 0, 4 * (int) CHUNK);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(3), 0, 4 * (int) CHUNK);
     LocalMirror mirror = assemble(disks);
     awaitInSync(mirror);
     mirror.sync().pause();
@@ -188,11 +188,11 @@ class SyncThreadTest extends SyncTestBase {
 
   @Test
   void aFailedPassIsTriedAgainWhenTheMembersChangeAlsoAfterAPause() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, (int) CHUNK);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, (int) CHUNK);
     for (SimDisk disk : disks) {
       disk.inject(SimFault.reads(onDisk(disk, 4096, 512), IoFailure.MEDIUM));
     }
-    try (Watched mirror = Watched.over(disks)) {
+    try (ObservedArray mirror = ObservedArray.over(disks)) {
       mirror.awaitFailedPass();
       mirror.sync().pause();
       assertThat(mirror.sync().isPaused()).isTrue();
@@ -257,7 +257,7 @@ class SyncThreadTest extends SyncTestBase {
 
   @Test
   void aPausedPassCopiesNothingAndContinuesAfterResuming() throws Exception {
-    List<SimDisk> disks = leftDirty(newDisks(2), 0, 4 * MIB);
+    List<SimDisk> disks = crashWithDirtyChunks(newDisks(2), 0, 4 * MIB);
     CountDownLatch copying = new CountDownLatch(1);
     disks.forEach(disk ->
         disk.setHook(operation -> {
@@ -268,14 +268,15 @@ class SyncThreadTest extends SyncTestBase {
     try (LocalMirror mirror = assemble(disks)) {
       copying.await();
       mirror.sync().pause();
-      Awaitility.await().until(() -> mirror.sync().progress().isEmpty() || isStill(disks));
+      Awaitility.await()
+          .until(() -> mirror.sync().progress().isEmpty() || writesHaveStopped(disks));
       mirror.sync().resume();
       awaitInSync(mirror);
       assertEqualData(disks.get(0), disks.get(1));
     }
   }
 
-  private static boolean isStill(List<SimDisk> disks) throws InterruptedException {
+  private static boolean writesHaveStopped(List<SimDisk> disks) throws InterruptedException {
     long before = disks.stream().mapToLong(disk -> disk.count(SimOperation.Kind.WRITE)).sum();
     Thread.sleep(20);
     return before == disks.stream().mapToLong(disk -> disk.count(SimOperation.Kind.WRITE)).sum();
@@ -334,7 +335,7 @@ class SyncThreadTest extends SyncTestBase {
   void aCrashWithoutBitmapIsFollowedByAFullResync() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.NONE, disks);
-    List<SimDisk> after = leftDirty(disks, 0, 512);
+    List<SimDisk> after = crashWithDirtyChunks(disks, 0, 512);
     after.get(1).corrupt(dataStart(after.get(1)) + 5 * MIB, bytes(3, 512));
     try (LocalMirror mirror = assemble(after)) {
       awaitInSync(mirror);

@@ -100,11 +100,11 @@ public final class DeterministicScheduler implements Executor {
   void run(SchedulingChoices choices) throws Throwable {
     Runnable last = null;
     while (!ready.isEmpty() && failure == null) {
-      boolean goesOn = ready.remove(last);
-      if (goesOn) {
+      boolean lastIsRunnable = ready.remove(last);
+      if (lastIsRunnable) {
         ready.addFirst(last);
       }
-      last = ready.remove(choices.next(ready.size(), goesOn));
+      last = ready.remove(choices.next(ready.size(), lastIsRunnable));
       last.run();
     }
     if (failure != null) {

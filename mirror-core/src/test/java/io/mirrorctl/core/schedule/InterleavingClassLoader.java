@@ -24,8 +24,10 @@ import java.util.stream.Collectors;
  */
 final class InterleavingClassLoader extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
-  private static final String OURS = InterleavingClassLoader.class.getPackageName() + ".";
-  private static final ClassDesc THREADS = ClassDesc.of(DeterministicScheduler.class.getName());
+  private static final String SCHEDULER_PACKAGE =
+      InterleavingClassLoader.class.getPackageName() + ".";
+  private static final ClassDesc SCHEDULER_CLASS =
+      ClassDesc.of(DeterministicScheduler.class.getName());
   private static final Set<String> LOCKING = Set.of("lock", "lockInterruptibly", "tryLock");
 
   private final Patch patch;
@@ -46,13 +48,13 @@ final class InterleavingClassLoader extends ClassLoader {
 
   @Override
   protected Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {
-    if (!name.startsWith(PRODUCT) || name.startsWith(OURS)) {
+    if (!name.startsWith(PRODUCT) || name.startsWith(SCHEDULER_PACKAGE)) {
       return super.loadClass(name, resolve);
     }
     synchronized (getClassLoadingLock(name)) {
       Class<?> loaded = findLoadedClass(name);
       if (loaded == null) {
-        byte[] bytes = withPoints(patch.classes().getOrDefault(name, original(name)));
+        byte[] bytes = insertSchedulingPoints(patch.classes().getOrDefault(name, original(name)));
         loaded = defineClass(name, bytes, 0, bytes.length);
       }
       return loaded;
@@ -70,7 +72,7 @@ final class InterleavingClassLoader extends ClassLoader {
     }
   }
 
-  private static byte[] withPoints(byte[] bytes) {
+  private static byte[] insertSchedulingPoints(byte[] bytes) {
     ClassFile files = ClassFile.of();
     ClassModel type = files.parse(bytes);
     Set<String> volatiles =
@@ -81,7 +83,7 @@ final class InterleavingClassLoader extends ClassLoader {
     CodeTransform points =
         (code, element) -> {
           if (isVisibleToOtherThreads(element, volatiles)) {
-            code.invokestatic(THREADS, "point", ConstantDescs.MTD_void);
+            code.invokestatic(SCHEDULER_CLASS, "point", ConstantDescs.MTD_void);
           }
           code.with(element);
         };

@@ -25,19 +25,19 @@ public record Patch(Map<String, byte[]> classes) {
    * Compiles a class of this module with one piece of its source replaced. That text must occur
    * exactly once.
    */
-  public static Patch of(Class<?> type, String text, String by) {
+  public static Patch of(Class<?> type, String text, String replacement) {
     try {
       Path source = Path.of("src/main/java", type.getName().replace('.', '/') + ".java");
-      String good = Files.readString(source);
-      int at = good.indexOf(text);
-      checkState(at >= 0 && at == good.lastIndexOf(text), "%s has not once %s", source, text);
-      return compiled(source.getFileName().toString(), good.replace(text, by));
+      String original = Files.readString(source);
+      int at = original.indexOf(text);
+      checkState(at >= 0 && at == original.lastIndexOf(text), "%s has not once %s", source, text);
+      return compile(source.getFileName().toString(), original.replace(text, replacement));
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
   }
 
-  private static Patch compiled(String name, String source) throws IOException {
+  private static Patch compile(String name, String source) throws IOException {
     Path directory = Files.createTempDirectory("patch");
     Path file = Files.writeString(directory.resolve(name), source);
     int exit =

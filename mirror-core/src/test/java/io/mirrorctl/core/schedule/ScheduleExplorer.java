@@ -30,11 +30,11 @@ public final class ScheduleExplorer {
   /**
    * Runs all schedules, and returns their number.
    *
-   * @param mostPreemptions how often a runnable thread may be preempted
+   * @param maxPreemptions how often a runnable thread may be preempted
    * @throws AssertionError for the first schedule that fails, with its choices and the failure
    */
-  public int explore(int mostPreemptions) {
-    var choices = new SchedulingChoices(mostPreemptions);
+  public int explore(int maxPreemptions) {
+    var choices = new SchedulingChoices(maxPreemptions);
     int schedules = 0;
     do {
       schedules++;
@@ -47,7 +47,7 @@ public final class ScheduleExplorer {
       } catch (Throwable e) {
         throw new AssertionError("schedule %d, %s".formatted(schedules, choices), e);
       }
-    } while (choices.again());
+    } while (choices.nextSchedule());
     return schedules;
   }
 }

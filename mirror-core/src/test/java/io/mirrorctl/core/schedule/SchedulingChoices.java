@@ -8,9 +8,9 @@ import java.util.List;
  * sequences, varying the last decision first.
  */
 final class SchedulingChoices {
-  private record Choice(int taken, int of) {}
+  private record Choice(int taken, int alternatives) {}
 
-  private final int mostPreemptions;
+  private final int maxPreemptions;
   private final List<Choice> path = new ArrayList<>();
   private int depth;
   private int preemptions;
@@ -18,37 +18,37 @@ final class SchedulingChoices {
   /**
    * Creates the enumeration.
    *
-   * @param mostPreemptions how often in one run a runnable thread may be preempted; switching from
-   *     a thread that is waiting or has finished does not count
+   * @param maxPreemptions how often in one run a runnable thread may be preempted; switching from a
+   *     thread that is waiting or has finished does not count
    */
-  SchedulingChoices(int mostPreemptions) {
-    this.mostPreemptions = mostPreemptions;
+  SchedulingChoices(int maxPreemptions) {
+    this.maxPreemptions = maxPreemptions;
   }
 
   /**
    * Chooses one of the ready threads.
    *
-   * @param goesOn whether thread 0 is the thread that ran last
+   * @param lastIsRunnable whether thread 0 is the thread that ran last
    */
-  int next(int ready, boolean goesOn) {
+  int next(int ready, boolean lastIsRunnable) {
     if (depth == path.size()) {
-      path.add(new Choice(0, goesOn && preemptions == mostPreemptions ? 1 : ready));
+      path.add(new Choice(0, lastIsRunnable && preemptions == maxPreemptions ? 1 : ready));
     }
     int taken = path.get(depth++).taken();
-    if (goesOn && taken > 0) {
+    if (lastIsRunnable && taken > 0) {
       preemptions++;
     }
     return taken;
   }
 
   /** Starts another run, unless all schedules have been explored. */
-  boolean again() {
+  boolean nextSchedule() {
     depth = 0;
     preemptions = 0;
     while (!path.isEmpty()) {
       Choice last = path.removeLast();
-      if (last.taken() + 1 < last.of()) {
-        path.add(new Choice(last.taken() + 1, last.of()));
+      if (last.taken() + 1 < last.alternatives()) {
+        path.add(new Choice(last.taken() + 1, last.alternatives()));
         return true;
       }
     }

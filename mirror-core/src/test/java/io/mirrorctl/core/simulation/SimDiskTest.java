@@ -1,8 +1,8 @@
 package io.mirrorctl.core.simulation;
 
+import static io.mirrorctl.core.block.BlockDeviceContract.assertFailsWith;
+import static io.mirrorctl.core.block.BlockDeviceContract.assertSameBytes;
 import static io.mirrorctl.core.block.BlockDeviceContract.randomBytes;
-import static io.mirrorctl.core.block.BlockDeviceContract.refused;
-import static io.mirrorctl.core.block.BlockDeviceContract.same;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.BlockDevice;
@@ -59,9 +59,9 @@ class SimDiskTest {
       write(fresh, 16384, filled(3, 8192));
       fresh.powerCut(new Random(seed));
       SimDisk after = fresh.reopen();
-      same(read(after, 0, 512), new byte[512]);
-      same(read(after, 512, 7680), filled(1, 7680));
-      same(read(after, 8192, 8192), filled(2, 8192));
+      assertSameBytes(read(after, 0, 512), new byte[512]);
+      assertSameBytes(read(after, 512, 7680), filled(1, 7680));
+      assertSameBytes(read(after, 8192, 8192), filled(2, 8192));
     }
   }
 
@@ -107,7 +107,7 @@ class SimDiskTest {
       fresh.powerCut(new Random(42));
       left[run] = fresh.peek(0, MIB);
     }
-    same(left[0], left[1]);
+    assertSameBytes(left[0], left[1]);
     assertThat(Arrays.mismatch(left[0], randomBytes(1, MIB))).isNotEqualTo(-1);
   }
 
@@ -137,7 +137,7 @@ class SimDiskTest {
       byte[] afterPowerCut = fresh.peek(0, 16 * 512);
       release.countDown();
       assertThat(end.get()).isEqualTo(IoFailure.CLOSED);
-      same(fresh.peek(0, 16 * 512), afterPowerCut);
+      assertSameBytes(fresh.peek(0, 16 * 512), afterPowerCut);
       int written = 0;
       for (int sector = 0; sector < 16; sector++) {
         written += afterPowerCut[sector * 512];
@@ -158,13 +158,13 @@ class SimDiskTest {
   @Test
   void theOldHandleFailsAfterAPowerCutAndANewOneWorks() throws Exception {
     disk.powerCut(new Random(1));
-    refused(IoFailure.CLOSED, () -> read(disk, 0, 512));
-    refused(IoFailure.CLOSED, disk::flush);
+    assertFailsWith(IoFailure.CLOSED, () -> read(disk, 0, 512));
+    assertFailsWith(IoFailure.CLOSED, disk::flush);
     disk.close();
     SimDisk next = disk.reopen();
     write(next, 0, filled(1, 512));
     next.close();
-    same(read(next.reopen(), 0, 512), filled(1, 512));
+    assertSameBytes(read(next.reopen(), 0, 512), filled(1, 512));
   }
 
   @Test
@@ -173,7 +173,7 @@ class SimDiskTest {
     disk.close();
     SimDisk next = disk.reopen();
     assertThat(next.unflushedSectors()).isEqualTo(1);
-    same(read(next, 0, 512), filled(1, 512));
+    assertSameBytes(read(next, 0, 512), filled(1, 512));
   }
 
   @Test
@@ -183,13 +183,13 @@ class SimDiskTest {
       SimDisk fresh = new SimDisk("sim", MIB);
       write(fresh, 0, filled(1, 1024));
       fresh.inject(SimFault.flushes(IoFailure.MEDIUM).once());
-      refused(IoFailure.MEDIUM, fresh::flush);
+      assertFailsWith(IoFailure.MEDIUM, fresh::flush);
       write(fresh, 512, filled(2, 512));
       fresh.flush();
       assertThat(fresh.failedFlushSectors()).containsExactly(0L);
       fresh.powerCut(new Random(seed));
       survivingValues.add(fresh.peek(0, 1)[0]);
-      same(fresh.peek(512, 512), filled(2, 512));
+      assertSameBytes(fresh.peek(512, 512), filled(2, 512));
     }
     assertThat(survivingValues).containsExactlyInAnyOrder((byte) 0, (byte) 1);
   }
@@ -202,24 +202,24 @@ class SimDiskTest {
     read(disk, 0, 8 * 512);
     read(disk, 9 * 512, 512);
     for (int i = 0; i < 3; i++) {
-      refused(IoFailure.MEDIUM, () -> read(disk, 0, 9 * 512));
+      assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 0, 9 * 512));
     }
     write(disk, 8 * 512, filled(1, 512));
-    refused(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
+    assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
     disk.heal();
-    same(read(disk, 8 * 512, 512), filled(1, 512));
+    assertSameBytes(read(disk, 8 * 512, 512), filled(1, 512));
   }
 
   @Test
   void aRewriteHealsTheSectorsItCoversAndNoOthers() throws Exception {
     disk.inject(SimFault.reads(SectorRange.ofLength(8, 4), IoFailure.MEDIUM).healedByRewrite());
-    refused(IoFailure.MEDIUM, () -> read(disk, 9 * 512, 512));
+    assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 9 * 512, 512));
     write(disk, 9 * 512, filled(1, 1024));
-    same(read(disk, 9 * 512, 1024), filled(1, 1024));
-    refused(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
-    refused(IoFailure.MEDIUM, () -> read(disk, 11 * 512, 512));
+    assertSameBytes(read(disk, 9 * 512, 1024), filled(1, 1024));
+    assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
+    assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 11 * 512, 512));
     disk.discard(8 * 512, 512, WriteOption.NONE);
-    refused(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
+    assertFailsWith(IoFailure.MEDIUM, () -> read(disk, 8 * 512, 512));
     disk.writeZeroes(0, MIB, WriteOption.NONE);
     read(disk, 0, MIB);
   }
@@ -227,27 +227,27 @@ class SimDiskTest {
   @Test
   void aFaultCanBeCounted() throws Exception {
     disk.inject(SimFault.reads(SectorRange.ofLength(0, 1), IoFailure.TIMEOUT).times(2));
-    refused(IoFailure.TIMEOUT, () -> read(disk, 0, 512));
+    assertFailsWith(IoFailure.TIMEOUT, () -> read(disk, 0, 512));
     read(disk, 512, 512);
-    refused(IoFailure.TIMEOUT, () -> read(disk, 0, 512));
+    assertFailsWith(IoFailure.TIMEOUT, () -> read(disk, 0, 512));
     read(disk, 0, 512);
   }
 
   @Test
   void aFailingWriteStillWritesWhatIsNotBad() throws Exception {
     disk.inject(SimFault.writes(SectorRange.ofLength(1, 1), IoFailure.MEDIUM));
-    refused(IoFailure.MEDIUM, () -> write(disk, 0, filled(1, 3 * 512)));
-    same(disk.peek(0, 512), filled(1, 512));
-    same(disk.peek(512, 512), new byte[512]);
-    same(disk.peek(1024, 512), filled(1, 512));
-    refused(IoFailure.MEDIUM, () -> disk.writeZeroes(0, 1024, WriteOption.NONE));
-    refused(IoFailure.MEDIUM, () -> disk.discard(0, 1024, WriteOption.NONE));
+    assertFailsWith(IoFailure.MEDIUM, () -> write(disk, 0, filled(1, 3 * 512)));
+    assertSameBytes(disk.peek(0, 512), filled(1, 512));
+    assertSameBytes(disk.peek(512, 512), new byte[512]);
+    assertSameBytes(disk.peek(1024, 512), filled(1, 512));
+    assertFailsWith(IoFailure.MEDIUM, () -> disk.writeZeroes(0, 1024, WriteOption.NONE));
+    assertFailsWith(IoFailure.MEDIUM, () -> disk.discard(0, 1024, WriteOption.NONE));
   }
 
   @Test
   void aDurableWriteFailsWithTheFlush() throws Exception {
     disk.inject(SimFault.flushes(IoFailure.MEDIUM).times(1));
-    refused(
+    assertFailsWith(
         IoFailure.MEDIUM, () -> disk.write(0, ByteBuffer.allocate(512), WriteOption.ONLY_DURABLE));
     assertThat(disk.unflushedSectors()).isEqualTo(1);
     disk.flush();
@@ -256,9 +256,9 @@ class SimDiskTest {
   @Test
   void anOfflineDiskServesNoRequests() throws Exception {
     disk.inject(SimFault.everything(IoFailure.GONE));
-    refused(IoFailure.GONE, () -> read(disk, 0, 512));
-    refused(IoFailure.GONE, () -> write(disk, 0, new byte[512]));
-    refused(IoFailure.GONE, disk::flush);
+    assertFailsWith(IoFailure.GONE, () -> read(disk, 0, 512));
+    assertFailsWith(IoFailure.GONE, () -> write(disk, 0, new byte[512]));
+    assertFailsWith(IoFailure.GONE, disk::flush);
     assertThat(disk.unflushedSectors()).isZero();
   }
 
@@ -266,18 +266,18 @@ class SimDiskTest {
   void corruptionIsSilentAndDurable() throws Exception {
     disk.corrupt(512, filled(7, 512));
     disk.powerCut(new Random(3));
-    same(read(disk.reopen(), 0, 1024), concat(new byte[512], filled(7, 512)));
+    assertSameBytes(read(disk.reopen(), 0, 1024), concat(new byte[512], filled(7, 512)));
   }
 
   @Test
   void aMisreadSectorIsWrongOnlyForReadsAndUntilItIsWritten() throws Exception {
     disk.injectMisread(0, concat(new byte[512], filled(7, 512)));
-    same(read(disk, 0, 1024), concat(new byte[512], filled(7, 512)));
-    same(disk.peek(0, 1024), new byte[1024]);
+    assertSameBytes(read(disk, 0, 1024), concat(new byte[512], filled(7, 512)));
+    assertSameBytes(disk.peek(0, 1024), new byte[1024]);
     assertThat(disk.hasMisreads()).isTrue();
 
     disk.write(512, ByteBuffer.wrap(filled(8, 512)), WriteOption.NONE);
-    same(read(disk, 512, 512), filled(8, 512));
+    assertSameBytes(read(disk, 512, 512), filled(8, 512));
     assertThat(disk.hasMisreads()).isFalse();
   }
 
@@ -294,14 +294,14 @@ class SimDiskTest {
     disk.features(EnumSet.of(DeviceFeature.DISCARD));
     disk.discard(0, 1024, WriteOption.NONE);
     assertThat(disk.peek(0, 1024)).doesNotContain(0);
-    refused(
+    assertFailsWith(
         IoFailure.NOT_SUPPORTED, () -> disk.writeZeroes(0, 512, EnumSet.of(WriteOption.FAST_ONLY)));
     disk.features(Set.of());
     write(disk, 0, filled(1, 512));
     disk.discard(0, 512, WriteOption.NONE);
-    same(disk.peek(0, 512), filled(1, 512));
+    assertSameBytes(disk.peek(0, 512), filled(1, 512));
     disk.features(EnumSet.of(DeviceFeature.READ_ONLY));
-    refused(IoFailure.READ_ONLY, () -> write(disk, 0, new byte[512]));
+    assertFailsWith(IoFailure.READ_ONLY, () -> write(disk, 0, new byte[512]));
   }
 
   @Test
@@ -321,7 +321,7 @@ class SimDiskTest {
     write(disk, 512, new byte[1024]);
     read(disk, 0, 512);
     disk.inject(SimFault.flushes(IoFailure.MEDIUM).once());
-    refused(IoFailure.MEDIUM, disk::flush);
+    assertFailsWith(IoFailure.MEDIUM, disk::flush);
     var written = new SimOperation(SimOperation.Kind.WRITE, 512, 1024, WriteOption.NONE);
     assertThat(disk.log())
         .isEqualTo(
@@ -362,15 +362,15 @@ class SimDiskTest {
               }
             });
     held.await();
-    same(read(disk, 0, 512), new byte[512]);
+    assertSameBytes(read(disk, 0, 512), new byte[512]);
     write(disk, 512, filled(2, 512));
     release.countDown();
     writer.join();
-    same(read(disk, 0, 512), filled(1, 512));
+    assertSameBytes(read(disk, 0, 512), filled(1, 512));
     disk.setHook(_ -> {
       throw new DeviceException(IoFailure.TIMEOUT, "by the hook");
     });
-    refused(IoFailure.TIMEOUT, () -> write(disk, 0, filled(3, 512)));
-    same(disk.peek(0, 512), filled(1, 512));
+    assertFailsWith(IoFailure.TIMEOUT, () -> write(disk, 0, filled(3, 512)));
+    assertSameBytes(disk.peek(0, 512), filled(1, 512));
   }
 }

@@ -12,11 +12,11 @@ import java.util.UUID;
  */
 final class ArrayIoLease implements IoLease {
   private final IoLeaseGate gate;
-  private final PostLeaseWriteRegistry lateWrites;
+  private final LateWriteRegistry lateWrites;
   private volatile UUID array;
   private volatile Map<String, SectorRange> ownershipRanges = Map.of();
 
-  ArrayIoLease(IoLeaseGate gate, PostLeaseWriteRegistry lateWrites) {
+  ArrayIoLease(IoLeaseGate gate, LateWriteRegistry lateWrites) {
     this.gate = gate;
     this.lateWrites = lateWrites;
   }

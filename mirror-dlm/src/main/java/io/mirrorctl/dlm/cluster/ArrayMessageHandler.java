@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.Bits256;
 import io.mirrorctl.dlm.message.ClusterMessage;
@@ -46,7 +46,7 @@ import java.util.stream.Collectors;
  * is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
-  private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(ArrayMessageHandler.class);
 
   private final DiskPathFailureCheck pathCheck;
   private final NewDiskFencingGuard newDiskGuard;

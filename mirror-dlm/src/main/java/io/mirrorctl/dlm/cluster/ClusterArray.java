@@ -17,7 +17,7 @@ import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -41,7 +41,7 @@ import java.util.function.Consumer;
  * the array halts too. A halted array fails all requests and cannot be used again.
  */
 public final class ClusterArray implements Mirror {
-  private static final System.Logger LOG = DlmLogger.of(ClusterArray.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusterArray.class);
 
   /**
    * The timeout for stopping the array. A node that takes longer leaves the cluster as if it had

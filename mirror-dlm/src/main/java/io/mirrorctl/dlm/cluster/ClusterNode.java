@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -13,7 +13,7 @@ import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.Arbiter;
 import io.mirrorctl.dlm.member.CoordinationStoreConnector;
 import io.mirrorctl.dlm.member.Diagnostics;
@@ -50,7 +50,7 @@ import java.util.function.Supplier;
  * <p>Threading: may be called from any thread except callbacks; the methods block.
  */
 public final class ClusterNode implements AutoCloseable {
-  private static final System.Logger LOG = DlmLogger.of(ClusterNode.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusterNode.class);
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
@@ -110,13 +110,13 @@ public final class ClusterNode implements AutoCloseable {
   public record NodeContext(
       String cluster,
       String node,
-      PostLeaseWriteRegistry lateWrites,
+      LateWriteRegistry lateWrites,
       PastIncarnationIoTracker pastIncarnations) {
 
     /**
      * Creates the state of a node that does not know when its earlier incarnations stopped writing.
      */
-    public NodeContext(String cluster, String node, PostLeaseWriteRegistry lateWrites) {
+    public NodeContext(String cluster, String node, LateWriteRegistry lateWrites) {
       this(cluster, node, lateWrites, new PastIncarnationIoTracker());
     }
   }
@@ -323,7 +323,7 @@ public final class ClusterNode implements AutoCloseable {
    * Returns the first hundred writes that completed after the lease had permanently expired. These
    * writes may have reached the disks after the other nodes had declared this node dead.
    */
-  public List<PostLeaseWriteRange> lateWrites() {
+  public List<LateWriteRange> lateWrites() {
     return gate.lateWrites();
   }
 
@@ -351,7 +351,7 @@ public final class ClusterNode implements AutoCloseable {
       List<? extends BlockDevice> devices,
       ArrayOptions options,
       WriteCoherenceMode coherence,
-      DiskFinder finder)
+      PeerAddedDiskFinder finder)
       throws IOException {
     return assemble(
         name,
@@ -371,7 +371,7 @@ public final class ClusterNode implements AutoCloseable {
       List<? extends BlockDevice> devices,
       ArrayOptions options,
       WriteCoherenceMode coherence,
-      DiskFinder finder,
+      PeerAddedDiskFinder finder,
       StartOptions start)
       throws IOException {
     var lease = new ArrayIoLease(gate, context.lateWrites());
@@ -466,7 +466,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Returns the late writes of this node's earlier incarnations. */
-  PostLeaseWriteRegistry lateWriteRegistry() {
+  LateWriteRegistry lateWriteRegistry() {
     return context.lateWrites();
   }
 

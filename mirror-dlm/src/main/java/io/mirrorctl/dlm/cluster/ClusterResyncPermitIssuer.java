@@ -9,7 +9,7 @@ import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
@@ -35,7 +35,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>Threading: may be called from any thread except the event loop.
  */
 final class ClusterResyncPermitIssuer {
-  private static final System.Logger LOG = DlmLogger.of(ClusterResyncPermitIssuer.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusterResyncPermitIssuer.class);
   static final String RESOURCE = "resync";
 
   /**

@@ -5,10 +5,10 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
+import io.mirrorctl.core.array.LateWriteImpact;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
-import io.mirrorctl.core.array.internal.assembly.PostLeaseWriteAnalyzer;
+import io.mirrorctl.core.array.internal.assembly.LateWriteAnalyzer;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
@@ -23,7 +23,7 @@ import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.ClusterInfo;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.message.BroadcastChannelWiring;
@@ -47,7 +47,7 @@ import java.util.concurrent.CompletableFuture;
  * array. After the joining node has released that lock, it is notified of every change.
  */
 final class ClusteredArrayJoiner {
-  private static final System.Logger LOG = DlmLogger.of(ClusteredArrayJoiner.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusteredArrayJoiner.class);
 
   /**
    * The version of the data that nodes exchange in messages and on the members. Different versions
@@ -108,7 +108,7 @@ final class ClusteredArrayJoiner {
       ArrayIoLease lease,
       ArrayOptions options,
       WriteCoherenceMode coherence,
-      DiskFinder finder,
+      PeerAddedDiskFinder finder,
       ClusterNode.StartOptions startOptions) {
     this.startOptions = startOptions;
     this.node = node;
@@ -139,7 +139,7 @@ final class ClusteredArrayJoiner {
       }
       lease.setArray(properties.uuid(), readOwnershipRanges());
       joinLockspace(properties);
-      List<PostLeaseWriteRange> lateWrites = node.lateWriteRegistry().rangesOf(properties.uuid());
+      List<LateWriteRange> lateWrites = node.lateWriteRegistry().rangesOf(properties.uuid());
       ClusterArray array = assemble(properties.uuid(), lockRangeBytes(properties), lateWrites);
       node.lateWriteRegistry().removeRepaired(properties.uuid(), lateWrites);
       joined = true;
@@ -332,8 +332,7 @@ final class ClusteredArrayJoiner {
   }
 
   private ClusterArray assemble(
-      UUID uuid, Optional<Long> rangeBytes, List<PostLeaseWriteRange> lateWrites)
-      throws IOException {
+      UUID uuid, Optional<Long> rangeBytes, List<LateWriteRange> lateWrites) throws IOException {
     Lockspace lockspace = channel.lockspace();
     var slots = new BitmapSlotLocks(lockspace);
     slots.acquireOwn();
@@ -383,7 +382,7 @@ final class ClusteredArrayJoiner {
         boolean takenOver =
             slots.slotsAwaitingTakeover().values().stream()
                 .noneMatch(gone -> gone.node() == node.settings().node());
-        port.late(PostLeaseWriteAnalyzer.analyze(lateWrites, devices, takenOver));
+        port.late(LateWriteAnalyzer.analyze(lateWrites, devices, takenOver));
         repairMetadata(port, snapshot, held);
       }
       MirrorArray mirror = open(port, snapshot);
@@ -439,7 +438,7 @@ final class ClusteredArrayJoiner {
   private void repairMetadata(
       DlmClusterCoordinator port, BitmapSlotLocks.Snapshot snapshot, ArrayTokenLock.Handle held)
       throws IOException {
-    boolean metadata = port.late().filter(PostLeaseWriteImpact::metadata).isPresent();
+    boolean metadata = port.late().filter(LateWriteImpact::metadata).isPresent();
     Optional<Integer> first = snapshot.active().stream().findFirst();
     if (!metadata || first.isEmpty()) {
       return;

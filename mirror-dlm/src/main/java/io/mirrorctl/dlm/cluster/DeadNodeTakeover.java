@@ -10,7 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -30,7 +30,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * throughout the takeover, so that member changes and joining nodes cannot interfere.
  */
 final class DeadNodeTakeover {
-  private static final System.Logger LOG = DlmLogger.of(DeadNodeTakeover.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(DeadNodeTakeover.class);
 
   /**
    * The delays between takeover attempts. They are short because clients wait for the takeover. A

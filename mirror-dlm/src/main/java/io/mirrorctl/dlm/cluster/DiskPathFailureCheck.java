@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.MemberDiskPathProber.Reachability;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
 import java.io.IOException;
@@ -43,7 +43,7 @@ final class DiskPathFailureCheck {
    */
   static final String REACHABLE_REASON = "reached";
 
-  private static final System.Logger LOG = DlmLogger.of(DiskPathFailureCheck.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskPathFailureCheck.class);
 
   /**
    * A listener that is notified when this node must stop using the array. When the listener is

@@ -4,7 +4,7 @@ import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.MemberDiskPathProber.Reachability;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -24,7 +24,7 @@ import java.util.concurrent.RejectedExecutionException;
  * <p>Threading: safe to call from any thread.
  */
 final class DiskPathFailureDiagnoser {
-  private static final System.Logger LOG = DlmLogger.of(DiskPathFailureDiagnoser.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskPathFailureDiagnoser.class);
 
   /** How long a probe result is cached if the probe did not reach every member. */
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);

@@ -4,7 +4,7 @@ import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import java.io.IOException;
@@ -25,7 +25,7 @@ import java.util.concurrent.Executor;
  * <p>Threading: the methods block, and may be called from any thread except the loop's.
  */
 final class DiskServerNodeFencer {
-  private static final System.Logger LOG = DlmLogger.of(DiskServerNodeFencer.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskServerNodeFencer.class);
 
   /**
    * The number of consecutive ZooKeeper reads needed to refresh this node's view of the cluster.

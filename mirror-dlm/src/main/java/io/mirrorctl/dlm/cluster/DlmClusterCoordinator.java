@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.ClusterPort.Permit;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.ClusterPort.SetChange;
 import io.mirrorctl.core.array.ClusterPort.Work;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
@@ -43,7 +43,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   private final ClusterChecksumCoordinator checksums;
   private final Claimant claimant;
   private final Optional<Long> rangeBytes;
-  private volatile Optional<PostLeaseWriteImpact> lateWriteImpact = Optional.empty();
+  private volatile Optional<LateWriteImpact> lateWriteImpact = Optional.empty();
 
   /**
    * Creates the port.
@@ -239,12 +239,12 @@ final class DlmClusterCoordinator implements ClusterPort {
    * Sets the effects that late writes may have had. A late write is a write that completed after
    * this node's lease had expired. Must be called before the array is assembled.
    */
-  void late(PostLeaseWriteImpact effects) {
+  void late(LateWriteImpact effects) {
     lateWriteImpact = Optional.of(effects);
   }
 
   @Override
-  public Optional<PostLeaseWriteImpact> late() {
+  public Optional<LateWriteImpact> late() {
     return lateWriteImpact;
   }
 }

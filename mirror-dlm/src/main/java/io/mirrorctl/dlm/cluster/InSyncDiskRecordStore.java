@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
@@ -34,7 +34,7 @@ import java.util.function.UnaryOperator;
  * unreachable, and fail when the session ends.
  */
 final class InSyncDiskRecordStore {
-  private static final System.Logger LOG = DlmLogger.of(InSyncDiskRecordStore.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(InSyncDiskRecordStore.class);
 
   private static final String KIND = "in-sync";
 

@@ -1,12 +1,12 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
@@ -24,7 +24,7 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: safe to call from any thread. No lock is taken as long as the lease is valid.
  */
 final class IoLeaseGate implements IoLease {
-  private static final System.Logger LOG = DlmLogger.of(IoLeaseGate.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(IoLeaseGate.class);
 
   /**
    * The interval at which waiting threads recheck the lease, in case they miss the wakeup that
@@ -38,7 +38,7 @@ final class IoLeaseGate implements IoLease {
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
-  private final List<PostLeaseWriteRange> lateWrites = new ArrayList<>();
+  private final List<LateWriteRange> lateWrites = new ArrayList<>();
 
   /** The number of requests, across all arrays, that have been submitted and have not completed. */
   private final AtomicInteger inFlight = new AtomicInteger();
@@ -250,7 +250,7 @@ final class IoLeaseGate implements IoLease {
         range);
     synchronized (lateWrites) {
       if (lateWrites.size() < MAX_LATE_WRITES) {
-        lateWrites.add(new PostLeaseWriteRange(device, range));
+        lateWrites.add(new LateWriteRange(device, range));
       }
     }
   }
@@ -259,7 +259,7 @@ final class IoLeaseGate implements IoLease {
    * Returns the writes that completed after the lease had expired. Only the first {@link
    * #MAX_LATE_WRITES} writes are recorded.
    */
-  List<PostLeaseWriteRange> lateWrites() {
+  List<LateWriteRange> lateWrites() {
     synchronized (lateWrites) {
       return List.copyOf(lateWrites);
     }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.message.Answer;
@@ -48,7 +48,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>Threading: safe to call from any thread.
  */
 final class LostConnectionHandler {
-  private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(LostConnectionHandler.class);
 
   /**
    * The reply to a {@link Cut} message, confirming that the disk server session was terminated. The

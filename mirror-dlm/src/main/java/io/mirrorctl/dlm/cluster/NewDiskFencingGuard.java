@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
 import java.io.IOException;
@@ -27,7 +27,7 @@ import java.util.concurrent.Future;
  * <p>Threading: may be called from any thread except the event loop; methods block.
  */
 final class NewDiskFencingGuard {
-  private static final System.Logger LOG = DlmLogger.of(NewDiskFencingGuard.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(NewDiskFencingGuard.class);
 
   /**
    * The reason for refusing to re-add a disk while a node's earlier writes to that disk are still
@@ -47,13 +47,13 @@ final class NewDiskFencingGuard {
   private final String array;
   private final Env env;
   private final IoLease lease;
-  private final DiskFinder finder;
+  private final PeerAddedDiskFinder finder;
 
   /**
    * The searches for new disks that are still running after their timeout, or whose late result has
    * not been collected yet. The key is the disk's UUID.
    */
-  private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
+  private final ConcurrentMap<UUID, CompletableFuture<PeerAddedDiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
 
   private volatile DiskServerNodeFencer fencer;
@@ -63,7 +63,7 @@ final class NewDiskFencingGuard {
    *
    * @param array the name of the array on this node
    */
-  NewDiskFencingGuard(String array, IoLease lease, DiskFinder finder, Env env) {
+  NewDiskFencingGuard(String array, IoLease lease, PeerAddedDiskFinder finder, Env env) {
     this.array = array;
     this.env = env;
     this.lease = lease;
@@ -122,13 +122,13 @@ final class NewDiskFencingGuard {
       if (control.reach(number, device)) {
         return new Answer.Accepted();
       }
-      return switch (search(new DiskFinder.Announcement(array, device, disk))) {
-        case DiskFinder.Found(var found) -> {
+      return switch (search(new PeerAddedDiskFinder.Announcement(array, device, disk))) {
+        case PeerAddedDiskFinder.Found(var found) -> {
           attach(control, device, number, found);
           yield new Answer.Accepted();
         }
-        case DiskFinder.NotFound() -> Answer.refused(NewDisk.NOT_FOUND);
-        case DiskFinder.Missing() -> Answer.refused("the disk is missing on that node");
+        case PeerAddedDiskFinder.NotFound() -> Answer.refused(NewDisk.NOT_FOUND);
+        case PeerAddedDiskFinder.Missing() -> Answer.refused("the disk is missing on that node");
       };
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: member {1} cannot be added: {2}", array, number, e.getMessage());
@@ -144,15 +144,16 @@ final class NewDiskFencingGuard {
    * exceeds the timeout continues in the background. If the search finishes late, the requesting
    * node gets the result when it repeats its request.
    */
-  private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
+  private PeerAddedDiskFinder.Result search(PeerAddedDiskFinder.Announcement announcement)
+      throws IOException {
     UUID device = announcement.device();
-    CompletableFuture<DiskFinder.Result> search =
+    CompletableFuture<PeerAddedDiskFinder.Result> search =
         searches.computeIfAbsent(
             device, _ -> Await.start(env.io(), () -> finder.find(announcement)));
-    CompletableFuture<DiskFinder.Result> inTime = search.copy();
+    CompletableFuture<PeerAddedDiskFinder.Result> inTime = search.copy();
     Future<?> timeoutTask =
-        env.after(SEARCH_TIMEOUT, () -> inTime.complete(new DiskFinder.NotFound()));
-    DiskFinder.Result found;
+        env.after(SEARCH_TIMEOUT, () -> inTime.complete(new PeerAddedDiskFinder.NotFound()));
+    PeerAddedDiskFinder.Result found;
     try {
       found = Await.uninterruptibly(inTime, "looking for " + announcement.disk());
     } finally {
@@ -164,7 +165,7 @@ final class NewDiskFencingGuard {
     if (search.isDone()) { // The thread that removes the search from the map owns its result.
       return searches.remove(device, search)
           ? Await.uninterruptibly(search, "looking for " + announcement.disk())
-          : new DiskFinder.NotFound();
+          : new PeerAddedDiskFinder.NotFound();
     }
     Future<?> _ =
         env.after(
@@ -173,14 +174,14 @@ final class NewDiskFencingGuard {
   }
 
   /** Discards the result of a search if the adding node has not asked for it. */
-  private void discardResult(UUID device, CompletableFuture<DiskFinder.Result> search) {
+  private void discardResult(UUID device, CompletableFuture<PeerAddedDiskFinder.Result> search) {
     if (searches.remove(device, search)) {
       BackgroundTasks.onSuccess(search, this::close);
     }
   }
 
-  private void close(DiskFinder.Result late) {
-    if (late instanceof DiskFinder.Found(var found)) {
+  private void close(PeerAddedDiskFinder.Result late) {
+    if (late instanceof PeerAddedDiskFinder.Found(var found)) {
       try {
         found.close();
       } catch (IOException e) {

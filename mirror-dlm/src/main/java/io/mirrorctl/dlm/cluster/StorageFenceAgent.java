@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
@@ -18,7 +18,7 @@ import java.util.concurrent.RejectedExecutionException;
  * <p>Threading: safe to call from any thread.
  */
 final class StorageFenceAgent implements FenceAgent {
-  private static final System.Logger LOG = DlmLogger.of(StorageFenceAgent.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(StorageFenceAgent.class);
 
   private final Collection<DiskServerNodeFencer> fencers;
   private final FenceAgent agent;
@@ -60,7 +60,10 @@ final class StorageFenceAgent implements FenceAgent {
     try {
       io.execute(() -> {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
-          LOG.log(Level.INFO, "{0} could not be fenced on every disk; this node will fence it on each remaining disk before using that disk again", victim);
+          LOG.log(
+              Level.INFO,
+              "{0} could not be fenced on every disk; this node will fence it on each remaining disk before using that disk again",
+              victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.DualClockTimestamp;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.EntryVersionArithmetic;
@@ -21,7 +21,7 @@ import java.util.List;
  * <p>Threading: confined to the event loop.
  */
 final class LeaseRenewer {
-  private static final System.Logger LOG = DlmLogger.of(LeaseRenewer.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(LeaseRenewer.class);
 
   /** Receives the events that concern this node's lease. */
   interface Listener {

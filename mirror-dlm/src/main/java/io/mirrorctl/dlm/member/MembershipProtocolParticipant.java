@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.dlm.lock.Standing;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.lang.System.Logger.Level;
@@ -24,7 +24,8 @@ import java.util.stream.Collectors;
  * from any thread.
  */
 final class MembershipProtocolParticipant implements Standing {
-  private static final System.Logger LOG = DlmLogger.of(MembershipProtocolParticipant.class);
+  private static final System.Logger LOG =
+      Slf4jLoggerBridge.of(MembershipProtocolParticipant.class);
 
   private final MembershipStateMachine member;
   private final MemberSettings settings;

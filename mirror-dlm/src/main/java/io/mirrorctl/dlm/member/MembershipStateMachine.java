@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
 import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.store.SessionEvent;
@@ -29,7 +29,7 @@ import java.util.function.UnaryOperator;
  * ThreadSafeMembership} calls from other threads.
  */
 final class MembershipStateMachine {
-  private static final System.Logger LOG = DlmLogger.of(MembershipStateMachine.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(MembershipStateMachine.class);
 
   /** The lifecycle phase of this incarnation. */
   enum Phase {

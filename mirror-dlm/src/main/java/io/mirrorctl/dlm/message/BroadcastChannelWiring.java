@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.ServiceResult;
@@ -38,7 +38,7 @@ import java.util.function.Consumer;
  * the membership and the lockspace share.
  */
 public final class BroadcastChannelWiring {
-  private static final System.Logger LOG = DlmLogger.of(BroadcastChannelWiring.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(BroadcastChannelWiring.class);
 
   /** The delay before retrying an ejection request that did not reach the ZooKeeper servers. */
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);

@@ -51,7 +51,7 @@ final class MessageSender {
   private boolean releasingToken;
 
   private Optional<Runnable> whenReleased = Optional.empty();
-  private BroadcastTokenValueBlock token = new BroadcastTokenValueBlock(0, false);
+  private TokenLockValueBlock token = new TokenLockValueBlock(0, false);
   private boolean joined;
   private boolean closing;
   private Optional<Runnable> whenReceiverIdle = Optional.empty();
@@ -91,7 +91,7 @@ final class MessageSender {
     Invariant.check(
         current.equals(Optional.of(request)) && holdsToken,
         "a transaction was marked as settled without holding the token");
-    token = new BroadcastTokenValueBlock(token.sequence(), false);
+    token = new TokenLockValueBlock(token.sequence(), false);
   }
 
   void add(BroadcastTokenRequest request) {
@@ -275,7 +275,7 @@ final class MessageSender {
   private void onTokenGranted(Grant grant) {
     holdsToken = true;
     try {
-      token = BroadcastTokenValueBlock.decode(grant.value());
+      token = TokenLockValueBlock.decode(grant.value());
     } catch (IllegalArgumentException e) {
       state.halt(e.getMessage());
     }
@@ -423,7 +423,7 @@ final class MessageSender {
   private void releaseToken(List<ResourceRequest> before) {
     receiver.clearRequest();
     if (state.verified()) {
-      token = new BroadcastTokenValueBlock(state.sequence(), token.interrupted());
+      token = new TokenLockValueBlock(state.sequence(), token.interrupted());
     }
     var requests = new ArrayList<>(before);
     requests.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));

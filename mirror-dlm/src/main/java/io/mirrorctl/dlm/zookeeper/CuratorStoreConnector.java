@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StorePath;
@@ -18,7 +18,7 @@ import org.jspecify.annotations.Nullable;
 
 /** Opens stores on an application's Curator client, with its credentials, namespace and ACLs. */
 public final class CuratorStoreConnector {
-  private static final System.Logger LOG = DlmLogger.of(CuratorStoreConnector.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(CuratorStoreConnector.class);
 
   private final CuratorFramework curator;
   private final String root;
@@ -46,7 +46,7 @@ public final class CuratorStoreConnector {
       String absolute = curator.transactionOp().check().forPath(root).get().getPath();
       new RootZnode(absolute).claim(curator.usingNamespace(null), this::aclOf);
       var session =
-          new ExternalZooKeeperSession(curator.getZookeeperClient().getZooKeeper(), servers);
+          new BorrowedZooKeeperSession(curator.getZookeeperClient().getZooKeeper(), servers);
       session.subscribe(absolute + "/session-events");
       return new ZooKeeperStore(session, new RootZnode(absolute), this::aclOf, loop).open();
     } catch (StoreException e) {

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
@@ -23,7 +23,7 @@ import org.jspecify.annotations.Nullable;
  * ensemble as new if the elected leader has no transactions either.
  */
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
-  private static final System.Logger LOG = DlmLogger.of(DataLossGuardedQuorumPeer.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(DataLossGuardedQuorumPeer.class);
 
   /** The first transaction of the first epoch. */
   private static final long FIRST_ZXID = (1L << 32) + 1;

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -70,7 +70,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  private static final System.Logger LOG = DlmLogger.of(EmbeddedZooKeeper.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(EmbeddedZooKeeper.class);
   private static final long START_TIMEOUT_SECONDS = 60;
   private static final int KEPT_SNAPSHOTS = 3;
   private static final int PURGE_INTERVAL_HOURS = 24;

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static io.mirrorctl.dlm.zookeeper.EnsembleConfiguration.isLoopback;
 
-import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.InetSocketAddress;
@@ -29,7 +29,7 @@ import org.apache.zookeeper.ZooKeeper;
  * <p>Threading: safe to call from any thread.
  */
 final class EnsembleServerTracker {
-  private static final System.Logger LOG = DlmLogger.of(EnsembleServerTracker.class);
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(EnsembleServerTracker.class);
 
   /**
    * The known ensembles, keyed by the configured connect string. The map is process-wide because

@@ -75,7 +75,7 @@ final class ClusterRig implements AutoCloseable {
   private final List<Node> nodes = new CopyOnWriteArrayList<>();
 
   /** The late writes of each node, which are kept for the lifetime of its process. */
-  private final Map<Integer, PostLeaseWriteRegistry> lateWrites = new ConcurrentHashMap<>();
+  private final Map<Integer, LateWriteRegistry> lateWrites = new ConcurrentHashMap<>();
 
   private ClusterRig(Path directory) throws Exception {
     this.directory = directory;
@@ -278,7 +278,7 @@ final class ClusterRig implements AutoCloseable {
     private volatile ZooKeeperStore session;
     private final List<MemberFile> members = new ArrayList<>();
     private final List<String> halts = new CopyOnWriteArrayList<>();
-    private final List<DiskFinder.Announcement> announced = new CopyOnWriteArrayList<>();
+    private final List<PeerAddedDiskFinder.Announcement> announced = new CopyOnWriteArrayList<>();
     private volatile boolean findsDisks = true;
     private Optional<ClusterArray> array = Optional.empty();
     private volatile Predicate<List<StoreOp>> delayed = _ -> false;
@@ -293,7 +293,7 @@ final class ClusterRig implements AutoCloseable {
               new ClusterNode.NodeContext(
                   "c",
                   "node" + number,
-                  lateWrites.computeIfAbsent(number, _ -> new PostLeaseWriteRegistry())),
+                  lateWrites.computeIfAbsent(number, _ -> new LateWriteRegistry())),
               MemberSettings.of(number).with(heartbeat),
               loop -> timeout -> connect(timeout, loop),
               ClusterNode.FailurePolicy.NONE,
@@ -381,12 +381,13 @@ final class ClusterRig implements AutoCloseable {
       array = Optional.of(node.assemble("shared", members, options, coherence, this::find));
     }
 
-    private DiskFinder.Result find(DiskFinder.Announcement announcement) throws IOException {
+    private PeerAddedDiskFinder.Result find(PeerAddedDiskFinder.Announcement announcement)
+        throws IOException {
       announced.add(announcement);
       if (!findsDisks) {
-        return new DiskFinder.NotFound();
+        return new PeerAddedDiskFinder.NotFound();
       }
-      return new DiskFinder.Found(open(Path.of(announcement.disk())));
+      return new PeerAddedDiskFinder.Found(open(Path.of(announcement.disk())));
     }
 
     /** Sets whether this node finds the disks that other nodes add. */
@@ -394,7 +395,7 @@ final class ClusterRig implements AutoCloseable {
       findsDisks = next;
     }
 
-    List<DiskFinder.Announcement> announced() {
+    List<PeerAddedDiskFinder.Announcement> announced() {
       return announced;
     }
 

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
@@ -155,8 +155,7 @@ class IoLeaseGateTest {
       begun.complete(null);
       response.join();
     });
-    try (var device =
-        new LeasedDevice(disk, new ArrayIoLease(gate, new PostLeaseWriteRegistry()))) {
+    try (var device = new LeasedDevice(disk, new ArrayIoLease(gate, new LateWriteRegistry()))) {
       var write =
           CompletableFuture.runAsync(() -> {
             try {
@@ -229,6 +228,6 @@ class IoLeaseGateTest {
     }
     assertThat(gate.lateWrites())
         .hasSize(100)
-        .startsWith(new PostLeaseWriteRange("a", new SectorRange(0, 1)));
+        .startsWith(new LateWriteRange("a", new SectorRange(0, 1)));
   }
 }

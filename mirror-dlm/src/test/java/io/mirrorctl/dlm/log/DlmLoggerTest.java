@@ -18,7 +18,7 @@ class DlmLoggerTest {
     target.addAppender(events);
     target.setAdditive(false);
     target.setLevel(ch.qos.logback.classic.Level.INFO);
-    System.Logger log = DlmLogger.of(DlmLoggerTest.class);
+    System.Logger log = Slf4jLoggerBridge.of(DlmLoggerTest.class);
 
     log.log(Level.DEBUG, "below the level");
     log.log(Level.INFO, "the node's {} text");

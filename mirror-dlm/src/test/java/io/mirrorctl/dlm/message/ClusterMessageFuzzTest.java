@@ -55,11 +55,9 @@ class ClusterMessageFuzzTest {
   static void tokenBlock(byte[] input) {
     var block = new ValueBlock(Bytes.of(Arrays.copyOf(input, ValueBlock.BYTES)), true);
     try {
-      BroadcastTokenValueBlock token = BroadcastTokenValueBlock.decode(block);
-      assertThat(BroadcastTokenValueBlock.decode(new ValueBlock(token.encode(), true)))
-          .isEqualTo(token);
-      assertThat(
-              BroadcastTokenValueBlock.decode(new ValueBlock(block.content(), false)).interrupted())
+      TokenLockValueBlock token = TokenLockValueBlock.decode(block);
+      assertThat(TokenLockValueBlock.decode(new ValueBlock(token.encode(), true))).isEqualTo(token);
+      assertThat(TokenLockValueBlock.decode(new ValueBlock(block.content(), false)).interrupted())
           .isTrue();
     } catch (IllegalArgumentException e) {
       assertThat(e).hasMessageContaining("version");

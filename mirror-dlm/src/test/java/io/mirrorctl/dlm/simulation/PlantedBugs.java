@@ -284,13 +284,13 @@ final class PlantedBugs {
           bug(
               "deaths",
               "a member is marked in sync although a node died during its rebuild",
-              "core/array/internal/sync/FullResyncPass",
+              "core/array/internal/sync/SyncCopyPass",
               "&& cluster.deaths() == initialDeaths;",
               ";"),
           bug(
               "dirty",
               "a member is marked in sync although chunks became dirty during its rebuild",
-              "core/array/internal/sync/FullResyncPass",
+              "core/array/internal/sync/SyncCopyPass",
               "hasSameLegs(current) && bitmap.neededChunks() == 0",
               "hasSameLegs(current)"),
           bug(
@@ -339,7 +339,7 @@ final class PlantedBugs {
           bug(
               "back",
               "a disk is re-added while requests from before its failure are in flight",
-              "core/array/internal/member/MemberDevice",
+              "core/array/internal/member/AbandonableDevice",
               "if (!awaitDrained(detector::mutationsInFlight, DRAIN_TIMEOUT_NANOS) || hasWritesInDoubt()) { throw writesInFlightError(); }",
               ""),
           bug(
@@ -371,7 +371,7 @@ final class PlantedBugs {
                   "device.excludeFromDrain();",
                   "")
               .with(
-                  "core/array/internal/member/MemberDevice",
+                  "core/array/internal/member/AbandonableDevice",
                   "lock.unlock(); } excludeFromDrain();",
                   "lock.unlock(); }"),
           bug(

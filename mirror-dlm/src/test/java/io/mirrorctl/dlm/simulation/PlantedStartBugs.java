@@ -65,7 +65,7 @@ final class PlantedStartBugs {
           bug(
                   "buffer",
                   "a buffer is reused while its request is in flight",
-                  "core/array/internal/member/MemberDevice",
+                  "core/array/internal/member/AbandonableDevice",
                   "request.start(batch)) { return true;",
                   "request.start(batch)) { request.releaseEarly(); return true;")
               .with(

@@ -14,10 +14,10 @@ class BlockWriteLedgerTest {
     ledger.acknowledge(old);
     var acknowledged = ledger.beginWrite(3, 1);
     ledger.acknowledge(acknowledged);
-    var onItsWay = ledger.beginWrite(3, 1);
+    var inFlight = ledger.beginWrite(3, 1);
 
     assertThatCode(() -> read(3, ledger.data(acknowledged))).doesNotThrowAnyException();
-    assertThatCode(() -> read(3, ledger.data(onItsWay))).doesNotThrowAnyException();
+    assertThatCode(() -> read(3, ledger.data(inFlight))).doesNotThrowAnyException();
     assertThatThrownBy(() -> read(3, ledger.data(old))).hasMessageContaining("holds write 1");
     assertThatThrownBy(() -> read(3, new byte[BlockWriteLedger.BLOCK]))
         .hasMessageContaining("holds write 0");

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.cluster;
 
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import java.util.Optional;
 
 /**
@@ -50,7 +50,7 @@ public record ClusterEvent(
     return new ClusterEvent("halted", Optional.of(node), reason, true);
   }
 
-  static ClusterEvent lateWrite(String node, PostLeaseWriteRange write) {
+  static ClusterEvent lateWrite(String node, LateWriteRange write) {
     return new ClusterEvent(
         "late-write",
         Optional.of(node),

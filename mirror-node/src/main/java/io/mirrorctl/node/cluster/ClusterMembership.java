@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.PostLeaseWriteRegistry;
+import io.mirrorctl.dlm.cluster.LateWriteRegistry;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.store.StoreException;
@@ -126,10 +126,7 @@ public final class ClusterMembership implements Closeable {
   /** Creates the state that all successive incarnations of a node share within this process. */
   public static ClusterNode.NodeContext newSelf(ClusterConfig config) {
     return new ClusterNode.NodeContext(
-        config.cluster(),
-        config.node(),
-        new PostLeaseWriteRegistry(),
-        new PastIncarnationIoTracker());
+        config.cluster(), config.node(), new LateWriteRegistry(), new PastIncarnationIoTracker());
   }
 
   /**

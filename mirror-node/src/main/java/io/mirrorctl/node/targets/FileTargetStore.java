@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
-import io.mirrorctl.scsi.state.FileLunStore;
+import io.mirrorctl.scsi.state.FileLunRecordStore;
 import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
@@ -132,7 +132,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public LunRecordStore lunRecordStore(UUID array) {
-    return new FileLunStore(lunFile(array));
+    return new FileLunRecordStore(lunFile(array));
   }
 
   @Override

@@ -29,24 +29,26 @@ class NodeNameChurnTest {
 
   private final Map<Integer, String> liveNodes = new HashMap<>();
   private final Map<Integer, Set<String>> tenures = new HashMap<>();
-  private final Map<Integer, Long> gone = new HashMap<>();
+  private final Map<Integer, Long> departureTimes = new HashMap<>();
   private NodeNumberMap known = NodeNumberMap.NONE;
   private NodeLastSeenTimes seen = NodeLastSeenTimes.NONE;
   private long now = 1_800_000_000_000L;
   private int names;
-  private int renamed;
+  private int reassignments;
 
   /** Runs one simulation and returns the violation, if any. */
   private static Optional<String> simulate(long seed, Bug bug) {
     var cluster = new NodeNameChurnTest();
     var random = new SplittableRandom(seed);
     for (int step = 0; step < STEPS; step++) {
-      Optional<String> wrong = cluster.step(random, bug);
-      if (wrong.isPresent()) {
-        return wrong;
+      Optional<String> violation = cluster.step(random, bug);
+      if (violation.isPresent()) {
+        return violation;
       }
     }
-    return cluster.renamed > 500 ? Optional.empty() : Optional.of("no number got another name");
+    return cluster.reassignments > 500
+        ? Optional.empty()
+        : Optional.of("no number got another name");
   }
 
   private Optional<String> step(SplittableRandom random, Bug bug) {
@@ -62,7 +64,7 @@ class NodeNameChurnTest {
         if (!liveNodes.isEmpty()) {
           int number = pick(liveNodes.keySet(), random);
           liveNodes.remove(number);
-          gone.put(number, now);
+          departureTimes.put(number, now);
           seen = seen.withSeen(Set.of(number), now);
           if (random.nextBoolean()) {
             tenures.put(number, Set.of("array"));
@@ -99,11 +101,11 @@ class NodeNameChurnTest {
       if (number.isEmpty()) {
         return Optional.empty(); // The node retries later.
       }
-      Optional<String> wrong = findViolation(number.get());
-      if (wrong.isPresent()) {
-        return wrong;
+      Optional<String> violation = findViolation(number.get());
+      if (violation.isPresent()) {
+        return violation;
       }
-      renamed++;
+      reassignments++;
     }
     known = known.with(number.get(), name);
     liveNodes.put(number.get(), name);
@@ -119,7 +121,7 @@ class NodeNameChurnTest {
     if (tenures.containsKey(number)) {
       return Optional.of("the slot of number %d waits for a takeover".formatted(number));
     }
-    return now - gone.getOrDefault(number, 0L)
+    return now - departureTimes.getOrDefault(number, 0L)
             < NodeNumberReusePolicy.RESTART_GRACE_PERIOD.toMillis()
         ? Optional.of("the node of number %d has just gone".formatted(number))
         : Optional.empty();

@@ -123,8 +123,8 @@ class NodeNumberAssignmentTest {
   @Tag("slow")
   @Test
   void thousandsOfSuccessiveNamesGetANumberWithBoundedState() throws IOException {
-    for (int life = 0; life < 2_000; life++) {
-      assertThat(claim("container-" + life)).isBetween(1, NodeNumberMap.MAX_NUMBER);
+    for (int round = 0; round < 2_000; round++) {
+      assertThat(claim("container-" + round)).isBetween(1, NodeNumberMap.MAX_NUMBER);
       advanceClock(Duration.ofSeconds(1));
     }
     assertThat(store.read(NodeNumberMap.PATH).join().orElseThrow().data().size()).isLessThan(2_000);
@@ -200,22 +200,22 @@ class NodeNumberAssignmentTest {
     for (String name : List.of("keeper", "before", "after")) {
       claim(name);
     }
-    var keeper = new NodeDepartureRecorder(store, 1, () -> Instant.ofEpochMilli(now.get()));
+    var recorder = new NodeDepartureRecorder(store, 1, () -> Instant.ofEpochMilli(now.get()));
     try (LockManager _ = LockManager.join(cluster(), 1)) {
-      keeper.recordDeath(new Incarnation(2, 2));
-      keeper.recordEjection(new Incarnation(2, 2));
-      keeper.recordEjection(new Incarnation(3, 3));
-      keeper.recordDeath(new Incarnation(3, 3));
+      recorder.recordDeath(new Incarnation(2, 2));
+      recorder.recordEjection(new Incarnation(2, 2));
+      recorder.recordEjection(new Incarnation(3, 3));
+      recorder.recordDeath(new Incarnation(3, 3));
       assertThat(NodeDepartureRecorder.readLastSeen(store).byNode().values())
           .noneMatch(NodeLastSeenTimes.Sighting::lost);
 
-      keeper.recordDeath(
+      recorder.recordDeath(
           new Incarnation(3, 4)); // The node returned, and then died without being ejected.
       assertThat(NodeDepartureRecorder.readLastSeen(store).isLost(3)).isTrue();
     }
   }
 
-  private ClusterMembership take(ClusterConfig config) throws IOException {
+  private ClusterMembership joinCluster(ClusterConfig config) throws IOException {
     return ClusterMembership.join(
         config, ClusterMembership.newSelf(config), Env.system(), _ -> {}, () -> false);
   }
@@ -226,16 +226,16 @@ class NodeNumberAssignmentTest {
     ClusterConfig config =
         ClusterConfig.of("c", "dead", zookeeper.connectString())
             .withSessionTimeout(Duration.ofSeconds(8));
-    take(config).kill();
-    Path asked = directory.resolve("asked");
+    joinCluster(config).kill();
+    Path fenceStarted = directory.resolve("asked");
     Path go = directory.resolve("go");
     ClusterConfig late =
         ClusterConfig.of("c", "late", zookeeper.connectString())
             .withSessionTimeout(Duration.ofSeconds(8))
-            .withFence("touch %s; until [ -e %s ]; do sleep 0.1; done".formatted(asked, go));
+            .withFence("touch %s; until [ -e %s ]; do sleep 0.1; done".formatted(fenceStarted, go));
     try (ExecutorService threads = Executors.newCachedThreadPool()) {
-      Future<ClusterMembership> taken = threads.submit(() -> take(late));
-      while (Files.notExists(asked)) {
+      Future<ClusterMembership> membership = threads.submit(() -> joinCluster(late));
+      while (Files.notExists(fenceStarted)) {
         Thread.sleep(10);
       }
       StoreEntry names = store.read(NodeNumberMap.PATH).join().orElseThrow();
@@ -246,7 +246,8 @@ class NodeNumberAssignmentTest {
                   List.of(new StoreOp.Put(NodeNumberMap.PATH, others.encode(), names.version())))
               .join();
       Files.createFile(go);
-      assertThatThrownBy(taken::get).hasMessageContaining("number 2 was assigned to node other");
+      assertThatThrownBy(membership::get)
+          .hasMessageContaining("number 2 was assigned to node other");
     }
     assertThat(ClusterRoster.read(store).join().nodes()).isEmpty();
   }

@@ -25,12 +25,12 @@ class ZooKeeperLocationTest {
   })
   void aRootIsGivenSeparatelyOrAfterTheServers(
       String address, String root, String znode, String asText) {
-    ZooKeeperLocation place = ZooKeeperLocation.of(address, Optional.ofNullable(root));
+    ZooKeeperLocation location = ZooKeeperLocation.of(address, Optional.ofNullable(root));
 
-    assertThat(place.optionsFor("c").root()).isEqualTo(znode);
-    assertThat(place).hasToString(asText);
-    assertThat(ZooKeeperLocation.of(asText, Optional.empty())).isEqualTo(place);
-    assertThat(ZooKeeperLocation.of(place.optionsFor("c"))).isEqualTo(place);
+    assertThat(location.optionsFor("c").root()).isEqualTo(znode);
+    assertThat(location).hasToString(asText);
+    assertThat(ZooKeeperLocation.of(asText, Optional.empty())).isEqualTo(location);
+    assertThat(ZooKeeperLocation.of(location.optionsFor("c"))).isEqualTo(location);
   }
 
   @Test

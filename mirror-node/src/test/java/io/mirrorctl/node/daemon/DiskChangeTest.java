@@ -7,7 +7,7 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class DiskChangeTest {
-  private static String given(String state) {
+  private static String addMessage(String state) {
     var spare = new ArrayDetail.Member(-1, "/c", "spare", 0, 0, false, Optional.empty());
     var array =
         new ArrayDetail(
@@ -32,11 +32,11 @@ class DiskChangeTest {
   /** On a shared array, the spare takes the role only after the command has returned. */
   @Test
   void aSpareReplacesAMissingMember() {
-    assertThat(given("degraded")).isEqualTo("/c takes the place of a missing member");
+    assertThat(addMessage("degraded")).isEqualTo("/c takes the place of a missing member");
   }
 
   @Test
   void aSpareOfAHealthyArrayStaysASpareUntilTheArrayGrows() {
-    assertThat(given("clean")).contains("is a spare", "mirrorctl grow vol --members 3");
+    assertThat(addMessage("clean")).contains("is a spare", "mirrorctl grow vol --members 3");
   }
 }

@@ -23,16 +23,16 @@ final class FakeArrays implements LunArrayProvider {
   final List<UUID> opened = new ArrayList<>();
   final Set<UUID> closed = new HashSet<>();
   final Set<UUID> atomic = new HashSet<>();
-  final Set<String> away = new HashSet<>();
+  final Set<String> offline = new HashSet<>();
   long size = 1 << 20;
   boolean inUse = true;
-  boolean endFails;
+  boolean tailWriteFails;
   Optional<String> stuck = Optional.empty();
   FakeLunLabels labels = new FakeLunLabels("node n1");
 
   @Override
   public ArrayProperties find(String array) throws IOException {
-    if (!inUse || away.contains(array)) {
+    if (!inUse || offline.contains(array)) {
       throw new IOException("no array " + array);
     }
     return new ArrayProperties(
@@ -49,9 +49,9 @@ final class FakeArrays implements LunArrayProvider {
       @Override
       public long sizeBytes() {
         try {
-          LunLabelStore.LabelStorage place = labels.of(array).orElseThrow();
-          boolean isFit = admission.isEmpty() || admission.get().admits(place);
-          return isFit ? size : 0;
+          LunLabelStore.LabelStorage storage = labels.of(array).orElseThrow();
+          boolean admitted = admission.isEmpty() || admission.get().admits(storage);
+          return admitted ? size : 0;
         } catch (IOException e) {
           throw new UncheckedIOException(e);
         }
@@ -90,7 +90,7 @@ final class FakeArrays implements LunArrayProvider {
   @Override
   public void setAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException {
     assertThat(claimed).as("nobody else writes before").contains(array);
-    if (endFails) {
+    if (tailWriteFails) {
       throw new IOException("the end of the array cannot be written");
     }
     if (keeps) {

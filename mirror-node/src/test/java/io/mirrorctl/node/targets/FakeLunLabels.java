@@ -26,16 +26,16 @@ record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> unreachable)
   }
 
   /** Returns the LUN label of an array that has one. */
-  LunLabel card(UUID array) throws IOException {
-    return place(array).read().label().orElseThrow();
+  LunLabel label(UUID array) throws IOException {
+    return storage(array).read().label().orElseThrow();
   }
 
   @Override
   public Optional<LabelStorage> of(UUID array) {
-    return unreachable.contains(array) ? Optional.empty() : Optional.of(place(array));
+    return unreachable.contains(array) ? Optional.empty() : Optional.of(storage(array));
   }
 
-  private LabelStorage place(UUID array) {
+  private LabelStorage storage(UUID array) {
     return new LabelStorage() {
       @Override
       public StoredLabel read() throws IOException {
@@ -44,14 +44,14 @@ record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> unreachable)
       }
 
       @Override
-      public long write(Optional<LunLabel> card) {
+      public long write(Optional<LunLabel> label) {
         long number = notes.getOrDefault(array, new Note(0, "")).number() + 1;
         notes.put(
             array,
             new Note(
                 number,
-                card.map(LunLabel::encode).orElse(""),
-                card.map(LunLabel::attributes).orElse(0),
+                label.map(LunLabel::encode).orElse(""),
+                label.map(LunLabel::attributes).orElse(0),
                 0));
         return number;
       }

@@ -42,7 +42,7 @@ class InterlinkForwardingServiceTest {
    * Returns the settings of a head that uses an array of the given size. A size of 0 means that the
    * head does not have the array.
    */
-  private InterlinkCompatibilitySettings terms(long size, IscsiHeadsSnapshot heads)
+  private InterlinkCompatibilitySettings settings(long size, IscsiHeadsSnapshot heads)
       throws IOException {
     var lun =
         new TargetRecord.Lun(
@@ -86,7 +86,7 @@ class InterlinkForwardingServiceTest {
         true);
   }
 
-  private Optional<String> other(int group, IscsiHeadsSnapshot heads) {
+  private Optional<String> peerOf(int group, IscsiHeadsSnapshot heads) {
     var served = served(512);
     return link(group, heads, served).other().map(InterlinkPeer::name);
   }
@@ -95,28 +95,30 @@ class InterlinkForwardingServiceTest {
   void aThirdHeadBreaksNoLinkAndReplacesAHeadThatDies() {
     IscsiHeadsSnapshot heads =
         IscsiHeadsSnapshot.of(List.of(linked(1, 9), linked(2, 4), linked(3, 7)));
-    assertThat(other(1, heads)).isEmpty();
-    assertThat(other(2, heads)).contains("n3");
-    assertThat(other(3, heads)).contains("n2");
+    assertThat(peerOf(1, heads)).isEmpty();
+    assertThat(peerOf(2, heads)).contains("n3");
+    assertThat(peerOf(3, heads)).contains("n2");
 
     assertThat(heads.candidates(ARRAY, true).map(head -> head.entry().group()))
         .as("who becomes the master first")
         .containsExactly(2, 3, 1);
 
     IscsiHeadsSnapshot left = heads.withLiveness(incarnation -> incarnation == 4);
-    assertThat(other(1, left)).contains("n3");
-    assertThat(other(3, left)).contains("n1");
+    assertThat(peerOf(1, left)).contains("n3");
+    assertThat(peerOf(3, left)).contains("n1");
   }
 
   @Test
   void headsThatSeeDifferentArraySizesAreIncompatible() throws IOException {
     IscsiHeadsSnapshot both = IscsiHeadsSnapshot.of(List.of(head(1, true), head(2, true)));
-    assertThat(terms(1 << 20, both)).isEqualTo(terms(1 << 20, both)).isNotEqualTo(terms(512, both));
+    assertThat(settings(1 << 20, both))
+        .isEqualTo(settings(1 << 20, both))
+        .isNotEqualTo(settings(512, both));
   }
 
   @Test
   void aHeadWithoutTheArrayAgreesWithTheOneThatHasIt() throws IOException {
     IscsiHeadsSnapshot one = IscsiHeadsSnapshot.of(List.of(head(1, true), head(2, false)));
-    assertThat(terms(1 << 20, one)).isEqualTo(terms(0, one));
+    assertThat(settings(1 << 20, one)).isEqualTo(settings(0, one));
   }
 }

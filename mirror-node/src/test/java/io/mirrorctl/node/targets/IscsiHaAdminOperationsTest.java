@@ -43,7 +43,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
       there.targets.leaveMultiHead();
-      there.gates.close();
+      there.headGroup.close();
       assertThat(here.targets.operations().forget("n2"))
           .contains("n2 was removed from the list of iSCSI heads");
     }
@@ -69,7 +69,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
         LunRecord _ = state.enter();
       }
       var stop = CompletableFuture.runAsync(here.multiHead::handOver);
-      until(() -> busy.stream().allMatch(IscsiHaAdminOperationsTest::isWanted));
+      until(() -> busy.stream().allMatch(IscsiHaAdminOperationsTest::isChangePending));
       busy.forEach(LunRecordAccessor::leave);
       stop.join();
       assertThat(here.multiHead.status(Map.of()).luns())
@@ -92,15 +92,15 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
             there.multiHead.served().units().values().iterator().next().state();
         LunRecord _ = busy.enter();
         Thread _ = Thread.ofVirtual().start(answer);
-        until(() -> isWanted(busy));
+        until(() -> isChangePending(busy));
       }
       assertThatThrownBy(answer::get)
           .hasMessageContaining("n1 is still the master of vol: n2 is offline");
     }
   }
 
-  private static List<Optional<String>> preferred(MultiHeadTestNode asked) {
-    return asked.multiHead.status(Map.of()).luns().stream()
+  private static List<Optional<String>> preferred(MultiHeadTestNode observer) {
+    return observer.multiHead.status(Map.of()).luns().stream()
         .map(IscsiHeadsStatus.Lun::preferred)
         .toList();
   }
@@ -204,7 +204,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
   }
 
   /** Returns whether a head that is changing the record is waiting for the commands in progress. */
-  private static boolean isWanted(LunRecordAccessor state) {
+  private static boolean isChangePending(LunRecordAccessor state) {
     boolean entered = state.tryEnter() != null;
     if (entered) {
       state.leave();

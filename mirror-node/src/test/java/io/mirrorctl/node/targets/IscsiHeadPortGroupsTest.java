@@ -155,7 +155,7 @@ class IscsiHeadPortGroupsTest {
   void allHeadsReportThatOnlyTheInterlinkedHeadsReachTheMaster() {
     IscsiHeadsSnapshot three = IscsiHeadsSnapshot.of(List.of(head(1), head(2), head(3)));
     LunRecord assignment = recordWithMaster(LunMasterAssignment.NONE, three, 1);
-    LunRecord ledByThird = recordWithMaster(LunMasterAssignment.NONE, three, 3);
+    LunRecord thirdAsMaster = recordWithMaster(LunMasterAssignment.NONE, three, 3);
     for (int own = 1; own <= 3; own++) {
       var link = new ScsiCommandForwarder(_ -> Optional.empty(), Env.system());
       var groups =
@@ -164,7 +164,7 @@ class IscsiHeadPortGroupsTest {
       assertThat(states(groups, assignment))
           .containsExactly(
               AccessState.OPTIMIZED, AccessState.NON_OPTIMIZED, AccessState.UNAVAILABLE);
-      assertThat(states(groups, ledByThird))
+      assertThat(states(groups, thirdAsMaster))
           .containsExactly(AccessState.UNAVAILABLE, AccessState.UNAVAILABLE, AccessState.OPTIMIZED);
     }
   }

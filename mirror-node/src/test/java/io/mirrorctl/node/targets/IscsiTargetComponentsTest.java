@@ -10,7 +10,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class IscsiTargetComponentsTest {
-  private final List<String> done = new ArrayList<>();
+  private final List<String> steps = new ArrayList<>();
 
   /** The step that fails, such as "begin b". */
   private String failingStep = "";
@@ -19,11 +19,12 @@ class IscsiTargetComponentsTest {
       new IscsiTargetComponents(component("a"), component("b"), component("c"));
 
   private Component component(String name) {
-    return new Component(name, () -> note("begin " + name), () -> note("end " + name), () -> "ok");
+    return new Component(
+        name, () -> runStep("begin " + name), () -> runStep("end " + name), () -> "ok");
   }
 
-  private void note(String what) throws IOException {
-    done.add(what);
+  private void runStep(String what) throws IOException {
+    steps.add(what);
     if (what.equals(failingStep)) {
       throw new IOException(what);
     }
@@ -40,7 +41,7 @@ class IscsiTargetComponentsTest {
     components.startThrough("c");
     components.stopThrough("c");
     components.stopThrough("a");
-    assertThat(done).containsExactly("begin a", "begin b", "begin c", "end c", "end b", "end a");
+    assertThat(steps).containsExactly("begin a", "begin b", "begin c", "end c", "end b", "end a");
     assertThat(states()).containsOnly("waiting");
   }
 
@@ -49,7 +50,7 @@ class IscsiTargetComponentsTest {
     failingStep = "begin b";
     assertThatThrownBy(() -> components.startThrough("c")).hasMessage("begin b");
     components.stopThrough("a");
-    assertThat(done).containsExactly("begin a", "begin b", "end b", "end a");
+    assertThat(steps).containsExactly("begin a", "begin b", "end b", "end a");
   }
 
   @Test
@@ -57,6 +58,6 @@ class IscsiTargetComponentsTest {
     components.startThrough("c");
     failingStep = "end b";
     assertThatThrownBy(() -> components.stopThrough("a")).hasMessage("end b");
-    assertThat(done).endsWith("end c", "end b", "end a");
+    assertThat(steps).endsWith("end c", "end b", "end a");
   }
 }

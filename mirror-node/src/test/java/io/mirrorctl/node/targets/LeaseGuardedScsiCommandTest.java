@@ -29,31 +29,32 @@ import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 
 class LeaseGuardedScsiCommandTest {
-  private static final long LEFT = 7;
-  private static final long WAIT = 9;
+  private static final long VALIDITY = 7;
+  private static final long MAX_WAIT = 9;
 
   /**
    * A fake master that records how long initiators rely on each command that it receives, and how
    * long the command may wait.
    */
   private static final class Master implements LunMasterCommandForwarder {
-    private final List<Long> counts = new ArrayList<>();
+    private final List<Long> timeLimits = new ArrayList<>();
 
     private final List<ForwardedCommand> commands = new ArrayList<>();
 
-    private boolean note(ForwardedCommand forwarded) {
+    private boolean recordCommand(ForwardedCommand forwarded) {
       commands.add(forwarded);
-      return counts.add(forwarded.remainingValidityNanos()) && counts.add(forwarded.maxWaitNanos());
+      return timeLimits.add(forwarded.remainingValidityNanos())
+          && timeLimits.add(forwarded.maxWaitNanos());
     }
 
     @Override
     public boolean start(Batch batch, ForwardedCommand forwarded) {
-      return note(forwarded);
+      return recordCommand(forwarded);
     }
 
     @Override
     public ScsiResult execute(ForwardedCommand forwarded) {
-      assertThat(note(forwarded)).isTrue();
+      assertThat(recordCommand(forwarded)).isTrue();
       return ScsiResult.GOOD;
     }
 
@@ -71,12 +72,12 @@ class LeaseGuardedScsiCommandTest {
 
     @Override
     public long remainingValidityNanos() {
-      return LEFT;
+      return VALIDITY;
     }
 
     @Override
     public long maxWaitNanos() {
-      return WAIT;
+      return MAX_WAIT;
     }
 
     @Override
@@ -85,7 +86,7 @@ class LeaseGuardedScsiCommandTest {
     }
   }
 
-  private static Nexus connectBehind(Master master) throws IOException {
+  private static Nexus connectViaProxy(Master master) throws IOException {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
           @Override
@@ -93,11 +94,12 @@ class LeaseGuardedScsiCommandTest {
             return master;
           }
         };
-    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    var properties =
+        new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
     LunRecordAccessor state = LunRecordAccessor.open(new NoOpLunStore(), 1, Env.system());
     var target = new ScsiTarget("iqn.2026-01.test:disks", 2);
     var disk = new SimDisk("data", 1 << 20);
-    target.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));
+    target.map(0, new LogicalUnit(disk, properties, state, heads, Env.system()));
     return target.connect(new InitiatorPort("iqn.2026-01.test:host", 1), 2);
   }
 
@@ -109,7 +111,7 @@ class LeaseGuardedScsiCommandTest {
   @Test
   void theMasterLearnsHowLongTheInitiatorReliesOnAWrite() throws IOException {
     var master = new Master();
-    Nexus session = connectBehind(master);
+    Nexus session = connectViaProxy(master);
     // The first command of a new session
     ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
     ByteBuffer data = ByteBuffer.allocate(512);
@@ -118,26 +120,26 @@ class LeaseGuardedScsiCommandTest {
     assertThat(take(session, write).start(Batch.withoutFiles(), data, new Initiator())).isTrue();
     ScsiResult _ = take(session, write).execute(data, new Initiator());
 
-    assertThat(master.counts).containsExactly(LEFT, WAIT, LEFT, WAIT);
+    assertThat(master.timeLimits).containsExactly(VALIDITY, MAX_WAIT, VALIDITY, MAX_WAIT);
   }
 
   @Test
   void aResponseFromTheMasterRequiresTheLocalLease() throws IOException {
     var master = new Master();
-    Nexus session = connectBehind(master);
+    Nexus session = connectViaProxy(master);
     // The first command of a new session
     ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
     var hasLease = new AtomicBoolean(true);
-    var isOver = new AtomicBoolean();
+    var sessionEnded = new AtomicBoolean();
     var initiator = new Initiator();
     ScsiCommand write = session.accept(0, HexFormat.of().parseHex("2a000000000500000100"));
-    var command = new LeaseGuardedScsiCommand(write, hasLease::get, () -> isOver.set(true));
+    var command = new LeaseGuardedScsiCommand(write, hasLease::get, () -> sessionEnded.set(true));
     assertThat(command.start(Batch.withoutFiles(), ByteBuffer.allocate(512), initiator)).isTrue();
 
     hasLease.set(false);
     master.commands.getLast().onEnded(ScsiResult.GOOD);
 
     assertThat(initiator.results).as("the answer").containsExactly(ScsiResult.UNANSWERED);
-    assertThat(isOver).isTrue();
+    assertThat(sessionEnded).isTrue();
   }
 }

@@ -29,14 +29,14 @@ class LunLabelTest {
 
   @Test
   void aLabelIsEncodedAsLinesOfText() throws IOException {
-    var card =
+    var label =
         new LunLabel(
             "node n1 of ours",
             "iqn.2026-01.com.example:disks",
             7,
             LunRecord.initial(0x3000000000000001L));
-    assertThat(card.encode()).isEqualTo(TEXT);
-    assertThat(LunLabel.decode(TEXT)).isEqualTo(card);
+    assertThat(label.encode()).isEqualTo(TEXT);
+    assertThat(LunLabel.decode(TEXT)).isEqualTo(label);
   }
 
   @ParameterizedTest
@@ -77,21 +77,21 @@ class LunLabelTest {
   @Test
   void theBlockSizesAreOutsideTheText() throws IOException {
     assertThat(LunLabel.read(new Note(1, TEXT), false).orElseThrow().blocks()).isEmpty();
-    LunLabel card = LunLabel.read(new Note(1, TEXT, 0x0c09, 0), false).orElseThrow();
-    assertThat(card.blocks()).contains(new LunLabel.Blocks(512, 4096));
-    assertThat(card.attributes()).isEqualTo(0x0c09);
-    assertThat(card.encode()).isEqualTo(TEXT);
+    LunLabel label = LunLabel.read(new Note(1, TEXT, 0x0c09, 0), false).orElseThrow();
+    assertThat(label.blocks()).contains(new LunLabel.Blocks(512, 4096));
+    assertThat(label.attributes()).isEqualTo(0x0c09);
+    assertThat(label.encode()).isEqualTo(TEXT);
     assertThatThrownBy(() -> LunLabel.read(new Note(1, TEXT, 0x090c, 0), false))
         .hasMessageContaining("invalid");
   }
 
   @Test
   void anUnmappedLabelRemembersItsOwner() throws IOException {
-    LunLabel card = LunLabel.decode(TEXT);
-    String text = card.unmapped().encode();
+    LunLabel label = LunLabel.decode(TEXT);
+    String text = label.unmapped().encode();
     assertThat(text)
         .contains("owner nobody\ntarget iqn.2026-01.com.example:disks node n1 of ours\n");
-    assertThat(LunLabel.decode(text).lastMapping()).contains(card);
+    assertThat(LunLabel.decode(text).lastMapping()).contains(label);
     assertThat(LunLabel.decode(text.replaceFirst("target .*", "target nobody")).lastMapping())
         .isEmpty();
   }

@@ -36,12 +36,12 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     assertThat(outcome(host, lun, "5f 01 05 0000 00000018 00", key + none + rest))
         .isEqualTo("GOOD");
     host.close();
-    LunRecord record = arrays.labels.card(ARRAY).record();
+    LunRecord record = arrays.labels.label(ARRAY).record();
     assertThat(record.reservations().held()).isPresent();
     return record;
   }
 
-  static TargetChangeRequest.Map known(boolean moved, boolean copy) {
+  static TargetChangeRequest.Map mapWithOrigin(boolean moved, boolean copy) {
     return TargetChangeRequest.Map.builder(DISKS, "vol").moved(moved).copy(copy).build();
   }
 
@@ -61,7 +61,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
 
       assertThat(targets.registry().localRecord(DISKS).orElseThrow().lun(1).orElseThrow().array())
           .isEqualTo("vol");
-      LunRecord after = arrays.labels.card(ARRAY).record();
+      LunRecord after = arrays.labels.label(ARRAY).record();
       assertThat(after.reservations()).isEqualTo(before.reservations());
       assertThat(after.identity()).isEqualTo(before.identity());
     }
@@ -86,18 +86,18 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
           .hasMessageContaining("--copy");
       assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns()).isEmpty();
 
-      targets.operations().change(known(true, false));
-      LunLabel now = arrays.labels.card(ARRAY);
+      targets.operations().change(mapWithOrigin(true, false));
+      LunLabel now = arrays.labels.label(ARRAY);
       assertThat(now.owner()).isEqualTo("node n2");
       assertThat(now.record().reservations()).isEqualTo(before.reservations());
 
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
-      assertThat(arrays.labels.card(ARRAY).isUnmapped()).isTrue();
-      assertThat(arrays.labels.card(ARRAY).record())
+      assertThat(arrays.labels.label(ARRAY).isUnmapped()).isTrue();
+      assertThat(arrays.labels.label(ARRAY).record())
           .isEqualTo(LunRecord.initial(before.identity()));
-      assertThatThrownBy(() -> targets.operations().change(known(true, false)))
+      assertThatThrownBy(() -> targets.operations().change(mapWithOrigin(true, false)))
           .hasMessageContaining("omit --moved");
-      targets.operations().change(known(false, true));
+      targets.operations().change(mapWithOrigin(false, true));
       assertThat(targets.registry().list().getFirst().luns().getFirst().identity())
           .startsWith("naa.3")
           .doesNotContain(HexFormat.of().toHexDigits(before.identity()));
@@ -114,7 +114,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     }
   }
 
-  private static Reservations reserved(NodeTargetManager targets) {
+  private static Reservations reservations(NodeTargetManager targets) {
     return targets.registry().unit(ARRAY).orElseThrow().state().record().reservations();
   }
 
@@ -146,13 +146,15 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     copyState(old, state);
     try (NodeTargetManager targets = open()) {
       assertThat(targets.registry().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
-      assertThat(reserved(targets).held()).as("the disks are newer").isPresent();
+      assertThat(reservations(targets).held()).as("the disks are newer").isPresent();
     }
     Path record = state.resolve(ARRAY + ".lun");
     Files.copy(old.resolve(ARRAY + ".lun"), record, StandardCopyOption.REPLACE_EXISTING);
     try (NodeTargetManager targets = open()) {
       assertThat(targets.registry().list().getFirst().luns().getFirst().state()).isEqualTo("ready");
-      assertThat(reserved(targets).held()).as("an earlier release has changed the file").isEmpty();
+      assertThat(reservations(targets).held())
+          .as("an earlier release has changed the file")
+          .isEmpty();
     }
   }
 
@@ -167,7 +169,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       arrays.labels.unreachable().clear();
       targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
       targets.operations().change(new TargetChangeRequest.Map(DISKS + "2", "vol"));
-      assertThat(arrays.labels.card(ARRAY).record().reservations()).isEqualTo(Reservations.NONE);
+      assertThat(arrays.labels.label(ARRAY).record().reservations()).isEqualTo(Reservations.NONE);
     }
   }
 
@@ -175,7 +177,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   void aCopyKeepsItsOwnNameWhenItIsMappedAgain() throws Exception {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
-      targets.operations().change(known(false, true));
+      targets.operations().change(mapWithOrigin(false, true));
       String name = targets.registry().list().getFirst().luns().getFirst().identity();
       targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       targets.operations().change(map());
@@ -212,8 +214,8 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     arrays.labels.notes().compute(ARRAY, (_, note) -> new Note(note.number(), note.text()));
     try (NodeTargetManager targets = open()) {
       assertThat(targets.registry().unit(ARRAY).orElseThrow().isReady()).isTrue();
-      assertThat(arrays.labels.card(ARRAY).blocks()).contains(new LunLabel.Blocks(512, 4096));
-      assertThat(arrays.labels.card(ARRAY).record().reservations())
+      assertThat(arrays.labels.label(ARRAY).blocks()).contains(new LunLabel.Blocks(512, 4096));
+      assertThat(arrays.labels.label(ARRAY).record().reservations())
           .isEqualTo(before.reservations());
     }
   }
@@ -230,16 +232,16 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     var forced = TargetChangeRequest.Map.builder(DISKS, "vol").force(true).moved(true).build();
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
-      arrays.endFails = true;
+      arrays.tailWriteFails = true;
       assertThatThrownBy(() -> targets.operations().change(forced))
           .hasMessageContaining("cannot be written");
-      arrays.endFails = false;
-      for (TargetChangeRequest.Map map : List.of(map(), known(true, false))) {
+      arrays.tailWriteFails = false;
+      for (TargetChangeRequest.Map map : List.of(map(), mapWithOrigin(true, false))) {
         assertThatThrownBy(() -> targets.operations().change(map))
             .hasMessageContaining("--moved --force");
       }
       targets.operations().change(forced);
-      assertThat(reserved(targets)).isEqualTo(Reservations.NONE);
+      assertThat(reservations(targets)).isEqualTo(Reservations.NONE);
     }
   }
 
@@ -256,8 +258,8 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     }
     copyState(old, state); // The record and the label exist, but the target lacks the LUN.
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(known(true, false));
-      assertThat(reserved(targets)).isEqualTo(before.reservations());
+      targets.operations().change(mapWithOrigin(true, false));
+      assertThat(reservations(targets)).isEqualTo(before.reservations());
     }
   }
 

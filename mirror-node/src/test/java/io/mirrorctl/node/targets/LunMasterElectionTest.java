@@ -29,7 +29,7 @@ class LunMasterElectionTest {
   private static final UUID ARRAY = new UUID(1, 1);
 
   private long now;
-  private final AtomicBoolean lacksThread = new AtomicBoolean();
+  private final AtomicBoolean outOfThreads = new AtomicBoolean();
 
   /** An action that runs before the next task. */
   private final AtomicReference<Runnable> beforeNextTask = new AtomicReference<>(() -> {});
@@ -56,7 +56,7 @@ class LunMasterElectionTest {
   }
 
   private void execute(Runnable task) {
-    if (lacksThread.getAndSet(false)) {
+    if (outOfThreads.getAndSet(false)) {
       throw new OutOfMemoryError("unable to create native thread");
     }
     beforeNextTask.getAndSet(() -> {}).run();
@@ -66,9 +66,10 @@ class LunMasterElectionTest {
   @BeforeEach
   void start() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
-    var shape = new LogicalUnitProperties(ARRAY, "disk", 512, 4096, false, false, false, false);
+    var properties =
+        new LogicalUnitProperties(ARRAY, "disk", 512, 4096, false, false, false, false);
     state = LunRecordAccessor.open(new NoOpLunStore(), 1, env);
-    var logical = new LogicalUnit(disk, shape, state, env);
+    var logical = new LogicalUnit(disk, properties, state, env);
     units =
         Map.of(
             ARRAY,
@@ -144,7 +145,7 @@ class LunMasterElectionTest {
   @Test
   void aHeadBecomesMasterOnceAThreadIsAvailable() {
     firstHasArray = false;
-    lacksThread.set(true);
+    outOfThreads.set(true);
     runElections();
     second.awaitElection(ARRAY);
     assertThat(master()).contains(2);

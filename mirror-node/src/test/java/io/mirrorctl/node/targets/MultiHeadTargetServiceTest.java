@@ -133,7 +133,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
               .change(new TargetChangeRequest.Allow(A, TargetChangeRequest.ANY));
       Nexus session = next.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       var seen = new ArrayList<String>();
-      next.opened =
+      next.onPortalsOpen =
           () -> {
             next.targets.logins().offersFor(HOST).forEach(offer -> seen.add(offer.target()));
             seen.add(outcome(session, 0, WRITE));
@@ -152,7 +152,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
         var here = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       var done = new AtomicBoolean();
-      CompletableFuture<Void> hearing =
+      CompletableFuture<Void> following =
           CompletableFuture.runAsync(() -> {
             while (!done.get()) {
               there.follow();
@@ -162,7 +162,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
         here.map(A, "vol" + i);
       }
       done.set(true);
-      hearing.join();
+      following.join();
       assertThat(here.multiHead.status(Map.of()).luns())
           .hasSize(10)
           .allMatch(lun -> lun.master().equals(Optional.of("n2")));
@@ -174,7 +174,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
   void theHeadThatMapsAnArrayIsItsMasterEvenDuringATakeover() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1)) {
       node.create(A);
-      node.arrays.away.set(10);
+      node.arrays.offlineLookups.set(10);
       node.map(A, "vol");
       assertThat(isMaster(node, node.arrays.find("vol").uuid())).isTrue();
     }

@@ -29,34 +29,34 @@ final class MultiHeadTestNode implements AutoCloseable {
   final Arrays arrays = new Arrays();
   final ClusterTargetStore store;
   final ClusterTextRecordStore luns;
-  final IscsiHeadGroupMembership gates;
+  final IscsiHeadGroupMembership headGroup;
   final NodeTargetManager targets;
   final MultiHeadTargetService multiHead;
 
   /** A hook that runs as soon as initiators can connect. */
-  Runnable opened = () -> {};
+  Runnable onPortalsOpen = () -> {};
 
   MultiHeadTestNode(EmbeddedZooKeeper server, int number) throws IOException {
     this(server, number, true);
   }
 
-  MultiHeadTestNode(EmbeddedZooKeeper server, int number, boolean begins) throws IOException {
+  MultiHeadTestNode(EmbeddedZooKeeper server, int number, boolean autoStart) throws IOException {
     member = new RealMember(server, "/targets-of-heads", number);
     Lockspace.Node node = member.node();
     store = new ClusterTargetStore(node);
     luns = new ClusterTextRecordStore(node, "luns");
-    gates = IscsiHeadGroupMembership.join(node, member.membership(), Map.of());
+    headGroup = IscsiHeadGroupMembership.join(node, member.membership(), Map.of());
     targets = new NodeTargetManager("n" + number, arrays, new NoOpLoginReport(), Env.system());
     multiHead =
         targets.joinMultiHead(
-            gates,
+            headGroup,
             store,
             number,
             new NodeTargetManager.PortalControl() {
               @Override
-              public void open(Consumer<List<Endpoint>> shows) {
-                shows.accept(List.of(new Endpoint.Tcp("10.0.0." + number, 3260)));
-                opened.run();
+              public void open(Consumer<List<Endpoint>> onListening) {
+                onListening.accept(List.of(new Endpoint.Tcp("10.0.0." + number, 3260)));
+                onPortalsOpen.run();
               }
 
               @Override
@@ -64,7 +64,7 @@ final class MultiHeadTestNode implements AutoCloseable {
             },
             new InterlinkForwardingService.Setup(
                 Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
-    if (begins) {
+    if (autoStart) {
       multiHead.start();
     }
   }
@@ -108,7 +108,7 @@ final class MultiHeadTestNode implements AutoCloseable {
     private final FakeLunLabels labels = new FakeLunLabels("cluster c");
 
     /** The number of further lookups that find an array not yet running. */
-    final AtomicInteger away = new AtomicInteger();
+    final AtomicInteger offlineLookups = new AtomicInteger();
 
     @Override
     public ArrayProperties find(String array) {
@@ -123,7 +123,9 @@ final class MultiHeadTestNode implements AutoCloseable {
       return new ForwardingDevice(new SimDisk(name, 1 << 20)) {
         @Override
         public long sizeBytes() {
-          return away.getAndUpdate(left -> Math.max(0, left - 1)) > 0 ? 0 : super.sizeBytes();
+          return offlineLookups.getAndUpdate(left -> Math.max(0, left - 1)) > 0
+              ? 0
+              : super.sizeBytes();
         }
 
         @Override

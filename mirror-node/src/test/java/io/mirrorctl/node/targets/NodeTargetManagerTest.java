@@ -30,17 +30,17 @@ class NodeTargetManagerTest extends SingleNodeFixture {
       assertThat(arrays.claimed).as("before the array is there").containsExactly(ARRAY);
     }
     Path file = directory.resolve("targets").resolve(DISKS + ".target");
-    String kept = Files.readString(file);
+    String stored = Files.readString(file);
     for (String bad :
         List.of(
             "",
             "{}",
             "null",
-            kept.substring(0, kept.length() / 2),
-            kept.replace("\"version\":1", "\"version\":2"),
-            kept.replace(DISKS, DISKS + "2"),
-            kept.replace("\"blockSize\":512", "\"blockSize\":513"))) {
-      assertThat(bad).isNotEqualTo(kept);
+            stored.substring(0, stored.length() / 2),
+            stored.replace("\"version\":1", "\"version\":2"),
+            stored.replace(DISKS, DISKS + "2"),
+            stored.replace("\"blockSize\":512", "\"blockSize\":513"))) {
+      assertThat(bad).isNotEqualTo(stored);
       Files.writeString(file, bad);
       assertThatThrownBy(this::open).hasMessageContaining(file.toString());
     }
@@ -53,16 +53,16 @@ class NodeTargetManagerTest extends SingleNodeFixture {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
     }
-    Path kept = directory.resolve("targets");
-    try (var node = new NodeTargetManager("n1", arrays, told, Env.system())) {
-      try (var records = new FileTargetStore(kept)) {
+    Path stored = directory.resolve("targets");
+    try (var node = new NodeTargetManager("n1", arrays, reports, Env.system())) {
+      try (var records = new FileTargetStore(stored)) {
         node.startFailoverTargets(Optional.empty(), records, () -> true);
         node.stopFailoverTargets();
       }
       assertThat(arrays.claimed).as("another node has the LUN").containsExactly(ARRAY);
 
-      Files.writeString(kept.resolve(DISKS + ".target"), "");
-      try (var records = new FileTargetStore(kept)) {
+      Files.writeString(stored.resolve(DISKS + ".target"), "");
+      try (var records = new FileTargetStore(stored)) {
         assertThatThrownBy(() -> node.startFailoverTargets(Optional.empty(), records, () -> true))
             .isInstanceOf(IOException.class);
         node.stopFailoverTargets();
@@ -126,13 +126,13 @@ class NodeTargetManagerTest extends SingleNodeFixture {
             .change(new TargetChangeRequest.Map(target, target.equals(bad) ? "other" : "vol"));
       }
     }
-    Path kept = directory.resolve("targets");
-    Path lun = kept.resolve(arrays.find("other").uuid() + ".lun");
+    Path stored = directory.resolve("targets");
+    Path lun = stored.resolve(arrays.find("other").uuid() + ".lun");
     String record = Files.readString(lun);
     Files.writeString(lun, "cut off");
     arrays.opened.clear();
-    try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
-        var records = new SortedStore(new FileTargetStore(kept))) {
+    try (var node = new NodeTargetManager("n1", arrays, reports, Env.system());
+        var records = new SortedStore(new FileTargetStore(stored))) {
       assertThatThrownBy(() -> node.startFailoverTargets(Optional.empty(), records, () -> true))
           .isInstanceOf(IOException.class);
       assertThat(arrays.opened).contains(ARRAY);

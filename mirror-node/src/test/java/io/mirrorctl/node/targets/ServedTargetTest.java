@@ -36,11 +36,12 @@ class ServedTargetTest {
             throw new OutOfMemoryError("planted");
           }
         };
-    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    var properties =
+        new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
     LunRecordAccessor state = LunRecordAccessor.open(new NoOpLunStore(), 1, Env.system());
     var scsi = new ScsiTarget(NAME);
     var disk = new SimDisk("data", 1 << 20);
-    scsi.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));
+    scsi.map(0, new LogicalUnit(disk, properties, state, heads, Env.system()));
     var everybody =
         new TargetRecord.Initiator(TargetChangeRequest.ANY, Optional.empty(), Optional.empty());
     var record = new TargetRecord(NAME, Optional.empty(), List.of(), List.of(everybody));

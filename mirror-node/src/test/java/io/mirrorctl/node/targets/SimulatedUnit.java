@@ -30,7 +30,7 @@ public final class SimulatedUnit {
   private final ClusterTargetStore store;
   private final ScsiTarget target;
   private final ScsiCommandForwarder link;
-  private final LunMasterElection masters;
+  private final LunMasterElection election;
   private final Map<UUID, LogicalUnitFactory.Unit> units;
   private final IscsiHeadRegistry registry;
 
@@ -55,10 +55,10 @@ public final class SimulatedUnit {
     this.target = new ScsiTarget(TARGET, incarnation);
     this.link = new ScsiCommandForwarder(_ -> Optional.of(target), env);
     this.registry = new IscsiHeadRegistry(group, store);
-    this.masters = new LunMasterElection(group, registry::heads, env);
+    this.election = new LunMasterElection(group, registry::heads, env);
     var groups = new IscsiHeadPortGroups(array, mode, group, registry::heads, link);
-    var shape = new LogicalUnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
-    var logical = new LogicalUnit(disk, shape, state, groups, env);
+    var properties = new LogicalUnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
+    var logical = new LogicalUnit(disk, properties, state, groups, env);
     this.units =
         Map.of(
             array,
@@ -105,7 +105,7 @@ public final class SimulatedUnit {
   }
 
   /** Performs the check that {@link MultiHeadTargetService} runs periodically. */
-  public void look() throws IOException {
+  public void refresh() throws IOException {
     var entry =
         new IscsiHeadRegistration(
             group,
@@ -116,7 +116,7 @@ public final class SimulatedUnit {
             List.of(array.toString()),
             Map.of());
     registry.publish(entry);
-    masters.checkMasters(units);
+    election.checkMasters(units);
   }
 
   private void refreshHeads() {

@@ -51,7 +51,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
 
   private MultiHeadTestNode head(int number) throws IOException {
     var node = new MultiHeadTestNode(server, number);
-    node.targets.startFailoverTargets(node.gates, node.store, () -> true);
+    node.targets.startFailoverTargets(node.headGroup, node.store, () -> true);
     return node;
   }
 
@@ -111,7 +111,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
       var kept = node.store.lunRecordStore(array).load().orElseThrow();
       node.targets.stopFailoverTargets();
       node.store.removeLun(array);
-      node.targets.startFailoverTargets(node.gates, node.store, () -> true);
+      node.targets.startFailoverTargets(node.headGroup, node.store, () -> true);
       assertThat(state(node)).isEqualTo("lost");
       node.store.lunRecordStore(array).save(kept);
       var _ = node.targets.operations().renew("vol");
@@ -126,7 +126,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
         var standby = new MultiHeadTestNode(server, 3)) {
       var _ = node.targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 1));
       standby.follow();
-      var _ = node.targets.operations().change(LunLabelUpdaterTest.known(false, true));
+      var _ = node.targets.operations().change(LunLabelUpdaterTest.mapWithOrigin(false, true));
       String copy = wwid(node);
       assertThat(copy).isNotEqualTo(NaaIdentifier.format(NaaIdentifier.of(array)));
       standby.follow();
@@ -134,7 +134,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
 
       node.targets.stopFailoverTargets();
       node.store.removeLun(array);
-      node.targets.startFailoverTargets(node.gates, node.store, () -> true);
+      node.targets.startFailoverTargets(node.headGroup, node.store, () -> true);
       var _ = node.targets.operations().renew("vol");
       assertThat(wwid(node)).isEqualTo(copy);
     }

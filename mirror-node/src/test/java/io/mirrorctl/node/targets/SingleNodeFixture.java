@@ -27,7 +27,7 @@ abstract class SingleNodeFixture {
 
   final FakeArrays arrays = new FakeArrays();
 
-  final RecordingLoginReport told = new RecordingLoginReport();
+  final RecordingLoginReport reports = new RecordingLoginReport();
 
   static final class RecordingLoginReport implements LoginListener {
     final List<String> all = new ArrayList<>();
@@ -45,7 +45,7 @@ abstract class SingleNodeFixture {
 
   NodeTargetManager open() throws IOException {
     var targets =
-        new NodeTargetManager("n1", directory.resolve("targets"), arrays, told, Env.system());
+        new NodeTargetManager("n1", directory.resolve("targets"), arrays, reports, Env.system());
     try {
       targets.load();
     } catch (IOException e) {

@@ -33,27 +33,27 @@ class TargetChangeLockTest {
   /** A node that records the changes that it has applied. */
   private final class Follower implements AutoCloseable {
     private final RealMember member;
-    private final TargetChangeLock turn;
-    private volatile int known;
+    private final TargetChangeLock changeLock;
+    private volatile int appliedChanges;
 
     Follower(EmbeddedZooKeeper server, int number) throws IOException {
       member = new RealMember(server, "/turns", number);
       Lockspace heads =
           IscsiHeadGroupMembership.join(member.node(), member.membership(), Map.of()).lockspace();
-      turn = new TargetChangeLock(heads, () -> known = changed.get(), Env.system());
-      turn.register();
+      changeLock = new TargetChangeLock(heads, () -> appliedChanges = changed.get(), Env.system());
+      changeLock.register();
     }
 
     @Override
     public void close() {
-      turn.stopFollowing();
+      changeLock.stopFollowing();
       member.close();
     }
   }
 
   /** A lock whose grant arrives just after its owner has stopped waiting. */
   private static final class LateLock implements Lock {
-    private final CompletableFuture<LockOutcome> asked = new CompletableFuture<>();
+    private final CompletableFuture<LockOutcome> conversion = new CompletableFuture<>();
 
     @Override
     public String resource() {
@@ -62,12 +62,12 @@ class TargetChangeLockTest {
 
     @Override
     public Optional<LockMode> granted() {
-      return Optional.of(asked.isDone() ? LockMode.EX : LockMode.NL);
+      return Optional.of(conversion.isDone() ? LockMode.EX : LockMode.NL);
     }
 
     @Override
     public CompletableFuture<LockOutcome> convert(LockRequest request) {
-      return asked;
+      return conversion;
     }
 
     @Override
@@ -77,7 +77,7 @@ class TargetChangeLockTest {
 
     @Override
     public void cancel() {
-      asked.complete(
+      conversion.complete(
           new LockOutcome.Granted(new Grant(LockMode.EX, ValueBlock.ZERO, 1, 1, Map.of())));
     }
 
@@ -118,13 +118,13 @@ class TargetChangeLockTest {
         var c = new Follower(server, 3)) {
       for (int i = 0; i < CHANGES; i++) {
         int now =
-            a.turn.runExclusively(() -> {
+            a.changeLock.runExclusively(() -> {
               int next = changed.incrementAndGet();
-              a.turn.awaitAllHeads();
+              a.changeLock.awaitAllHeads();
               return next;
             });
-        assertThat(b.known).isEqualTo(now);
-        assertThat(c.known).isEqualTo(now);
+        assertThat(b.appliedChanges).isEqualTo(now);
+        assertThat(c.appliedChanges).isEqualTo(now);
       }
     }
   }

@@ -75,19 +75,19 @@ class TargetConfigApplierTest extends SingleNodeFixture {
     for (List<String> order :
         List.of(List.of("logs", "mail", "vol", "db", "web"), List.of("vol", "web", "logs"))) {
       Path state = Files.createTempDirectory(directory, "state");
-      arrays.away.addAll(List.of("mail", "web", "db", "vol", "logs"));
-      try (var targets = new NodeTargetManager("n1", state, arrays, told, Env.system())) {
+      arrays.offline.addAll(List.of("mail", "web", "db", "vol", "logs"));
+      try (var targets = new NodeTargetManager("n1", state, arrays, reports, Env.system())) {
         targets.load();
         var configured = new TargetConfigApplier(wanted, targets);
         assertThat(configured.apply()).hasSize(5);
         for (String array : order) {
-          arrays.away.remove(array);
+          arrays.offline.remove(array);
           configured.mapPendingLuns(array);
         }
-        Map<String, Integer> places = Map.of("mail", 1, "web", 2, "db", 0, "vol", 3, "logs", 4);
+        Map<String, Integer> lunNumbers = Map.of("mail", 1, "web", 2, "db", 0, "vol", 3, "logs", 4);
         assertThat(targets.registry().localRecord(DISKS).orElseThrow().luns())
             .hasSize(order.size())
-            .allMatch(lun -> places.get(lun.array()) == lun.number());
+            .allMatch(lun -> lunNumbers.get(lun.array()) == lun.number());
       }
     }
   }
@@ -120,10 +120,11 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   @Test
   void aHeadWithoutTheSecretOfAConfiguredInitiatorServesTheOthers() throws IOException {
     Path secret = secret();
-    var proof = new TargetRecord.ChapCredential("host", secret.toString());
-    var host = new TargetChangeRequest.Allow(DISKS, HOST, Optional.of(proof), Optional.empty());
+    var credentials = new TargetRecord.ChapCredential("host", secret.toString());
+    var host =
+        new TargetChangeRequest.Allow(DISKS, HOST, Optional.of(credentials), Optional.empty());
     var only = new WantedTarget(DISKS, List.of(map()), List.of(host, allow(HOST + "2")));
-    try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
+    try (var node = new NodeTargetManager("n1", arrays, reports, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
       node.startFailoverTargets(Optional.empty(), records, () -> true);
       var wanted = new TargetConfigApplier(List.of(only), node);

@@ -63,12 +63,12 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     Path file = directory.resolve("secret");
     Files.writeString(file, "the first secret\n");
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
-    var proof = Optional.of(new TargetRecord.ChapCredential("u", file.toString()));
+    var credentials = Optional.of(new TargetRecord.ChapCredential("u", file.toString()));
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets
           .operations()
-          .change(new TargetChangeRequest.Allow(DISKS, HOST, proof, Optional.empty()));
+          .change(new TargetChangeRequest.Allow(DISKS, HOST, credentials, Optional.empty()));
       assertThat(secret(targets)).isEqualTo("the first secret");
       Files.writeString(file, "the second secret");
       assertThat(secret(targets)).isEqualTo("the second secret");
@@ -76,7 +76,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
       Files.delete(file);
       assertThat(targets.logins().offersFor(HOST)).isEmpty();
       assertThat(targets.logins().offersFor(HOST)).isEmpty();
-      assertThat(told.all).singleElement().asString().contains(HOST, file.toString());
+      assertThat(reports.all).singleElement().asString().contains(HOST, file.toString());
     }
     try (var files = Files.walk(directory.resolve("targets"))) {
       for (Path kept : files.filter(Files::isRegularFile).toList()) {
@@ -94,7 +94,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.logins().onLoginRefused(HOST, "10.0.0.9:1234", "no target is offered to it");
-      assertThat(told.all)
+      assertThat(reports.all)
           .singleElement()
           .asString()
           .endsWith("; to allow it, run: mirrorctl target allow %s %s".formatted(DISKS, HOST));
@@ -107,11 +107,11 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
       for (int i = 0; i < 1000; i++) {
         targets.logins().onLoginRefused(HOST, "10.0.0.9:1234", "the secret is wrong");
       }
-      assertThat(told.all).hasSize(1);
+      assertThat(reports.all).hasSize(1);
       for (int i = 0; i < 1000; i++) {
         targets.logins().onLoginRefused(HOST + i, "10.0.0.9:1234", "it is not allowed");
       }
-      assertThat(told.all).hasSizeLessThan(50);
+      assertThat(reports.all).hasSizeLessThan(50);
     }
   }
 
@@ -124,15 +124,15 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
             .onSessionLost(DISKS, new InitiatorPort(HOST + i, 1), "the connection was reset");
       }
       targets.logins().onLoginRefused(HOST + 0, "10.0.0.9:1234", "the secret is wrong");
-      assertThat(told.all).hasSize(33).last().asString().endsWith("the secret is wrong");
+      assertThat(reports.all).hasSize(33).last().asString().endsWith("the secret is wrong");
     }
-    assertThat(told.all).hasSize(34).last().asString().startsWith("lost 68 more sessions");
+    assertThat(reports.all).hasSize(34).last().asString().startsWith("lost 68 more sessions");
   }
 
   @Test
   void withoutALeaseZooKeeperIsReportedAsTheReasonEvenAfterTheTargetsStop() throws IOException {
     var lease = new AtomicBoolean(true);
-    try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
+    try (var node = new NodeTargetManager("n1", arrays, reports, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
       node.startFailoverTargets(Optional.empty(), records, lease::get);
       node.operations().change(new TargetChangeRequest.Create(DISKS));
@@ -146,7 +146,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
 
       String reason = node.logins().outage().orElseThrow();
       assertThat(reason).startsWith("ZooKeeper");
-      assertThat(told.all).hasSize(3).allMatch(line -> line.endsWith(": " + reason));
+      assertThat(reports.all).hasSize(3).allMatch(line -> line.endsWith(": " + reason));
       lease.set(true);
       assertThat(node.logins().outage()).isEmpty();
     }

@@ -28,7 +28,7 @@ class TargetOperationsTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(atomic());
-      arrays.endFails = true;
+      arrays.tailWriteFails = true;
       assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0)))
           .hasMessageContaining("cannot be written");
       assertThat(arrays.claimed).isEmpty();
@@ -39,8 +39,8 @@ class TargetOperationsTest extends SingleNodeFixture {
   void anArrayWhoseRecordCannotBeWrittenKeepsItsSize() throws IOException {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
-      Path inTheWay = directory.resolve("targets").resolve(ARRAY + ".lun").resolve("directory");
-      Files.createDirectories(inTheWay);
+      Path obstacle = directory.resolve("targets").resolve(ARRAY + ".lun").resolve("directory");
+      Files.createDirectories(obstacle);
       assertThatThrownBy(() -> targets.operations().change(atomic()))
           .isInstanceOf(IOException.class);
       assertThat(arrays.atomic).isEmpty();

@@ -276,7 +276,7 @@ final class ClientSession {
     setRequestTimeout(
         Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, requestTimeoutMillis)));
     for (NbdClientConnection connection : connections) {
-      admission.check(new DiskProbe(setup.uri().toString(), export, connection));
+      admission.check(new ReadOnlyExportView(setup.uri().toString(), export, connection));
     }
     setRequestTimeout(setup.config().requestTimeout());
     verifying = false;

@@ -25,7 +25,7 @@ class NbdTransferContractTest {
   class OverOurOwnServer extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
-      TestServer server = closing(TestServer.start());
+      TestServer server = closeAfterTest(TestServer.start());
       server.with("disk", new SimDisk("disk", BLOCK * BLOCKS));
       return connect(NbdUri.parse(server.uri("disk")), DEFAULT);
     }
@@ -36,7 +36,7 @@ class NbdTransferContractTest {
   class OverThreeConnectionsToOurOwnServer extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
-      TestServer server = closing(TestServer.start());
+      TestServer server = closeAfterTest(TestServer.start());
       server.with("disk", new SimDisk("disk", BLOCK * BLOCKS));
       return connect(NbdUri.parse(server.uri("disk")), DEFAULT.withConnections(3));
     }
@@ -46,7 +46,7 @@ class NbdTransferContractTest {
   class OverNbdkit extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
-      ForeignServer server = closing(ForeignServer.nbdkit(directory, "memory", "1M"));
+      ForeignServer server = closeAfterTest(ForeignServer.nbdkit(directory, "memory", "1M"));
       return connect(server.uri(), DEFAULT);
     }
   }
@@ -58,7 +58,8 @@ class NbdTransferContractTest {
     protected BlockDevice open() throws Exception {
       var certificates = new Certificates(directory.resolve("certificates"), "localhost");
       ForeignServer server =
-          closing(ForeignServer.nbdkitOverTls(directory, certificates.dir(), "memory", "1M"));
+          closeAfterTest(
+              ForeignServer.nbdkitOverTls(directory, certificates.dir(), "memory", "1M"));
       return connect(server.uri(), DEFAULT.withTls(certificates.trusting()));
     }
   }
@@ -73,7 +74,8 @@ class NbdTransferContractTest {
         disk.setLength(BLOCK * BLOCKS);
       }
       ForeignServer server =
-          closing(ForeignServer.qemuNbd(directory, "nbd", "--cache=unsafe", file.toString()));
+          closeAfterTest(
+              ForeignServer.qemuNbd(directory, "nbd", "--cache=unsafe", file.toString()));
       return connect(server.uri(), DEFAULT);
     }
   }
@@ -84,7 +86,7 @@ class NbdTransferContractTest {
   class OverAServerWithSimpleRepliesOnly extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
-      var fake = closing(new FakeServer(directory, new SimDisk("disk", BLOCK * BLOCKS)));
+      var fake = closeAfterTest(new FakeServer(directory, new SimDisk("disk", BLOCK * BLOCKS)));
       fake.structured = false;
       fake.flags = NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH;
       return connect(fake.uri(), DEFAULT);

@@ -47,7 +47,7 @@ public class LunRecordAccessorTest {
   @BeforeEach
   public void open() throws IOException {
     file = directory.resolve("lun");
-    state = LunRecordAccessor.open(new FileLunStore(file), IDENTITY, Env.system());
+    state = LunRecordAccessor.open(new FileLunRecordStore(file), IDENTITY, Env.system());
   }
 
   @Test
@@ -104,7 +104,7 @@ public class LunRecordAccessorTest {
             record.with(
                 new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
 
-    LunRecord next = LunRecordAccessor.open(new FileLunStore(file), 2, Env.system()).record();
+    LunRecord next = LunRecordAccessor.open(new FileLunRecordStore(file), 2, Env.system()).record();
     assertThat(next.reservations()).isEqualTo(REGISTERED);
     assertThat(next.modes()).isEqualTo(saved);
     assertThat(next.savedModes()).isEqualTo(saved);
@@ -157,7 +157,7 @@ public class LunRecordAccessorTest {
   /** For example, an interrupt may arrive when the new file is already in place. */
   @Test
   void aRefusedChangeHasNoEffectAfterARestart() throws Exception {
-    var kept = new FileLunStore(file);
+    var kept = new FileLunRecordStore(file);
     var failing =
         new LunRecordStore() {
           private boolean failed;
@@ -188,7 +188,8 @@ public class LunRecordAccessorTest {
   @Test
   void aCorruptRecordIsNotTreatedAsMissing() throws Exception {
     Files.writeString(file, "mirrorctl-lun 9\n");
-    assertThatThrownBy(() -> LunRecordAccessor.open(new FileLunStore(file), IDENTITY, Env.system()))
+    assertThatThrownBy(
+            () -> LunRecordAccessor.open(new FileLunRecordStore(file), IDENTITY, Env.system()))
         .isInstanceOf(IOException.class)
         .hasMessageStartingWith(file + " cannot be used, so the reservations of this LUN")
         .hasMessageContaining("version 9");
@@ -200,7 +201,7 @@ public class LunRecordAccessorTest {
     assertThat(state.restore()).as("it is there").isFalse();
     Files.delete(file);
     assertThat(state.restore()).isTrue();
-    assertThat(new FileLunStore(file).load()).contains(known);
+    assertThat(new FileLunRecordStore(file).load()).contains(known);
 
     Files.delete(file);
     state.close();
@@ -223,7 +224,7 @@ public class LunRecordAccessorTest {
   @Test
   void aHungCommandBlocksNeitherOtherCommandsNorAChangeForever() throws Exception {
     Env env = withoutWaiting();
-    LunRecordAccessor unit = LunRecordAccessor.open(new FileLunStore(file), IDENTITY, env);
+    LunRecordAccessor unit = LunRecordAccessor.open(new FileLunRecordStore(file), IDENTITY, env);
     unit.tryEnter();
     assertThatThrownBy(
             () -> unit.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)))

@@ -16,7 +16,8 @@ class SingleHeadLunAdmissionGateTest extends LunStateContract {
 
   @BeforeEach
   void open(@TempDir Path directory) throws IOException {
-    state = LunRecordAccessor.open(new FileLunStore(directory.resolve("lun")), 1, Env.system());
+    state =
+        LunRecordAccessor.open(new FileLunRecordStore(directory.resolve("lun")), 1, Env.system());
   }
 
   @Override

@@ -14,7 +14,7 @@ record SimulatedDiskLocator(
     implements DiskLocator {
   @Override
   public Optional<DiskId> probe(DiskId wanted) {
-    HostConnectivity connectivity = node.host().connectivity();
+    HostDiskConnectivity connectivity = node.host().connectivity();
     return disks.stream()
         .filter(
             disk -> !connectivity.isCut(disk) && !connectivity.isStalled(disk) && !disk.isHanging())

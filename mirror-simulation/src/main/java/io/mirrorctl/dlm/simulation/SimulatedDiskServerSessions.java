@@ -23,7 +23,7 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);
 
   private final SimulatedSharedDisk disk;
-  private final HostConnectivity connectivity;
+  private final HostDiskConnectivity connectivity;
   private final Env env;
   private final Simulation simulation;
   private final UUID device;
@@ -32,7 +32,7 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private Optional<LostSession> abandoned = Optional.empty();
 
   SimulatedDiskServerSessions(
-      SimulatedSharedDisk disk, HostConnectivity connectivity, Env env, Simulation simulation) {
+      SimulatedSharedDisk disk, HostDiskConnectivity connectivity, Env env, Simulation simulation) {
     this.disk = disk;
     this.connectivity = connectivity;
     this.env = env;

@@ -10,10 +10,10 @@ import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
-import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.dlm.cluster.LateWriteRegistry;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.cluster.PathPolicy;
-import io.mirrorctl.dlm.cluster.PostLeaseWriteRegistry;
+import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
@@ -59,11 +59,11 @@ final class SimulatedHost {
 
   private final int number;
   private final SimulatedCluster cluster;
-  private final HostConnectivity connectivity = new HostConnectivity();
+  private final HostDiskConnectivity connectivity = new HostDiskConnectivity();
   private final SyncSpeed speed;
   private SimulatedNode process;
   private Env env;
-  private PostLeaseWriteRegistry postLeaseWrites = new PostLeaseWriteRegistry();
+  private LateWriteRegistry postLeaseWrites = new LateWriteRegistry();
   private PastIncarnationIoTracker pastIo = new PastIncarnationIoTracker();
   private int processes;
 
@@ -113,7 +113,7 @@ final class SimulatedHost {
     process = cluster.simulation().node("n" + number + "." + processes);
     process.drift((int) cluster.simulation().randomBetween(-MAX_DRIFT, MAX_DRIFT));
     env = process.threadedEnv();
-    postLeaseWrites = new PostLeaseWriteRegistry();
+    postLeaseWrites = new LateWriteRegistry();
     pastIo = new PastIncarnationIoTracker();
     env.io().execute(this::runNode);
   }
@@ -192,7 +192,7 @@ final class SimulatedHost {
   }
 
   /** Returns the host's paths to the disks. */
-  HostConnectivity connectivity() {
+  HostDiskConnectivity connectivity() {
     return connectivity;
   }
 
@@ -462,12 +462,13 @@ final class SimulatedHost {
       }
     }
 
-    private DiskFinder.Result find(DiskFinder.Announcement announcement) {
+    private PeerAddedDiskFinder.Result find(PeerAddedDiskFinder.Announcement announcement) {
       return cluster.disks().stream()
           .filter(disk -> disk.name().equals(announcement.disk()) && !isCutFrom(disk))
           .findFirst()
-          .<DiskFinder.Result>map(disk -> new DiskFinder.Found(new SimulatedDiskPath(disk, this)))
-          .orElseGet(DiskFinder.NotFound::new);
+          .<PeerAddedDiskFinder.Result>map(
+              disk -> new PeerAddedDiskFinder.Found(new SimulatedDiskPath(disk, this)))
+          .orElseGet(PeerAddedDiskFinder.NotFound::new);
     }
 
     SimulatedHost host() {

@@ -480,7 +480,7 @@ final class SimulationFaultInjector {
 
   private void disconnectPath(SimulatedHost host, SimulatedSharedDisk disk, int minMillis) {
     cluster.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
-    HostConnectivity connectivity = host.connectivity();
+    HostDiskConnectivity connectivity = host.connectivity();
     connectivity.stall(disk);
     simulation.after(
         Duration.ofMillis(random.nextInt(MAX_UNNOTICED_MILLIS)),

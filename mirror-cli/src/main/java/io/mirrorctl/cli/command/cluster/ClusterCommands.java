@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.cluster;
 
-import io.mirrorctl.attach.LocalAttachments;
+import io.mirrorctl.attach.AttachmentWritebackWaiter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -63,7 +63,7 @@ public final class ClusterCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      LocalAttachments.awaitWriteback(Env.system());
+      AttachmentWritebackWaiter.awaitWriteback(Env.system());
       return sendAndPrint(console, new NodeRequest.Leave(shutdown));
     }
   }

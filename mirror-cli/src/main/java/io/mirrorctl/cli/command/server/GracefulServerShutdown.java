@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.server;
 
-import io.mirrorctl.attach.LocalAttachments;
+import io.mirrorctl.attach.AttachmentWritebackWaiter;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -35,7 +35,7 @@ final class GracefulServerShutdown {
         () -> {
           try (server) {
             var extension = ServerLifecycle.extendStopTimeout(() -> true);
-            LocalAttachments.awaitWriteback(env);
+            AttachmentWritebackWaiter.awaitWriteback(env);
             handover.run();
             var _ = env.after(CLOSE_TIMEOUT, () -> extension.cancel(false));
           }

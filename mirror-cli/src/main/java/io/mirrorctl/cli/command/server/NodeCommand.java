@@ -19,7 +19,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.targets.WantedTarget;
@@ -225,7 +225,8 @@ public final class NodeCommand extends DiskSubcommand {
   private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
     String nodeName =
         name.orElseThrow(() ->
-            usage("Missing required option: '--name=NAME', or the 'name' key in the --config file"));
+            usage(
+                "Missing required option: '--name=NAME', or the 'name' key in the --config file"));
     if (nodeName.isEmpty() || nodeName.chars().anyMatch(c -> c <= ' ' || c == 127)) {
       throw usage("the node's --name \"%s\" is empty or contains whitespace", nodeName);
     }
@@ -235,7 +236,7 @@ public final class NodeCommand extends DiskSubcommand {
           nodeName,
           socket
               .map(path -> path.toAbsolutePath().normalize())
-              .or(() -> Optional.of(ControlSocket.defaultPath())),
+              .or(() -> Optional.of(ControlSocketFile.defaultPath())),
           NbdListenOptions.addresses(nbd),
           listenOptions.tls(),
           diskTls(),

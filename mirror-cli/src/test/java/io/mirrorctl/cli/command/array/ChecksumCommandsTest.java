@@ -57,22 +57,22 @@ class ChecksumCommandsTest {
     return run;
   }
 
-  private Cli.Run done(Object... arguments) {
+  private Cli.Run succeed(Object... arguments) {
     return assertExitCode(0, rig.run(arguments));
   }
 
-  private Cli.Run failed(Object... arguments) {
+  private Cli.Run expectFailure(Object... arguments) {
     return assertExitCode(1, rig.run(arguments));
   }
 
   private void createWithChecksums() {
     assertExitCode(0, Cli.run("create", "m", a, b, "--checksums"));
-    done("assemble", "m", a, b);
-    done("wait", "m", "--for", "checksums");
+    succeed("assemble", "m", a, b);
+    succeed("wait", "m", "--for", "checksums");
   }
 
   private JsonNode detail() {
-    return done("detail", "m", "--json").json();
+    return succeed("detail", "m", "--json").json();
   }
 
   private double metric(String sample) throws IOException, InterruptedException {
@@ -90,22 +90,22 @@ class ChecksumCommandsTest {
     corrupt(a, 3, "rot");
     corrupt(b, 5, "rot");
 
-    assertThat(failed("check", "m").out())
+    assertThat(expectFailure("check", "m").out())
         .contains(
             "1 KiB differ\n",
             "sectors 24..24 differ: %s / %s; wrong: %s\n".formatted(a, b, a),
             "sectors 40..40 differ: %s / %s; wrong: %s\n".formatted(a, b, b),
             "mirrorctl check m --mend");
-    JsonNode found = failed("check", "m", "--json").json();
+    JsonNode found = expectFailure("check", "m", "--json").json();
     assertThat(found.at("/mismatches/0/wrong/0").asString()).isEqualTo(a.toString());
     assertThat(found.get("mendedBytes").asLong()).isZero();
 
-    assertThat(done("check", "m", "--mend").out())
+    assertThat(succeed("check", "m", "--mend").out())
         .contains("1 KiB differed and were repaired", "mirrorctl replace m %s --with".formatted(a));
 
-    assertThat(done("check", "m").out()).endsWith("no differences\n");
+    assertThat(succeed("check", "m").out()).endsWith("no differences\n");
     assertThat(detail().at("/members/1/wrongBlocks").asLong()).isOne();
-    assertThat(done("detail", "m").out())
+    assertThat(succeed("detail", "m").out())
         .contains("in-sync, 1 wrong block", "on, 100 % covered, cached reads are verified");
     assertThat(metric("mirrorctl_disk_wrong_blocks_total{array=\"m\",disk=\"%s\"}".formatted(a)))
         .isOne();
@@ -122,7 +122,7 @@ class ChecksumCommandsTest {
     corrupt(b, 4, "other");
     corrupt(b, 7, "rot");
 
-    assertThat(failed("check", "m", "--mend").out())
+    assertThat(expectFailure("check", "m", "--mend").out())
         .contains(
             "1 KiB differed, of which 512 bytes were repaired; 8 KiB match their checksums on no disk",
             "sectors 8..15 do not match their checksum, and no disk has a different copy",
@@ -130,19 +130,19 @@ class ChecksumCommandsTest {
             "mirrorctl repair m");
     assertThat(detail().at("/checksums/unresolvedBlocks").asLong()).isEqualTo(2);
     assertThat(metric("mirrorctl_array_unresolved_blocks_total{array=\"m\"}")).isEqualTo(2);
-    assertThat(failed("check", "m", "--json").json().get("checksumErrorBytes").asLong())
+    assertThat(expectFailure("check", "m", "--json").json().get("checksumErrorBytes").asLong())
         .isEqualTo(2 * BLOCK);
 
-    assertThat(done("repair", "m").out()).contains("now have new checksums");
+    assertThat(succeed("repair", "m").out()).contains("now have new checksums");
 
-    done("check", "m");
+    succeed("check", "m");
   }
 
   @Test
   void aRepairFromTheWrongDiskIsRefusedUnlessForced() throws IOException {
     createWithChecksums();
     corrupt(a, 1, "rot");
-    assertThat(done("repair", "m", "--from", b).err()).doesNotContain("failed their checksums");
+    assertThat(succeed("repair", "m", "--from", b).err()).doesNotContain("failed their checksums");
     corrupt(a, 1, "rot");
 
     Path alias = Files.createSymbolicLink(directory.resolve("alias"), a);
@@ -150,12 +150,14 @@ class ChecksumCommandsTest {
     assertThat(refusal)
         .containsSubsequence(
             a + " has blocks that fail their checksums", "mirrorctl repair m", "--force", "lost");
-    assertThat(failed("check", "m").out()).as("nothing was copied").contains("wrong: " + a + "\n");
-    done(advice(refusal, "repair \\S+"));
-    done("check", "m");
+    assertThat(expectFailure("check", "m").out())
+        .as("nothing was copied")
+        .contains("wrong: " + a + "\n");
+    succeed(advice(refusal, "repair \\S+"));
+    succeed("check", "m");
 
     corrupt(a, 1, "rot");
-    assertThat(done("repair", "m", "--from", a, "--force").err())
+    assertThat(succeed("repair", "m", "--from", a, "--force").err())
         .contains(a + " that failed their checksums");
     assertThat(assertExitCode(2, rig.run("repair", "m", "--force")).err())
         .contains("requires --from");
@@ -175,16 +177,16 @@ class ChecksumCommandsTest {
     corrupt(b, 1, "same");
     corrupt(a, 3, "rot");
 
-    String mended = failed(advice(failed("check", "m").out(), "check .*")).out();
+    String mended = expectFailure(advice(expectFailure("check", "m").out(), "check .*")).out();
     assertThat(mended).contains("512 bytes differed and were repaired");
-    String left = failed(advice(done("detail", "m").out(), "check .*(?= lists)")).out();
-    done(advice(left, "repair .*"));
-    done("check", "m");
+    String left = expectFailure(advice(succeed("detail", "m").out(), "check .*(?= lists)")).out();
+    succeed(advice(left, "repair .*"));
+    succeed("check", "m");
 
     Path c = rig.file("c", NodeRig.DISK_BYTES);
-    done(advice(mended.replace("DISK", c.toString()), "replace .*"));
-    done("wait", "m");
-    assertThat(done("detail", "m").out()).containsPattern("in-sync .*" + c).contains("faulty");
+    succeed(advice(mended.replace("DISK", c.toString()), "replace .*"));
+    succeed("wait", "m");
+    assertThat(succeed("detail", "m").out()).containsPattern("in-sync .*" + c).contains("faulty");
   }
 
   /**
@@ -199,42 +201,43 @@ class ChecksumCommandsTest {
     var found = new ScrubResult("check", true, 1 << 20, 1024, List.of(plain), 0, 512, 0);
     var console = new Console(null, null, ReportFormat.TEXT, false, false);
 
-    done(
+    succeed(
         advice(
             ReportFormat.TEXT.render(List.of(ScrubReportFormatter.of(console, "m", found))),
             "repair .*"));
 
-    done("check", "m");
+    succeed("check", "m");
   }
 
   @Test
   void theAdviceOnBitmapsAndWaitingWorksAsPrinted() throws IOException {
     assertExitCode(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
-    done("assemble", "m", a, b);
-    done(advice(failed("wait", "m", "--for", "checksums").err(), "grow .*"));
-    done("wait", "m", "--for", "checksums");
+    succeed("assemble", "m", a, b);
+    succeed(advice(expectFailure("wait", "m", "--for", "checksums").err(), "grow .*"));
+    succeed("wait", "m", "--for", "checksums");
 
-    done(advice(failed("grow", "m", "--bitmap", "none").err(), "grow .*(?= first)"));
-    done("grow", "m", "--bitmap", "none");
-    done(advice(failed("grow", "m", "--checksums", "on").err(), "grow .*(?= adds)"));
+    succeed(advice(expectFailure("grow", "m", "--bitmap", "none").err(), "grow .*(?= first)"));
+    succeed("grow", "m", "--bitmap", "none");
+    succeed(advice(expectFailure("grow", "m", "--checksums", "on").err(), "grow .*(?= adds)"));
 
-    assertThat(failed("grow", "m", "--verify-reads", "all").err()).endsWith("add --checksums on\n");
-    done("grow", "m", "--verify-reads", "all", "--checksums", "on");
+    assertThat(expectFailure("grow", "m", "--verify-reads", "all").err())
+        .endsWith("add --checksums on\n");
+    succeed("grow", "m", "--verify-reads", "all", "--checksums", "on");
   }
 
   @Test
   void theAdviceForChecksumsThatWereLostWorksAsPrinted() throws IOException {
     createWithChecksums();
     long size = detail().get("sizeBytes").asLong();
-    done("stop", "m");
+    succeed("stop", "m");
     for (Path disk : List.of(a, b)) {
       corrupt(disk, (int) (ChecksumArea.labelOffset(size) / BLOCK), "no label");
     }
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
 
-    done(advice(done("detail", "m").out(), "grow .*(?= enables)"));
+    succeed(advice(succeed("detail", "m").out(), "grow .*(?= enables)"));
 
-    done("wait", "m", "--for", "checksums");
+    succeed("wait", "m", "--for", "checksums");
   }
 
   @Test
@@ -243,7 +246,7 @@ class ChecksumCommandsTest {
     corrupt(a, 1, "same");
     corrupt(b, 1, "same");
 
-    assertThat(failed("check", "m", "--mend").out()).contains("no differences; 4 KiB match");
+    assertThat(expectFailure("check", "m", "--mend").out()).contains("no differences; 4 KiB match");
   }
 
   @Test
@@ -251,7 +254,8 @@ class ChecksumCommandsTest {
     rig.mirror();
     corrupt(b, 1, "rot");
 
-    assertThat(failed("check", "m", "--mend").out()).isEqualTo(failed("check", "m").out());
+    assertThat(expectFailure("check", "m", "--mend").out())
+        .isEqualTo(expectFailure("check", "m").out());
     assertThat(detail().get("checksums").isNull()).isTrue();
     assertThat(Cli.run("examine", a, "--json").json().get("checksums").isNull()).isTrue();
   }
@@ -259,46 +263,48 @@ class ChecksumCommandsTest {
   @Test
   void anArrayThatFillsItsDisksGetsChecksumsByTheAdviceAndLosesThemAgain() throws IOException {
     rig.mirror();
-    assertThat(failed("wait", "m", "--for", "checksums").err()).contains("--checksums on");
-    assertThat(failed("grow", "m", "--verify-reads", "all").err()).contains("--checksums on");
-    String refusal = failed("grow", "m", "--checksums", "on").err();
-    assertThat(failed("grow", "m", "--checksums", "on", "--dry-run").err()).isEqualTo(refusal);
-    done(advice(refusal, "grow m --size .*"));
+    assertThat(expectFailure("wait", "m", "--for", "checksums").err()).contains("--checksums on");
+    assertThat(expectFailure("grow", "m", "--verify-reads", "all").err())
+        .contains("--checksums on");
+    String refusal = expectFailure("grow", "m", "--checksums", "on").err();
+    assertThat(expectFailure("grow", "m", "--checksums", "on", "--dry-run").err())
+        .isEqualTo(refusal);
+    succeed(advice(refusal, "grow m --size .*"));
 
-    assertThat(done("grow", "m", "--checksums", "on", "--dry-run").out()).contains("would get");
+    assertThat(succeed("grow", "m", "--checksums", "on", "--dry-run").out()).contains("would get");
     assertThat(detail().get("checksums").isNull()).isTrue();
-    assertThat(done("grow", "m", "--checksums", "on", "--wait").out()).contains("100 % covered");
-    done("grow", "m", "--verify-reads", "all");
-    done("grow", "m", "--checksums", "on");
+    assertThat(succeed("grow", "m", "--checksums", "on", "--wait").out()).contains("100 % covered");
+    succeed("grow", "m", "--verify-reads", "all");
+    succeed("grow", "m", "--checksums", "on");
 
     assertThat(detail().at("/checksums/verifyReads").asString()).isEqualTo("all");
     assertThat(Cli.run("examine", a, "--json").json().get("checksums").toString())
         .isEqualTo("{\"kept\":true,\"label\":true,\"verify_all\":true}");
-    assertThat(done("grow", "m", "--size", "4M", "--force", "--dry-run").out())
+    assertThat(succeed("grow", "m", "--size", "4M", "--force", "--dry-run").out())
         .contains("checksums would be computed again");
-    assertThat(failed("grow", "m", "--bitmap", "none").err()).contains("--checksums off");
-    assertThat(done("grow", "m", "--checksums", "off").out()).startsWith("checksums: off\n");
-    done("grow", "m", "--bitmap", "none");
+    assertThat(expectFailure("grow", "m", "--bitmap", "none").err()).contains("--checksums off");
+    assertThat(succeed("grow", "m", "--checksums", "off").out()).startsWith("checksums: off\n");
+    succeed("grow", "m", "--bitmap", "none");
   }
 
   @Test
   void checksumsThatAreNotComputedYetBlockNothing() throws IOException {
     rig.mirror();
-    done("grow", "m", "--size", "4M", "--force");
-    done("sync", "m", "--pause");
-    done("grow", "m", "--checksums", "on");
+    succeed("grow", "m", "--size", "4M", "--force");
+    succeed("sync", "m", "--pause");
+    succeed("grow", "m", "--checksums", "on");
 
-    done("wait", "m", "--for", "in-sync");
+    succeed("wait", "m", "--for", "in-sync");
     assertThat(detail().at("/sync/action").asString()).isEqualTo("checksums");
-    assertThat(done("status", "--test").out()).contains("m : clean", "checksums 0.0 %, paused");
-    assertThat(done("why").out()).doesNotContain("paused");
-    assertThat(failed("wait", "m", "--for", "checksums", "--timeout", "1ms").err())
+    assertThat(succeed("status", "--test").out()).contains("m : clean", "checksums 0.0 %, paused");
+    assertThat(succeed("why").out()).doesNotContain("paused");
+    assertThat(expectFailure("wait", "m", "--for", "checksums", "--timeout", "1ms").err())
         .contains("not covered");
 
-    done("replace", "m", b, "--with", rig.file("c", NodeRig.DISK_BYTES));
+    succeed("replace", "m", b, "--with", rig.file("c", NodeRig.DISK_BYTES));
     assertThat(detail().at("/sync/action").asString()).isEqualTo("recovery");
-    done("sync", "m", "--resume");
-    done("wait", "m", "--for", "checksums");
+    succeed("sync", "m", "--resume");
+    succeed("wait", "m", "--for", "checksums");
   }
 
   @Test
@@ -339,7 +345,7 @@ class ChecksumCommandsTest {
                 .withAssumeClean())
         .close();
 
-    done("assemble", "m", a, b);
+    succeed("assemble", "m", a, b);
 
     assertThat(detail().at("/checksums/verifyReads").asString()).isEqualTo("all");
   }
@@ -366,31 +372,31 @@ class ChecksumCommandsTest {
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         var one = CommandRig.start(zookeeper, directory, "n1");
         var two = CommandRig.start(zookeeper, directory, "n2")) {
-      one.done("assemble", "m", a, b);
-      two.done("assemble", "m", a, b);
+      one.succeed("assemble", "m", a, b);
+      two.succeed("assemble", "m", a, b);
 
-      one.done("sync", "m", "--min", "1K", "--max", "1K");
-      one.done("grow", "m", "--checksums", "on");
+      one.succeed("sync", "m", "--min", "1K", "--max", "1K");
+      one.succeed("grow", "m", "--checksums", "on");
 
-      await().until(() -> two.done("status").out().contains("checksums by n1"));
-      assertThat(two.done("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
-      assertThat(two.done("detail", "m").out()).contains("cached reads are verified");
-      one.done("sync", "m", "--max", "max");
-      one.done("check", "m");
+      await().until(() -> two.succeed("status").out().contains("checksums by n1"));
+      assertThat(two.succeed("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
+      assertThat(two.succeed("detail", "m").out()).contains("cached reads are verified");
+      one.succeed("sync", "m", "--max", "max");
+      one.succeed("check", "m");
       corrupt(a, 1, "rot");
 
-      two.done("grow", "m", "--verify-reads", "all");
-      two.done("grow", "m", "--size", "max", "--assume-clean");
-      assertThat(one.done("detail", "m").out()).contains("all reads are verified");
-      assertThat(one.done("check", "m", "--mend", "--json").json().get("mendedBytes").asLong())
+      two.succeed("grow", "m", "--verify-reads", "all");
+      two.succeed("grow", "m", "--size", "max", "--assume-clean");
+      assertThat(one.succeed("detail", "m").out()).contains("all reads are verified");
+      assertThat(one.succeed("check", "m", "--mend", "--json").json().get("mendedBytes").asLong())
           .isPositive();
 
-      one.done("grow", "m", "--size", "4M", "--force");
-      two.done("check", "m");
-      one.done("grow", "m", "--checksums", "off");
-      assertThat(two.done("detail", "m", "--json").json().get("checksums").isNull()).isTrue();
-      two.done("stop", "m");
-      two.done("assemble", "m", a, b);
+      one.succeed("grow", "m", "--size", "4M", "--force");
+      two.succeed("check", "m");
+      one.succeed("grow", "m", "--checksums", "off");
+      assertThat(two.succeed("detail", "m", "--json").json().get("checksums").isNull()).isTrue();
+      two.succeed("stop", "m");
+      two.succeed("assemble", "m", a, b);
     }
   }
 }

@@ -212,13 +212,13 @@ class CreateCommandTest {
 
   @Test
   void forceLeavesNoSuperblockOfAnotherVersionBehind() throws IOException {
-    long place = ((BYTES / 512 - 16) & ~7L) * 512;
-    MemberImages.write(first, place, HexFormat.of().parseHex("fc4e2ba901000000"));
+    long offset = ((BYTES / 512 - 16) & ~7L) * 512;
+    MemberImages.write(first, offset, HexFormat.of().parseHex("fc4e2ba901000000"));
 
     assertThat(Cli.run("create", "vol0", first, second).code()).isEqualTo(4);
     assertThat(Cli.run("create", "vol0", first, second, "--force").code()).isZero();
 
-    assertThat(MemberImages.read(first, place, 4096)).isEqualTo(new byte[4096]);
+    assertThat(MemberImages.read(first, offset, 4096)).isEqualTo(new byte[4096]);
     assertThat(Cli.run("examine", first).code()).isZero();
   }
 

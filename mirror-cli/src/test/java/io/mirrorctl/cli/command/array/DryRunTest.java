@@ -69,7 +69,7 @@ class DryRunTest {
         .until(() -> rig.run("detail", "m", "--json").json().get("notices").size() == count);
   }
 
-  private void done(Object... arguments) {
+  private void succeed(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
   }
@@ -80,18 +80,18 @@ class DryRunTest {
 
     assertThat(dryRunOutput("add", "m", next))
         .contains(next + " would be overwritten and become a spare");
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
     awaitNotices(1);
     assertThat(dryRunOutput("add", "m", next))
         .contains("become a member in place of a missing one");
     assertThat(dryRunOutput("re-add", "m", disks.get(1)))
         .contains("be re-added in its former role; only what changed");
-    done("remove", "m", disks.get(1));
+    succeed("remove", "m", disks.get(1));
     awaitNotices(0);
     assertThat(dryRunOutput("add", "m", disks.get(1)))
         .contains("only what changed since would be copied");
 
-    done("add", "m", next); // The disk is still unused.
+    succeed("add", "m", next); // The disk is still unused.
   }
 
   @Test
@@ -137,7 +137,7 @@ class DryRunTest {
         .contains("m would have 3 members instead of 2");
     assertThat(dryRunOutput("grow", "m", "--size", "1M", "--force"))
         .contains("m would have 1 MiB instead");
-    done("add", "m", next);
+    succeed("add", "m", next);
     assertThat(dryRunOutput("remove", "m", next))
         .contains(next + " would be removed from the array");
     assertThat(rig.run("remove", "m", next, "--dry-run", "--json").json().get("would").asString())
@@ -148,18 +148,18 @@ class DryRunTest {
   void waitReturnsWhenEverythingIsCopied() throws IOException {
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
-    done("replace", "m", disks.get(0), "--with", next, "--wait");
+    succeed("replace", "m", disks.get(0), "--with", next, "--wait");
     assertThat(rig.run("detail", "m").out()).contains("faulty").doesNotContain("replacing");
   }
 
   @Test
   void aReturnedOrNewMemberIsAwaited() throws IOException {
-    done("fail", "m", disks.get(1));
-    done("re-add", "m", disks.get(1), "--wait");
+    succeed("fail", "m", disks.get(1));
+    succeed("re-add", "m", disks.get(1), "--wait");
     assertThat(rig.run("status").out()).contains("[2/2] [UU]");
 
-    done("add", "m", rig.file("next", NodeRig.DISK_BYTES));
-    done("grow", "m", "--members", "3", "--wait");
+    succeed("add", "m", rig.file("next", NodeRig.DISK_BYTES));
+    succeed("grow", "m", "--members", "3", "--wait");
     assertThat(rig.run("status").out()).contains("[3/3] [UUU]");
   }
 

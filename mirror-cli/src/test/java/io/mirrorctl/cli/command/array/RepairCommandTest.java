@@ -19,11 +19,11 @@ class RepairCommandTest {
 
   @Test
   void aDiskIsNotAssumedCorrectWhenTheMismatchListIsTruncated() {
-    int most = ScrubReport.MOST_RANGES;
+    int maxRanges = ScrubReport.MOST_RANGES;
 
-    assertThatCode(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(most - 1)))
+    assertThatCode(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(maxRanges - 1)))
         .doesNotThrowAnyException();
-    assertThatThrownBy(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(most)))
+    assertThatThrownBy(() -> RepairCommand.rejectCorruptSource("m", "a", wrongOnB(maxRanges)))
         .hasMessageContaining("too many places");
   }
 }

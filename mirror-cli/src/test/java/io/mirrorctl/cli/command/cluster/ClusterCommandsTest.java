@@ -54,7 +54,7 @@ class ClusterCommandsTest {
             EmbeddedZooKeeper.Options.in(directory.resolve("zk")).withTick(Duration.ofSeconds(1)));
     one = CommandRig.start(zookeeper, directory, "n1");
     two = CommandRig.start(zookeeper, directory, "n2");
-    soon().until(() -> members(one).get("stage").asString().equals("STABLE"));
+    eventually().until(() -> members(one).get("stage").asString().equals("STABLE"));
     disks = members(BitmapKind.CLUSTERED, "a", "b");
   }
 
@@ -76,8 +76,8 @@ class ClusterCommandsTest {
   }
 
   private void assembleOnBoth() {
-    one.done("assemble", "m", disks.get(0), disks.get(1));
-    two.done("assemble", "m", disks.get(0), disks.get(1));
+    one.succeed("assemble", "m", disks.get(0), disks.get(1));
+    two.succeed("assemble", "m", disks.get(0), disks.get(1));
   }
 
   private static NbdDevice connect(CommandRig node) throws IOException {
@@ -108,7 +108,7 @@ class ClusterCommandsTest {
   }
 
   private static JsonNode members(CommandRig node) {
-    return node.done("nodes", "--json").json();
+    return node.succeed("nodes", "--json").json();
   }
 
   private static List<String> names(CommandRig node) {
@@ -117,7 +117,7 @@ class ClusterCommandsTest {
 
   /** Returns the nodes that use the array, according to the given node. */
   private static List<String> slots(CommandRig node) {
-    return node.done("detail", "m", "--json")
+    return node.succeed("detail", "m", "--json")
         .json()
         .get("slots")
         .valueStream()
@@ -125,7 +125,7 @@ class ClusterCommandsTest {
         .toList();
   }
 
-  private static ConditionFactory soon() {
+  private static ConditionFactory eventually() {
     return Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .pollDelay(Duration.ZERO)
@@ -143,7 +143,7 @@ class ClusterCommandsTest {
     return List.of(use.commits() - use.renewals(), use.reads());
   }
 
-  private static void writeAndReadOften(CommandRig node, int first, int count) throws IOException {
+  private static void writeAndReadBlocks(CommandRig node, int first, int count) throws IOException {
     try (NbdDevice client = connect(node)) {
       ByteBuffer block = ByteBuffer.allocate(4096);
       for (int i = 0; i < count; i++) {
@@ -163,16 +163,16 @@ class ClusterCommandsTest {
     names(one);
 
     // This may not hold immediately after the start, or after a busy machine has lost a connection.
-    soon()
+    eventually()
         .untilAsserted(() -> {
           List<List<Long>> before = List.of(requestCounts(one), requestCounts(two));
-          writeAndReadOften(one, 0, 512);
-          writeAndReadOften(two, 256, 512);
+          writeAndReadBlocks(one, 0, 512);
+          writeAndReadBlocks(two, 256, 512);
           assertThat(List.of(requestCounts(one), requestCounts(two)))
               .as("commits, reads")
               .isEqualTo(before);
         });
-    soon().until(() -> members(one).get("zookeeper").get("renewals").asLong() > 0);
+    eventually().until(() -> members(one).get("zookeeper").get("renewals").asLong() > 0);
   }
 
   @Test
@@ -193,8 +193,8 @@ class ClusterCommandsTest {
     assertThat(second.get("number").asInt()).isEqualTo(2);
     assertThat(second.get("state").asString()).isEqualTo("up");
     assertThat(second.get("slot").asInt()).isEqualTo(1);
-    soon().untilAsserted(() -> assertThat(slots(one)).containsExactly("n1", "n2"));
-    assertThat(one.done("status").out()).contains("slots 0 n1, 1 n2");
+    eventually().untilAsserted(() -> assertThat(slots(one)).containsExactly("n1", "n2"));
+    assertThat(one.succeed("status").out()).contains("slots 0 n1, 1 n2");
   }
 
   /** Returns the output without the parts that change between runs. */
@@ -204,11 +204,11 @@ class ClusterCommandsTest {
 
   @Test
   void theNodesCommandAlsoWorksUnderItsFormerName() {
-    assertThat(stableOutput(one.done("members")))
-        .isEqualTo(stableOutput(one.done("nodes")))
+    assertThat(stableOutput(one.succeed("members")))
+        .isEqualTo(stableOutput(one.succeed("nodes")))
         .contains("Cluster : c", "n2");
-    assertThat(stableOutput(one.done("members", "--json")))
-        .isEqualTo(stableOutput(one.done("nodes", "--json")))
+    assertThat(stableOutput(one.succeed("members", "--json")))
+        .isEqualTo(stableOutput(one.succeed("nodes", "--json")))
         .contains("incarnation");
     assertThat(Cli.run("help").out()).contains("nodes  ").doesNotContain("members  ");
   }
@@ -222,24 +222,24 @@ class ClusterCommandsTest {
     List<String> reported = new CopyOnWriteArrayList<>();
     CompletableFuture<Void> listening = listen(two, reported);
     try (NbdDevice client = connect(two)) {
-      assertThat(one.done("eject", "n2", "--dry-run").out())
+      assertThat(one.succeed("eject", "n2", "--dry-run").out())
           .contains("n2 (number 2, incarnation ", ", up) would be ejected", "nothing was changed");
-      var reader = new FutureTask<Void>(() -> readForEver(client));
+      var reader = new FutureTask<Void>(() -> readForever(client));
       Thread.ofVirtual().start(reader);
-      assertThat(one.done("eject", "n2").out()).contains("is ejected");
+      assertThat(one.succeed("eject", "n2").out()).contains("is ejected");
 
       assertThatThrownBy(reader::get).hasCauseInstanceOf(IOException.class);
     }
-    soon()
+    eventually()
         .untilAsserted(() ->
             assertThat(reported).containsSubsequence("halted", "rejoined", "array-assembled"));
-    soon().until(() -> two.run("detail", "m").code() == 0);
+    eventually().until(() -> two.run("detail", "m").code() == 0);
     assertThat(read(two)).isEqualTo(random(3));
     assertThat(members(one).get("nodes").get(1).get("incarnation").asLong()).isGreaterThan(before);
     assertThat(listening).isNotDone();
   }
 
-  private static Void readForEver(NbdDevice client) throws IOException {
+  private static Void readForever(NbdDevice client) throws IOException {
     while (true) {
       client.read(0, ByteBuffer.allocate(4096));
     }
@@ -247,11 +247,11 @@ class ClusterCommandsTest {
 
   /** Leaves the array running on no other node, with one disk missing. */
   private void loseArrayAndDisk(Path away) throws IOException {
-    two.done("assemble", "m", disks.get(0), disks.get(1));
+    two.succeed("assemble", "m", disks.get(0), disks.get(1));
     write(two, 9);
     Files.move(disks.get(1), away);
-    one.done("eject", "n2");
-    soon().until(() -> two.run("status").out().contains("path-lost"));
+    one.succeed("eject", "n2");
+    eventually().until(() -> two.run("status").out().contains("path-lost"));
   }
 
   @Tag("slow")
@@ -259,14 +259,14 @@ class ClusterCommandsTest {
   void aLostArrayRestartsWhenItsMissingDiskReturns() throws IOException {
     Path away = directory.resolve("away");
     loseArrayAndDisk(away);
-    soon() // The node reports waits that last at least one second.
+    eventually() // The node reports waits that last at least one second.
         .untilAsserted(() ->
-            assertThat(two.done("why").out())
+            assertThat(two.succeed("why").out())
                 .contains(disks.get(1).toString(), "assemble", "--run"));
 
     Files.move(away, disks.get(1));
 
-    soon().until(() -> two.run("detail", "m").code() == 0);
+    eventually().until(() -> two.run("detail", "m").code() == 0);
     assertThat(read(two)).isEqualTo(random(9));
   }
 
@@ -274,9 +274,9 @@ class ClusterCommandsTest {
   void aLostArrayCanBeStartedDegradedWithoutItsMissingDisk() throws IOException {
     loseArrayAndDisk(directory.resolve("away"));
 
-    two.done("assemble", "m", disks.get(0), "--run");
+    two.succeed("assemble", "m", disks.get(0), "--run");
 
-    assertThat(two.done("status").out()).contains("degraded");
+    assertThat(two.succeed("status").out()).contains("degraded");
     assertThat(read(two)).isEqualTo(random(9));
   }
 
@@ -301,9 +301,9 @@ class ClusterCommandsTest {
             },
             Env.system().io());
     // This event shows that the monitor is listening.
-    soon()
+    eventually()
         .until(() -> {
-          node.done("regroup");
+          node.succeed("regroup");
           return begun.isDone();
         });
     return listening;
@@ -314,12 +314,12 @@ class ClusterCommandsTest {
     assembleOnBoth();
     write(one, 4);
 
-    one.done("stop", "m");
+    one.succeed("stop", "m");
 
     assertThat(one.run("detail", "m").err()).contains("no array m");
-    soon().untilAsserted(() -> assertThat(slots(two)).containsExactly("n2"));
+    eventually().untilAsserted(() -> assertThat(slots(two)).containsExactly("n2"));
     assertThat(read(two)).isEqualTo(random(4));
-    one.done("assemble", "m", disks.get(0), disks.get(1));
+    one.succeed("assemble", "m", disks.get(0), disks.get(1));
     assertThat(read(one)).isEqualTo(random(4));
   }
 
@@ -328,20 +328,20 @@ class ClusterCommandsTest {
     assembleOnBoth();
     assertThat(one.run("grow", "m", "--logical-block-size", "4096").err())
         .contains("while other nodes are using the array", "n2; stop it there first");
-    two.done("stop", "m");
-    one.done("grow", "m", "--logical-block-size", "4096");
+    two.succeed("stop", "m");
+    one.succeed("grow", "m", "--logical-block-size", "4096");
   }
 
   @Test
   void aNodeThatLeavesKeepsOnlyItsUnsharedArrays() throws IOException {
     assembleOnBoth();
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
-    two.done("assemble", "own", own.get(0), own.get(1));
+    two.succeed("assemble", "own", own.get(0), own.get(1));
 
-    assertThat(two.done("leave").out()).contains("n2 has left cluster c");
+    assertThat(two.succeed("leave").out()).contains("n2 has left cluster c");
 
-    soon().until(() -> names(one).equals(List.of("n1")));
-    assertThat(two.done("status").out()).contains("own :").doesNotContain("m :");
+    eventually().until(() -> names(one).equals(List.of("n1")));
+    assertThat(two.succeed("status").out()).contains("own :").doesNotContain("m :");
     assertThat(members(two).get("state").asString()).contains("left");
     assertThat(two.run("assemble", "m", disks.get(0), disks.get(1)).err())
         .contains("has left cluster c");
@@ -350,7 +350,7 @@ class ClusterCommandsTest {
   @Test
   void aChangeThatWouldBreakAnAttachmentIsRefused() throws IOException {
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
-    one.done("assemble", "own", own.get(0), own.get(1));
+    one.succeed("assemble", "own", own.get(0), own.get(1));
     var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     var uri = NbdUri.parse(one.uri("own"));
     NbdDevice device = NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, false, Env.system());
@@ -365,20 +365,20 @@ class ClusterCommandsTest {
           .contains("first run mirrorctl detach own on that host");
     }
     device.detach();
-    soon().until(() -> one.run("grow", "own", "--bitmap", "clustered").code() == 0);
+    eventually().until(() -> one.run("grow", "own", "--bitmap", "clustered").code() == 0);
   }
 
   @Test
   void aNodeThatLeavesStillWaitsForTheDisksOfAnUnsharedArray() throws IOException {
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
-    two.done("assemble", "own", own.get(0), own.get(1));
+    two.succeed("assemble", "own", own.get(0), own.get(1));
     Path away = Files.move(own.get(1), own.get(1).resolveSibling("away"));
     assertThat(two.run("grow", "own", "--bitmap", "none").code()).isEqualTo(1);
 
-    two.done("leave");
+    two.succeed("leave");
 
     Files.move(away, own.get(1));
-    soon().until(() -> two.done("status").out().contains("[UU]"));
+    eventually().until(() -> two.succeed("status").out().contains("[UU]"));
   }
 
   @Test
@@ -386,15 +386,16 @@ class ClusterCommandsTest {
     assembleOnBoth();
     write(two, 7);
 
-    assertThat(two.done("leave", "--shutdown").out()).contains("its host can be shut down");
+    assertThat(two.succeed("leave", "--shutdown").out()).contains("its host can be shut down");
 
-    soon().until(() -> members(one).get("nodes").get(1).get("state").asString().equals("stopping"));
+    eventually()
+        .until(() -> members(one).get("nodes").get(1).get("state").asString().equals("stopping"));
     assertThat(read(one)).isEqualTo(random(7));
-    assertThat(one.done("regroup").out()).contains("the regroup has finished");
-    two.done("leave", "--shutdown");
+    assertThat(one.succeed("regroup").out()).contains("the regroup has finished");
+    two.succeed("leave", "--shutdown");
     assertThat(two.run("assemble", "m", disks.get(0), disks.get(1)).err()).contains("is stopping");
     two.close();
-    soon().until(() -> names(one).equals(List.of("n1")));
+    eventually().until(() -> names(one).equals(List.of("n1")));
   }
 
   @Test
@@ -407,14 +408,14 @@ class ClusterCommandsTest {
     assertThat(before.get("clock").get("renewalMillis").asInt()).isEqualTo(1_500);
     assertThat(before.get("clock").get("leaseMillis").asInt()).isEqualTo(6_000);
 
-    assertThat(one.done("quorum-owner", "n2").out()).contains("node n2 owns the quorum");
+    assertThat(one.succeed("quorum-owner", "n2").out()).contains("node n2 owns the quorum");
 
     assertThat(members(one).get("quorum").get("owner").asString()).isEqualTo("n2");
     assertThat(one.run("quorum-owner", "n1"))
         .satisfies(run -> assertThat(run.code()).isEqualTo(1))
         .satisfies(run -> assertThat(run.err()).contains("node n2 owns the quorum"));
-    two.done("quorum-owner", "--none");
-    assertThat(two.done("nodes").out()).contains("no owner");
+    two.succeed("quorum-owner", "--none");
+    assertThat(two.succeed("nodes").out()).contains("no owner");
     assertThat(one.run("quorum-owner").code()).isEqualTo(2);
     assertThat(one.run("regroup", "--unreachable", "n1").err())
         .contains("it cannot report itself as unreachable");
@@ -438,7 +439,7 @@ class ClusterCommandsTest {
 
   @Test
   void aNodeThatUsesAnotherZooKeeperIsRefusedWhileTheArrayIsInUse() throws Exception {
-    one.done("assemble", "m", disks.get(0), disks.get(1));
+    one.succeed("assemble", "m", disks.get(0), disks.get(1));
     assertThat(Cli.run("examine", disks.get(0)).out())
         .contains("Claim of Slot 0 : held by node n1 of cluster c");
     EmbeddedZooKeeper.Options options = EmbeddedZooKeeper.Options.in(directory.resolve("zk2"));
@@ -447,10 +448,10 @@ class ClusterCommandsTest {
       assertThat(stranger.run("assemble", "m", disks.get(0), disks.get(1), "--force"))
           .satisfies(run -> assertThat(run.code()).isEqualTo(4))
           .satisfies(run -> assertThat(run.err()).contains("is in use by node n1 of cluster c"));
-      one.done("stop", "m");
+      one.succeed("stop", "m");
       JsonNode claims = Cli.run("examine", "--json", disks.get(1)).json().get("claims");
       assertThat(claims.get(0).get("state").asString()).isEqualTo("released");
-      stranger.done("assemble", "m", disks.get(0), disks.get(1));
+      stranger.succeed("assemble", "m", disks.get(0), disks.get(1));
     }
   }
 
@@ -458,7 +459,7 @@ class ClusterCommandsTest {
   void operationsThatDoNotApplyToASharedArrayAreRefused() throws IOException {
     assembleOnBoth();
 
-    two.done("stop", "m");
+    two.succeed("stop", "m");
     assertThat(two.run("assemble", "m", disks.get(0), disks.get(1), "--readonly"))
         .satisfies(run -> assertThat(run.code()).isEqualTo(2))
         .satisfies(run -> assertThat(run.err()).contains("cannot be assembled read-only"));

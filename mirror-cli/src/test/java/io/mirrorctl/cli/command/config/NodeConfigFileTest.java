@@ -242,7 +242,7 @@ class NodeConfigFileTest {
     "yes, true",
     "No, false"
   })
-  void switchesMayBeSpelledAsYamlAllows(String written, boolean meant) throws IOException {
+  void switchesMayBeSpelledAsYamlAllows(String written, boolean expected) throws IOException {
     NodeConfigFile file =
         read(
             """
@@ -254,8 +254,8 @@ class NodeConfigFileTest {
 
     assertThat(file.argumentsNotOverridden(_ -> false))
         .isEqualTo(
-            meant ? List.of("--embedded-zookeeper", "--tls-client-certs") : List.<String>of());
-    assertThat(file.scan().arrays().getFirst().run()).isEqualTo(meant);
+            expected ? List.of("--embedded-zookeeper", "--tls-client-certs") : List.<String>of());
+    assertThat(file.scan().arrays().getFirst().run()).isEqualTo(expected);
     assertThat(file.scan().arrays().getFirst().disks()).containsExactly("/a,/b");
   }
 
@@ -284,7 +284,7 @@ class NodeConfigFileTest {
   void anInvalidOptionValueIsReportedWithItsLine() throws IOException {
     Cli.Run time = run("name: n1\ncluster: c\nzookeeper: h:1\n\nsession-timeout: soon\n");
     Cli.Run number = run("name: n1\ncluster: c\nzookeeper: h:1\nnode-number: three\n");
-    Cli.Run typed = run("name: n1\ncluster: c\nzookeeper: h:1", "--session-timeout", "soon");
+    Cli.Run commandLine = run("name: n1\ncluster: c\nzookeeper: h:1", "--session-timeout", "soon");
 
     assertThat(time.code()).isEqualTo(2);
     assertThat(time.err())
@@ -293,7 +293,7 @@ class NodeConfigFileTest {
             "not soon (" + directory + "/node.yaml line 5)");
     assertThat(number.code()).isEqualTo(2);
     assertThat(number.err()).contains("--node-number", "three", "node.yaml line 4)");
-    assertThat(typed.err())
+    assertThat(commandLine.err())
         .contains("--session-timeout requires a duration")
         .doesNotContain("node.yaml");
   }
@@ -305,18 +305,25 @@ class NodeConfigFileTest {
   @Test
   void theCoherentOptionWarnsThatItDoesNotApplyToArraysInTheFile() throws IOException {
     String file = "name: n1\narrays:\n  - {name: v, disks: [/gone/a]%s}\n";
-    Object[] typed = {"--coherent", "--socket", "/dev/null/node.sock"};
+    Object[] commandLine = {"--coherent", "--socket", "/dev/null/node.sock"};
 
-    Cli.Run silent = run(file.formatted(""), typed);
+    Cli.Run silent = run(file.formatted(""), commandLine);
 
     assertThat(silent.err())
         .contains("node.yaml line 3: --coherent does not apply to v; add coherent: true")
         .as("it starts, as earlier releases did")
         .contains("node.sock");
-    assertThat(run(file.formatted(", coherent: false"), typed).err())
+    assertThat(run(file.formatted(", coherent: false"), commandLine).err())
         .contains("node.sock")
         .doesNotContain("does not apply");
-    assertThat(run(file.formatted(""), "--coherent", "--assemble", "v=/gone/b", typed[1], typed[2]))
+    assertThat(
+            run(
+                file.formatted(""),
+                "--coherent",
+                "--assemble",
+                "v=/gone/b",
+                commandLine[1],
+                commandLine[2]))
         .extracting(Cli.Run::err)
         .asString()
         .contains("node.sock");

@@ -228,7 +228,7 @@ class CompareCommandTest {
   void aBadBlockLogIsHonoured() throws IOException {
     MemberImages.fill(third, DATA + 8 * 512, 512, 1);
     MemberImages.fill(third, DATA + (9 << 20), 1, 1);
-    MemberImages.badBlocks(third, DATA / 512 + 4, 8);
+    MemberImages.addBadBlocks(third, DATA / 512 + 4, 8);
 
     var run = Cli.run("compare", first, third);
 
@@ -256,7 +256,7 @@ class CompareCommandTest {
 
   @Test
   void aBadBlockAloneIsAFinding() throws IOException {
-    MemberImages.badBlocks(third, DATA / 512 + 4, 8);
+    MemberImages.addBadBlocks(third, DATA / 512 + 4, 8);
 
     var run = Cli.run("compare", first, third);
 
@@ -266,7 +266,7 @@ class CompareCommandTest {
 
   @Test
   void aDamagedBadBlockLogIsReported() throws IOException {
-    MemberImages.badBlocks(third, 1L << 40, 8);
+    MemberImages.addBadBlocks(third, 1L << 40, 8);
 
     var run = Cli.run("compare", first, third);
 

@@ -65,7 +65,7 @@ class ExamineBitmapCommandTest {
 
   @Test
   void theTextOutputMatchesMdadm() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F5-clustered-spare", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F5-clustered-spare", 0);
 
     assertThat(Cli.run("examine-bitmap", file).out().lines().map(String::strip))
         .contains(
@@ -86,7 +86,7 @@ class ExamineBitmapCommandTest {
 
   @Test
   void aDamagedSlotDoesNotHideTheOthers() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F5-clustered-spare", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F5-clustered-spare", 0);
     MemberImages.fill(file, BITMAP + 2 * 4096, 4, 0xFF);
 
     var run = Cli.run("examine-bitmap", "--json", file);

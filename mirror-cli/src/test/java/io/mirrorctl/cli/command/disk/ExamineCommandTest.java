@@ -64,14 +64,14 @@ class ExamineCommandTest {
       assertThat(run.code()).isZero();
       assertThat(run.err()).isEmpty();
       Map<String, String> ours = fields(run.out());
-      Map<String, String> mdadms =
-          fields(textOfMdadm(fixture, member).replace(LOCAL_HOST_SUFFIX, ""));
-      assertThat(mdadms).hasSizeGreaterThan(10);
+      Map<String, String> mdadmFields =
+          fields(mdadmOutput(fixture, member).replace(LOCAL_HOST_SUFFIX, ""));
+      assertThat(mdadmFields).hasSizeGreaterThan(10);
       for (String label : LABELS) {
-        assertThat(ours.get(label)).as(label).isEqualTo(mdadms.get(label));
+        assertThat(ours.get(label)).as(label).isEqualTo(mdadmFields.get(label));
       }
-      assertThat(ours.get("Avail Dev Size")).startsWith(firstWord(mdadms, "Avail Dev Size"));
-      assertThat(ours.get("Array Size")).startsWith(firstWord(mdadms, "Array Size"));
+      assertThat(ours.get("Avail Dev Size")).startsWith(firstWord(mdadmFields, "Avail Dev Size"));
+      assertThat(ours.get("Array Size")).startsWith(firstWord(mdadmFields, "Array Size"));
     }
   }
 
@@ -85,9 +85,9 @@ class ExamineCommandTest {
 
       for (var fact : facts.properties()) {
         if (!Set.of("bitmaps", "pad3").contains(fact.getKey())) {
-          assertThat(plain(ours.get(fact.getKey())))
+          assertThat(normalize(ours.get(fact.getKey())))
               .as(fact.getKey())
-              .startsWith(plain(fact.getValue()));
+              .startsWith(normalize(fact.getValue()));
         }
       }
       assertThat(ours.get("path").asString()).isEqualTo(file.toString());
@@ -97,8 +97,9 @@ class ExamineCommandTest {
 
   @Test
   void severalDisksArePrintedAsAJsonArray() throws IOException {
-    Path first = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
-    Path second = MemberImages.ofKernel(directory.resolve("b"), "F2-clustered-chunk64k", 1);
+    Path first = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path second =
+        MemberImages.fromKernelFixture(directory.resolve("b"), "F2-clustered-chunk64k", 1);
 
     JsonNode array = Cli.run("--json", "examine", first, second).json();
 
@@ -109,7 +110,7 @@ class ExamineCommandTest {
 
   @Test
   void theExportFormatPrintsShellVariables() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
 
     assertThat(Cli.run("examine", "--export", file).out())
         .contains("MD_LEVEL=1\n", "MD_RAID_DISKS=2\n", "MD_SET_UUID=");
@@ -117,7 +118,7 @@ class ExamineCommandTest {
 
   @Test
   void aWrongChecksumIsShownBesideTheRightOne() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.damageSuperblock(file, EVENTS, 777);
 
     var run = Cli.run("examine", file);
@@ -134,7 +135,7 @@ class ExamineCommandTest {
 
   @Test
   void aDamagedRoleTableIsShownAsFarAsPossible() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.damageSuperblock(file, 0xDC, 123456);
 
     var run = Cli.run("examine", file);
@@ -146,7 +147,7 @@ class ExamineCommandTest {
 
   @Test
   void anUnknownFeatureIsExaminedAndRefused() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.changeSuperblock(file, FEATURE_MAP, 0x10101);
 
     var run = Cli.run("examine", file);
@@ -158,7 +159,7 @@ class ExamineCommandTest {
 
   @Test
   void theChecksumCoversAllBytesIncludingUnknownOnes() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.changeSuperblock(file, 0x0C, 7); // pad0, which no known version uses
 
     var run = Cli.run("examine", file);
@@ -170,7 +171,7 @@ class ExamineCommandTest {
 
   @Test
   void aTruncatedMemberIsExaminedAndRefused() throws IOException {
-    Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path file = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.sparse(file, 8 << 20);
 
     var run = Cli.run("examine", file);
@@ -183,7 +184,7 @@ class ExamineCommandTest {
   @Test
   void aDiskWithoutASuperblockFailsAndDoesNotHideTheOthers() throws IOException {
     Path empty = MemberImages.sparse(directory.resolve("empty"), 1 << 20);
-    Path good = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
+    Path good = MemberImages.fromKernelFixture(directory.resolve("a"), "F2-clustered-chunk64k", 0);
 
     var run = Cli.run("examine", empty, directory.resolve("missing"), good);
 
@@ -217,10 +218,10 @@ class ExamineCommandTest {
   }
 
   /** Returns the value without a prefix or quotes, so that 0x101 and 257 compare as equal. */
-  private static String plain(JsonNode node) {
+  private static String normalize(JsonNode node) {
     if (node.isArray()) {
       var text = new StringBuilder();
-      node.forEach(element -> text.append(plain(element)).append(' '));
+      node.forEach(element -> text.append(normalize(element)).append(' '));
       return text.toString();
     }
     String text = node.asString().replace(":", "");
@@ -231,7 +232,7 @@ class ExamineCommandTest {
     return text.equals("MaxSector") ? "max" : text;
   }
 
-  private static String textOfMdadm(KernelFixture fixture, int member) throws IOException {
+  private static String mdadmOutput(KernelFixture fixture, int member) throws IOException {
     String resource = "/kernel/fixtures/%s/m%d.E.txt".formatted(fixture.name(), member);
     try (var in = KernelFixture.class.getResourceAsStream(resource)) {
       return new String(in.readAllBytes(), StandardCharsets.UTF_8);

@@ -27,7 +27,7 @@ class ZeroSuperblockCommandTest {
   @Test
   void onlyTheSuperblockIsErased() throws IOException {
     MemberImages.fill(first, 0, 4096, 'x');
-    byte[] behind = MemberImages.read(first, 8192, 1 << 20);
+    byte[] following = MemberImages.read(first, 8192, 1 << 20);
 
     var run = Cli.run("zero-superblock", first, second);
 
@@ -40,7 +40,7 @@ class ZeroSuperblockCommandTest {
                 + ": superblock overwritten (sector 8)\n");
     assertThat(MemberImages.read(first, 4096, 4096)).isEqualTo(new byte[4096]);
     assertThat(MemberImages.read(first, 0, 4096)).containsOnly('x');
-    assertThat(MemberImages.read(first, 8192, 1 << 20)).isEqualTo(behind);
+    assertThat(MemberImages.read(first, 8192, 1 << 20)).isEqualTo(following);
     assertThat(Cli.run("examine", first).err()).contains("no md superblock");
   }
 

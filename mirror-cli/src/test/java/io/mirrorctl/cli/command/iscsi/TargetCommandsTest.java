@@ -39,7 +39,7 @@ class TargetCommandsTest {
 
   @TempDir private Path directory;
 
-  private static String done(Cli.Run run) {
+  private static String assertSucceeded(Cli.Run run) {
     assertThat(run.err()).isEmpty();
     assertThat(run.code()).isZero();
     return run.out();
@@ -50,7 +50,7 @@ class TargetCommandsTest {
     assertThat(run.code()).isEqualTo(code.code());
   }
 
-  private static JsonNode only(NodeRig node) {
+  private static JsonNode onlyTarget(NodeRig node) {
     JsonNode targets = node.run("target", "list", "--json").json().path("targets");
     assertThat(targets).hasSize(1);
     return targets.get(0);
@@ -66,13 +66,14 @@ class TargetCommandsTest {
   void noLunIsExportedAndNoLoginIsAllowedByDefault() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
-      assertThat(done(node.run("target", "list"))).contains("no targets");
-      done(node.run("target", "create", DISKS));
-      JsonNode target = only(node);
+      assertThat(assertSucceeded(node.run("target", "list"))).contains("no targets");
+      assertSucceeded(node.run("target", "create", DISKS));
+      JsonNode target = onlyTarget(node);
       assertThat(target.path("iqn").asString()).isEqualTo(DISKS);
       assertThat(target.path("luns")).isEmpty();
       assertThat(target.path("initiators")).isEmpty();
-      assertThat(done(node.run("target", "list"))).contains("no LUNs", "no initiator may log in");
+      assertThat(assertSucceeded(node.run("target", "list")))
+          .contains("no LUNs", "no initiator may log in");
     }
   }
 
@@ -92,7 +93,7 @@ class TargetCommandsTest {
           node.run("target", "create", DISKS, "--balanced"),
           ExitCode.USAGE,
           "--mode active-active");
-      assertThat(done(node.run("target", "list"))).contains("no targets");
+      assertThat(assertSucceeded(node.run("target", "list"))).contains("no targets");
     }
   }
 
@@ -102,25 +103,27 @@ class TargetCommandsTest {
     Path secret = secret("secret", "a long enough secret\n");
     try (NodeRig node = NodeRig.start(directory)) {
       disks = node.mirror();
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "map", DISKS, "m", "--lun", 7, "--block-size", 4096, "--thick"));
-      done(
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(
+          node.run("target", "map", DISKS, "m", "--lun", 7, "--block-size", 4096, "--thick"));
+      assertSucceeded(
           node.run(
               "target", "allow", DISKS, HOST, "--chap-user", "u", "--chap-secret-file", secret));
     }
     try (NodeRig node = NodeRig.start(directory)) {
-      JsonNode lun = only(node).path("luns").path(0);
+      JsonNode lun = onlyTarget(node).path("luns").path(0);
       assertThat(lun.path("lun").asInt()).isEqualTo(7);
       assertThat(lun.path("state").asString()).isEqualTo("waiting");
-      done(node.run("assemble", "renamed", disks.get(0), disks.get(1)));
+      assertSucceeded(node.run("assemble", "renamed", disks.get(0), disks.get(1)));
 
-      JsonNode target = only(node);
+      JsonNode target = onlyTarget(node);
       assertThat(target.path("luns").path(0).path("state").asString()).isEqualTo("ready");
       assertThat(target.path("luns").path(0).path("blockSize").asInt()).isEqualTo(4096);
       assertThat(target.path("luns").path(0).path("thin").asBoolean()).isFalse();
       assertThat(target.path("initiators").path(0).path("name").asString()).isEqualTo(HOST);
       assertThat(target.path("initiators").path(0).path("chap").asString()).isEqualTo("one-way");
-      assertThat(done(node.run("target", "list", "--json"))).doesNotContain("long enough");
+      assertThat(assertSucceeded(node.run("target", "list", "--json")))
+          .doesNotContain("long enough");
     }
   }
 
@@ -129,15 +132,15 @@ class TargetCommandsTest {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       List<Path> more = node.members(BitmapKind.INTERNAL, "c", "d");
-      done(node.run("assemble", "n", more.get(0), more.get(1)));
-      done(node.run("target", "create", DISKS));
-      assertThat(done(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
+      assertSucceeded(node.run("assemble", "n", more.get(0), more.get(1)));
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertThat(assertSucceeded(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
       assertRefused(
           node.run("target", "map", DISKS, "m"), ExitCode.FAILED, "target unmap " + DISKS + " 0");
       assertRefused(node.run("target", "map", DISKS, "n", "--lun", 0), ExitCode.FAILED, "is m");
-      assertThat(done(node.run("target", "map", DISKS, "n"))).contains("n is LUN 1");
-      done(node.run("target", "unmap", DISKS, 0));
-      assertThat(done(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
+      assertThat(assertSucceeded(node.run("target", "map", DISKS, "n"))).contains("n is LUN 1");
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
+      assertThat(assertSucceeded(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
     }
   }
 
@@ -145,7 +148,7 @@ class TargetCommandsTest {
   void atomicWritesOverwriteDataAtTheEndOfAnArrayOnlyByForce() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
-      done(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "create", DISKS));
       long size;
       try (BlockDevice writer = nbd(node, false)) {
         size = writer.sizeBytes();
@@ -157,13 +160,13 @@ class TargetCommandsTest {
               node.run("target", "map", DISKS, "m", "--atomic").err().contains("there is data"));
       assertRefused(
           node.run("target", "map", DISKS, "m", "--atomic"), ExitCode.PROTECTED, "--force");
-      done(node.run("target", "map", DISKS, "m", "--atomic", "--force"));
+      assertSucceeded(node.run("target", "map", DISKS, "m", "--atomic", "--force"));
 
-      assertThat(only(node).path("luns").path(0).path("atomic").asBoolean()).isTrue();
+      assertThat(onlyTarget(node).path("luns").path(0).path("atomic").asBoolean()).isTrue();
       try (BlockDevice reader = nbd(node, true)) {
         assertThat(reader.sizeBytes()).isLessThan(size);
       }
-      done(node.run("target", "unmap", DISKS, 0));
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
       try (BlockDevice reader = nbd(node, true)) {
         assertThat(reader.sizeBytes()).isEqualTo(size);
       }
@@ -175,14 +178,14 @@ class TargetCommandsTest {
     try (NodeRig node = NodeRig.start(directory)) {
       List<Path> disks = node.mirror();
       long size = node.node().device("m").sizeBytes();
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "map", DISKS, "m", "--atomic"));
-      done(node.run("stop", "m"));
-      done(node.run("target", "unmap", DISKS, 0));
-      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "map", DISKS, "m", "--atomic"));
+      assertSucceeded(node.run("stop", "m"));
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
+      assertSucceeded(node.run("assemble", "m", disks.get(0), disks.get(1)));
       assertThat(node.node().device("m").sizeBytes()).isLessThan(size);
 
-      done(node.run("target", "map", DISKS, "m"));
+      assertSucceeded(node.run("target", "map", DISKS, "m"));
       assertThat(node.node().device("m").sizeBytes()).isEqualTo(size);
     }
   }
@@ -192,19 +195,19 @@ class TargetCommandsTest {
     try (NodeRig before = NodeRig.start(Files.createDirectory(directory.resolve("before")));
         NodeRig now = NodeRig.start(Files.createDirectory(directory.resolve("now")))) {
       List<Path> disks = before.mirror();
-      done(before.run("target", "create", DISKS));
-      done(before.run("target", "map", DISKS, "m", "--atomic"));
-      done(before.run("stop", "m"));
-      done(now.run("assemble", "m", disks.get(0), disks.get(1)));
-      done(now.run("target", "create", DISKS));
-      done(now.run("target", "map", DISKS, "m", "--atomic"));
+      assertSucceeded(before.run("target", "create", DISKS));
+      assertSucceeded(before.run("target", "map", DISKS, "m", "--atomic"));
+      assertSucceeded(before.run("stop", "m"));
+      assertSucceeded(now.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(now.run("target", "create", DISKS));
+      assertSucceeded(now.run("target", "map", DISKS, "m", "--atomic"));
       long size = now.node().device("m").sizeBytes();
 
-      done(before.run("target", "unmap", DISKS, 0));
-      done(now.run("stop", "m"));
-      done(before.run("assemble", "m", disks.get(0), disks.get(1)));
-      done(before.run("stop", "m"));
-      done(now.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(before.run("target", "unmap", DISKS, 0));
+      assertSucceeded(now.run("stop", "m"));
+      assertSucceeded(before.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(before.run("stop", "m"));
+      assertSucceeded(now.run("assemble", "m", disks.get(0), disks.get(1)));
       assertThat(now.node().device("m").sizeBytes()).isEqualTo(size);
     }
   }
@@ -213,23 +216,23 @@ class TargetCommandsTest {
   void aLunIsReadOnlyForNbdClients() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
-      done(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "create", DISKS));
       try (BlockDevice writer = nbd(node, false)) {
         assertRefused(
             node.run("target", "map", DISKS, "m"), ExitCode.PROTECTED, "--shared-with-nbd");
         writer.write(0, ByteBuffer.allocate(512));
-        assertThat(only(node).path("luns")).isEmpty();
-        done(node.run("target", "map", DISKS, "m", "--shared-with-nbd"));
+        assertThat(onlyTarget(node).path("luns")).isEmpty();
+        assertSucceeded(node.run("target", "map", DISKS, "m", "--shared-with-nbd"));
         writer.write(0, ByteBuffer.allocate(512));
       }
-      done(node.run("target", "unmap", DISKS, 0));
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
       await().until(() -> node.run("target", "map", DISKS, "m").code() == 0);
       assertThatThrownBy(() -> nbd(node, false))
           .isInstanceOf(DeviceException.class)
           .hasMessageContaining("read-only");
       nbd(node, true).close();
 
-      done(node.run("target", "unmap", DISKS, 0));
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
       nbd(node, false).close();
     }
   }
@@ -249,7 +252,7 @@ class TargetCommandsTest {
       assertRefused(node.run("target", "create", "disks"), ExitCode.USAGE, "iqn.2026-01");
       assertRefused(
           node.run("target", "map", DISKS, "m"), ExitCode.FAILED, "target create " + DISKS);
-      done(node.run("target", "create", "IQN.2026-01.com.Example:disks"));
+      assertSucceeded(node.run("target", "create", "IQN.2026-01.com.Example:disks"));
       assertRefused(node.run("target", "create", DISKS), ExitCode.FAILED, "target list shows it");
       assertRefused(node.run("target", "map", DISKS, "x"), ExitCode.FAILED, "this node has m");
       assertRefused(
@@ -271,7 +274,7 @@ class TargetCommandsTest {
           allow(node, good, "--mutual-user", "t", "--mutual-secret-file", good),
           ExitCode.FAILED,
           "the same");
-      assertThat(only(node).path("initiators")).isEmpty();
+      assertThat(onlyTarget(node).path("initiators")).isEmpty();
       assertRefused(node.run("target", "deny", DISKS, HOST), ExitCode.FAILED, "nobody");
     }
   }
@@ -288,17 +291,17 @@ class TargetCommandsTest {
   @Test
   void anInitiatorAllowedByTheWildcardCannotBeDeniedIndividually() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "allow", DISKS, "any"));
-      done(node.run("target", "allow", DISKS, HOST));
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "allow", DISKS, "any"));
+      assertSucceeded(node.run("target", "allow", DISKS, HOST));
       assertRefused(
           node.run("target", "deny", DISKS, HOST),
           ExitCode.FAILED,
           "target deny " + DISKS + " any");
-      done(node.run("target", "deny", DISKS, "any"));
-      done(node.run("target", "deny", DISKS, HOST));
-      assertThat(only(node).path("initiators")).isEmpty();
-      done(node.run("target", "delete", DISKS));
+      assertSucceeded(node.run("target", "deny", DISKS, "any"));
+      assertSucceeded(node.run("target", "deny", DISKS, HOST));
+      assertThat(onlyTarget(node).path("initiators")).isEmpty();
+      assertSucceeded(node.run("target", "delete", DISKS));
       assertThat(node.run("target", "list", "--json").json().path("targets")).isEmpty();
     }
   }
@@ -326,9 +329,9 @@ class TargetCommandsTest {
     Path file = directory.resolve("n1.yaml");
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "create", DISKS + "2"));
-      done(
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "create", DISKS + "2"));
+      assertSucceeded(
           node.run(
               "target",
               "map",
@@ -340,7 +343,7 @@ class TargetCommandsTest {
               "--removable",
               "--read-only",
               "--shared-with-nbd"));
-      done(
+      assertSucceeded(
           node.run(
               "target",
               "allow",
@@ -350,7 +353,7 @@ class TargetCommandsTest {
               "--chap-secret-file=" + chap,
               "--mutual-user=null",
               "--mutual-secret-file=" + mutual));
-      Files.writeString(file, done(node.run("config")));
+      Files.writeString(file, assertSucceeded(node.run("config")));
     }
     var lun =
         TargetChangeRequest.Map.builder(DISKS, "m")
@@ -382,24 +385,24 @@ class TargetCommandsTest {
     JsonNode wwid;
     try (NodeRig node = NodeRig.start(directory)) {
       disks = node.mirror();
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "map", DISKS, "m", "--block-size", 4096));
-      done(node.run("target", "unmap", DISKS, 0));
-      done(node.run("target", "map", DISKS, "m"));
-      wwid = only(node).at("/luns/0/identity");
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "map", DISKS, "m", "--block-size", 4096));
+      assertSucceeded(node.run("target", "unmap", DISKS, 0));
+      assertSucceeded(node.run("target", "map", DISKS, "m"));
+      wwid = onlyTarget(node).at("/luns/0/identity");
       if (unmapped) {
-        done(node.run("target", "unmap", DISKS, 0));
+        assertSucceeded(node.run("target", "unmap", DISKS, 0));
       }
     }
     try (NodeRig node = NodeRig.start(Files.createDirectory(directory.resolve("other")))) {
-      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
-      done(node.run("stop", "m")); // This use must not make the label stale.
-      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
-      done(node.run("target", "create", DISKS + "2"));
+      assertSucceeded(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(node.run("stop", "m")); // This use must not make the label stale.
+      assertSucceeded(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertSucceeded(node.run("target", "create", DISKS + "2"));
       assertRefused(node.run("target", "map", DISKS + "2", "m"), ExitCode.PROTECTED, option);
-      done(node.run("target", "map", DISKS + "2", "m", option));
-      assertThat(only(node).at("/luns/0/blockSize").asInt()).isEqualTo(4096);
-      assertThat(only(node).at("/luns/0/identity").equals(wwid))
+      assertSucceeded(node.run("target", "map", DISKS + "2", "m", option));
+      assertThat(onlyTarget(node).at("/luns/0/blockSize").asInt()).isEqualTo(4096);
+      assertThat(onlyTarget(node).at("/luns/0/identity").equals(wwid))
           .isEqualTo(option.equals("--moved"));
     }
   }
@@ -410,16 +413,16 @@ class TargetCommandsTest {
     JsonNode wwid;
     try (NodeRig node = NodeRig.start(directory)) {
       disks = node.mirror();
-      done(node.run("target", "create", DISKS));
-      done(node.run("target", "map", DISKS, "m", "--copy"));
-      wwid = only(node).at("/luns/0/identity");
+      assertSucceeded(node.run("target", "create", DISKS));
+      assertSucceeded(node.run("target", "map", DISKS, "m", "--copy"));
+      wwid = onlyTarget(node).at("/luns/0/identity");
     }
     try (var records = Files.newDirectoryStream(directory.resolve("targets"), "*.lun")) {
       Files.delete(records.iterator().next());
     }
     try (NodeRig node = NodeRig.start(directory)) {
-      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
-      assertThat(only(node).at("/luns/0/identity")).isEqualTo(wwid);
+      assertSucceeded(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertThat(onlyTarget(node).at("/luns/0/identity")).isEqualTo(wwid);
     }
   }
 }

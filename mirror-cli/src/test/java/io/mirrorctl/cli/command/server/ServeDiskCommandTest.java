@@ -15,15 +15,16 @@ class ServeDiskCommandTest {
   @Test
   void theStateOfADeviceIsKeyedByTheGivenPath() throws IOException {
     Path fences = Files.createDirectory(directory.resolve("fences"));
-    Path typed = Files.createSymbolicLink(directory.resolve("wwn-1"), Path.of("/dev/null"));
-    Path state = ServeDiskCommand.stateFile(typed, fences);
-    assertThat(state).isEqualTo(fences.resolve(typed.toString().substring(1).replace('/', '-')));
+    Path givenPath = Files.createSymbolicLink(directory.resolve("wwn-1"), Path.of("/dev/null"));
+    Path state = ServeDiskCommand.stateFile(givenPath, fences);
+    assertThat(state)
+        .isEqualTo(fences.resolve(givenPath.toString().substring(1).replace('/', '-')));
     assertThat(state).doesNotExist();
 
     Path former = Files.writeString(fences.resolve("dev-null"), "kept");
-    assertThat(ServeDiskCommand.stateFile(typed, fences)).isEqualTo(state).hasContent("kept");
+    assertThat(ServeDiskCommand.stateFile(givenPath, fences)).isEqualTo(state).hasContent("kept");
     Files.writeString(former, "of another disk, after a boot");
-    assertThat(ServeDiskCommand.stateFile(typed, fences)).hasContent("kept");
+    assertThat(ServeDiskCommand.stateFile(givenPath, fences)).hasContent("kept");
   }
 
   @Test

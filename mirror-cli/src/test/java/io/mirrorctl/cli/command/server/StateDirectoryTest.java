@@ -24,14 +24,14 @@ class StateDirectoryTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"nodes", "targets", "fences"})
-  void aContainerContinuesWithTheStateOfAnEarlierImage(String kept, @TempDir Path volume)
+  void aContainerContinuesWithTheStateOfAnEarlierImage(String subdirectory, @TempDir Path volume)
       throws IOException {
     Files.createDirectory(volume.resolve("lost+found"));
     assertThat(StateDirectory.inUse(volume)).isEqualTo(volume);
     Path earlier = volume.resolve(".local/state/mirrorctl");
-    Files.createDirectories(earlier.resolve(kept));
+    Files.createDirectories(earlier.resolve(subdirectory));
     assertThat(StateDirectory.inUse(volume)).isEqualTo(earlier);
-    Files.createDirectory(volume.resolve(kept));
+    Files.createDirectory(volume.resolve(subdirectory));
     assertThat(StateDirectory.inUse(volume)).isEqualTo(volume);
   }
 

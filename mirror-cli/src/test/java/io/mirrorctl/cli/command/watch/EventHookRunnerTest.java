@@ -23,7 +23,7 @@ import tools.jackson.databind.json.JsonMapper;
 
 @Timeout(TestTimeout.SECONDS)
 class EventHookRunnerTest {
-  private static final Duration LONG = Duration.ofSeconds(30);
+  private static final Duration LONG_TIMEOUT = Duration.ofSeconds(30);
 
   @TempDir Path directory;
   private final StringWriter errorOutput = new StringWriter();
@@ -35,7 +35,7 @@ class EventHookRunnerTest {
           false,
           false);
 
-  private EventHookRunner commands(String command, Duration limit, int maxQueued) {
+  private EventHookRunner newRunner(String command, Duration limit, int maxQueued) {
     return new EventHookRunner(
         new EventHookRunner.Settings(command, limit, maxQueued),
         directory.resolve("node.sock"),
@@ -60,10 +60,10 @@ class EventHookRunnerTest {
 
   @Test
   void theEventIsALineOfJsonOnItsStandardInput() throws IOException {
-    try (EventHookRunner commands =
-        commands("sh -c 'cat >> %s'".formatted(directory.resolve("in")), LONG, 10)) {
-      commands.submit(event(1));
-      commands.submit(event(2));
+    try (EventHookRunner runner =
+        newRunner("sh -c 'cat >> %s'".formatted(directory.resolve("in")), LONG_TIMEOUT, 10)) {
+      runner.submit(event(1));
+      runner.submit(event(2));
     }
 
     assertThat(lines("in")).containsExactly(event(1).toJson(), event(2).toJson());
@@ -74,10 +74,10 @@ class EventHookRunnerTest {
 
   @Test
   void aCommandThatReadsNothingOrFailsBlocksNothing() throws IOException {
-    try (EventHookRunner commands =
-        commands("echo x >> %s; exit 3 #".formatted(directory.resolve("ran")), LONG, 10)) {
-      commands.submit(event(1));
-      commands.submit(event(2));
+    try (EventHookRunner runner =
+        newRunner("echo x >> %s; exit 3 #".formatted(directory.resolve("ran")), LONG_TIMEOUT, 10)) {
+      runner.submit(event(1));
+      runner.submit(event(2));
     }
 
     assertThat(lines("ran")).hasSize(2);
@@ -99,9 +99,9 @@ class EventHookRunnerTest {
         """
             .formatted(directory.resolve("next"), directory.resolve("child")));
     do { // Repeat if a command was killed before it had started.
-      try (EventHookRunner commands = commands("sh " + script, Duration.ofSeconds(2), 10)) {
-        commands.submit(event(1));
-        commands.submit(event(2));
+      try (EventHookRunner runner = newRunner("sh " + script, Duration.ofSeconds(2), 10)) {
+        runner.submit(event(1));
+        runner.submit(event(2));
       }
     } while (Files.notExists(directory.resolve("child"))
         || Files.notExists(directory.resolve("next")));
@@ -121,11 +121,11 @@ class EventHookRunnerTest {
     String command =
         "echo \"$MIRRORCTL_EVENT $MIRRORCTL_DISK $MIRRORCTL_MESSAGE\" >> %s; until [ -e %s ]; do sleep 0.02; done; true"
             .formatted(out, go);
-    try (EventHookRunner commands = commands(command, LONG, 2)) {
-      commands.submit(event(1));
+    try (EventHookRunner runner = newRunner(command, LONG_TIMEOUT, 2)) {
+      runner.submit(event(1));
       Awaitility.await().until(() -> Files.exists(out)); // The event is no longer in the queue.
       for (int number = 2; number <= 6; number++) {
-        commands.submit(event(number));
+        runner.submit(event(number));
       }
       Files.createFile(go);
     }
@@ -143,14 +143,14 @@ class EventHookRunnerTest {
   @Test
   void eventsAfterALossRunTheCommandAgain() throws IOException {
     Path out = directory.resolve("out");
-    try (EventHookRunner commands =
-        commands("echo \"$MIRRORCTL_DISK\" >> " + out + " #", LONG, 1)) {
+    try (EventHookRunner runner =
+        newRunner("echo \"$MIRRORCTL_DISK\" >> " + out + " #", LONG_TIMEOUT, 1)) {
       for (int number = 1; number <= 20; number++) {
-        commands.submit(event(number));
+        runner.submit(event(number));
       }
       Awaitility.await()
           .until(() -> {
-            commands.submit(event(21));
+            runner.submit(event(21));
             return Files.exists(out) && Files.readString(out).contains("/disk21");
           });
     }

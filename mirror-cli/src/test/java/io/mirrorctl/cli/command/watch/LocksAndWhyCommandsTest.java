@@ -41,8 +41,8 @@ class LocksAndWhyCommandsTest {
     one = CommandRig.start(zookeeper, directory, "n1");
     two = CommandRig.start(zookeeper, directory, "n2");
     List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
-    one.done("assemble", "m", disks.get(0), disks.get(1));
-    two.done("assemble", "m", disks.get(0), disks.get(1));
+    one.succeed("assemble", "m", disks.get(0), disks.get(1));
+    two.succeed("assemble", "m", disks.get(0), disks.get(1));
   }
 
   @AfterEach
@@ -60,7 +60,7 @@ class LocksAndWhyCommandsTest {
 
   @Test
   void locksShowsTheHoldersOfTheSlots() throws IOException {
-    JsonNode array = one.done("locks", "m", "--json").json().get("arrays").get(0);
+    JsonNode array = one.succeed("locks", "m", "--json").json().get("arrays").get(0);
 
     assertThat(array.get("name").asString()).isEqualTo("m");
     assertThat(array.get("lockspace").asString()).startsWith("md-");
@@ -81,7 +81,7 @@ class LocksAndWhyCommandsTest {
     assertThat(second.get("waitMillis").isNull()).isTrue();
     assertThat(second.get("heldAtLeastMillis").asLong()).isNotNegative();
     assertThat(second.get("behind").isEmpty()).isTrue();
-    assertThat(two.done("locks").out())
+    assertThat(two.succeed("locks").out())
         .contains("m, generation 2")
         .containsPattern("Resource +Slot +Node +State +Has +Wants")
         .containsPattern("bitmap0000 +0 +n1 +granted +PW +- +- +valid");
@@ -89,33 +89,33 @@ class LocksAndWhyCommandsTest {
 
   @Test
   void diskActivityOfAnotherNodeIsShownAndWaitedFor() throws Exception {
-    one.done("sync", "m", "--min", "1K", "--max", "1K");
+    one.succeed("sync", "m", "--min", "1K", "--max", "1K");
     CompletableFuture<Cli.Run> check = CompletableFuture.supplyAsync(() -> one.run("check", "m"));
 
-    await().untilAsserted(() -> assertThat(two.done("status").out()).contains("check by n1"));
-    JsonNode sync = two.done("detail", "m", "--json").json().get("sync");
+    await().untilAsserted(() -> assertThat(two.succeed("status").out()).contains("check by n1"));
+    JsonNode sync = two.succeed("detail", "m", "--json").json().get("sync");
     assertThat(sync.get("action").asString()).isEqualTo("check");
     assertThat(sync.get("node").asString()).isEqualTo("n1");
     for (String key : List.of("percent", "bytesPerSecond", "mismatchBytes")) {
       assertThat(sync.get(key).isNumber()).as(key).isTrue();
     }
     assertThat(two.run("wait", "m", "--timeout", "1ms").err()).contains("not idle");
-    one.done("sync", "m", "--cancel");
+    one.succeed("sync", "m", "--cancel");
     check.join();
-    two.done("wait", "m");
-    assertThat(two.done("detail", "m", "--json").json().get("sync").isNull()).isTrue();
+    two.succeed("wait", "m");
+    assertThat(two.succeed("detail", "m", "--json").json().get("sync").isNull()).isTrue();
   }
 
   @Test
   void locksOfAnArrayThatIsNotSharedAreRefusedByName() throws IOException {
     List<Path> own = CommandRig.disks(directory, BitmapKind.INTERNAL, "x", "y");
-    one.done("assemble", "own", own.get(0), own.get(1));
+    one.succeed("assemble", "own", own.get(0), own.get(1));
 
     assertThat(one.run("locks", "own"))
         .satisfies(run -> assertThat(run.code()).isEqualTo(1))
         .satisfies(run -> assertThat(run.err()).contains("own has no locks"));
     assertThat(one.run("locks", "nothing").err()).contains("no array nothing");
-    assertThat(one.done("locks").out()).contains("m, generation 2").doesNotContain("own");
+    assertThat(one.succeed("locks").out()).contains("m, generation 2").doesNotContain("own");
   }
 
   private static String metrics(CommandRig node) throws IOException, InterruptedException {
@@ -156,20 +156,20 @@ class LocksAndWhyCommandsTest {
   @Test
   void metricsReportTheArraysAndTheClusterAndMatchTheDocumentation() throws Exception {
     List<Path> own = CommandRig.disks(directory, BitmapKind.INTERNAL, "x", "y");
-    one.done("assemble", "own", own.get(0), own.get(1));
-    one.done("fail", "own", own.get(1));
-    one.done("remove", "own", own.get(1));
-    one.done("sync", "own", "--pause");
-    one.done("add", "own", own.get(1), "--force");
-    List<Path> summed = CommandRig.disks(directory, BitmapKind.INTERNAL, "s", "t");
-    one.done("assemble", "summed", summed.get(0), summed.get(1));
-    one.done("grow", "summed", "--size", "4M", "--force");
-    one.done("sync", "summed", "--pause");
-    one.done("grow", "summed", "--checksums", "on");
+    one.succeed("assemble", "own", own.get(0), own.get(1));
+    one.succeed("fail", "own", own.get(1));
+    one.succeed("remove", "own", own.get(1));
+    one.succeed("sync", "own", "--pause");
+    one.succeed("add", "own", own.get(1), "--force");
+    List<Path> checksummed = CommandRig.disks(directory, BitmapKind.INTERNAL, "s", "t");
+    one.succeed("assemble", "summed", checksummed.get(0), checksummed.get(1));
+    one.succeed("grow", "summed", "--size", "4M", "--force");
+    one.succeed("sync", "summed", "--pause");
+    one.succeed("grow", "summed", "--checksums", "on");
 
     await()
         .untilAsserted(() -> assertMetricsComplete(metrics(one))); // A lease may have just expired.
-    two.done("leave");
+    two.succeed("leave");
     assertThat(Http.value(metrics(two), "mirrorctl_cluster_joined{cluster=\"c\"}")).isZero();
     HttpResponse<String> ready = Http.get(two.node().httpAddress().orElseThrow(), "/ready");
     assertThat(ready.statusCode()).isEqualTo(503);
@@ -186,14 +186,14 @@ class LocksAndWhyCommandsTest {
     two.node().kill();
 
     await().until(() -> metrics(one).contains(up + " 0.0"));
-    assertThat(one.done("nodes").out()).containsPattern(name + " +lost +20");
-    for (String meant : List.of(name, "2")) {
-      assertThat(one.done("eject", meant, "--dry-run").out())
+    assertThat(one.succeed("nodes").out()).containsPattern(name + " +lost +20");
+    for (String nameOrNumber : List.of(name, "2")) {
+      assertThat(one.succeed("eject", nameOrNumber, "--dry-run").out())
           .contains(name + ", which died, would no longer be expected to rejoin");
     }
-    assertThat(one.done("eject", name).out()).contains("is not expected back any more");
+    assertThat(one.succeed("eject", name).out()).contains("is not expected back any more");
     await().until(() -> !metrics(one).contains(up));
-    assertThat(one.done("nodes").out()).containsPattern(name + " +left +20");
+    assertThat(one.succeed("nodes").out()).containsPattern(name + " +left +20");
   }
 
   @Tag("slow")
@@ -202,7 +202,7 @@ class LocksAndWhyCommandsTest {
     long killed = System.currentTimeMillis();
     two.node().kill();
 
-    one.done("eject", "n2");
+    one.succeed("eject", "n2");
 
     await()
         .untilAsserted(() ->

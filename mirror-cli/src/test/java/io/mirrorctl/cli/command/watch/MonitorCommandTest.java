@@ -63,7 +63,7 @@ class MonitorCommandTest {
                         .execute(words.toArray(String[]::new))));
   }
 
-  private void done(Object... arguments) {
+  private void succeed(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
   }
@@ -94,7 +94,7 @@ class MonitorCommandTest {
   @Test
   void theMonitorFirstReportsExistingProblems() throws IOException {
     List<Path> disks = rig.mirror();
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
     Path mail = Files.createFile(directory.resolve("mail"));
 
     monitor(
@@ -114,16 +114,16 @@ class MonitorCommandTest {
   @Test
   void anArrayThatIsStartedDegradedIsReportedAsDegraded() throws IOException {
     List<Path> disks = rig.mirror();
-    done("stop", "m");
+    succeed("stop", "m");
     monitor();
     Awaitility.await()
         .until(() -> {
-          done("assemble", "m", disks.get(0), "--run");
-          done("stop", "m");
+          succeed("assemble", "m", disks.get(0), "--run");
+          succeed("stop", "m");
           return reported().contains("m array-assembled"); // The monitor is now listening.
         });
 
-    done("assemble", "m", disks.get(0), "--run");
+    succeed("assemble", "m", disks.get(0), "--run");
 
     await("m array-degraded*");
   }
@@ -132,15 +132,15 @@ class MonitorCommandTest {
   void aRestartedNodeDoesNotRepeatReportedProblems() throws IOException, InterruptedException {
     List<Path> disks = rig.mirror();
     Path spare = rig.members(BitmapKind.INTERNAL, "x", "y").getFirst();
-    done("fail", "m", disks.get(1));
+    succeed("fail", "m", disks.get(1));
     monitor("--reconnect");
     await("m member-failed*");
 
     rig.close();
     NodeDaemon again = NodeDaemon.start(NodeConfig.of("n1").withSocket(rig.socket()), Env.system());
     try {
-      done("assemble", "m", disks.get(0), "--run");
-      done("assemble", "x", spare, "--run");
+      succeed("assemble", "m", disks.get(0), "--run");
+      succeed("assemble", "x", spare, "--run");
       await("x array-degraded*");
       assertThat(reported().stream().filter("m array-degraded*"::equals)).hasSize(1);
       assertThat(code).hasValue(-1);
@@ -179,15 +179,15 @@ class MonitorCommandTest {
 
   @Test
   void anArrayThatWasHealthyInBetweenIsReportedAgain() {
-    var told = new MonitorCommand.ReportedProblems();
+    var problems = new MonitorCommand.ReportedProblems();
 
-    assertThat(told.isNew(event("array-degraded", true))).isTrue();
-    assertThat(told.isNew(event("array-degraded", true))).isFalse();
-    assertThat(told.isNew(event("member-in-sync", false))).isTrue();
-    assertThat(told.isNew(event("array-degraded", true))).isTrue();
-    assertThat(told.isNew(event("member-failed", false))).isTrue();
-    assertThat(told.isNew(event("member-failed", false))).isTrue();
-    assertThat(told.isNew(event("member-failed", true))).isFalse();
+    assertThat(problems.isNew(event("array-degraded", true))).isTrue();
+    assertThat(problems.isNew(event("array-degraded", true))).isFalse();
+    assertThat(problems.isNew(event("member-in-sync", false))).isTrue();
+    assertThat(problems.isNew(event("array-degraded", true))).isTrue();
+    assertThat(problems.isNew(event("member-failed", false))).isTrue();
+    assertThat(problems.isNew(event("member-failed", false))).isTrue();
+    assertThat(problems.isNew(event("member-failed", true))).isFalse();
   }
 
   private static NodeEvent event(String name, boolean state) {

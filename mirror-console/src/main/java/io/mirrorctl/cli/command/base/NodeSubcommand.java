@@ -5,7 +5,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
@@ -30,7 +30,7 @@ public abstract class NodeSubcommand extends Subcommand {
     return new NodeClient(
         socket
             .map(path -> path.toAbsolutePath().normalize())
-            .orElseGet(ControlSocket::defaultClientPath));
+            .orElseGet(ControlSocketFile::defaultClientPath));
   }
 
   /**

@@ -5,7 +5,7 @@ import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import java.io.IOException;
@@ -60,7 +60,7 @@ public abstract class Subcommand implements Callable<Integer> {
    * this method.
    */
   protected NodeClient node() {
-    return new NodeClient(ControlSocket.defaultClientPath());
+    return new NodeClient(ControlSocketFile.defaultClientPath());
   }
 
   final DiskAliases aliases() {

@@ -63,11 +63,11 @@ class DiskReuseDetectorTest {
 
   /** Adds a partition that holds an encrypted volume, which does not record its age. */
   private static Head partition(Head head, int type) {
-    ByteBuffer place = ByteBuffer.allocate(8).order(ByteOrder.LITTLE_ENDIAN);
+    ByteBuffer extent = ByteBuffer.allocate(8).order(ByteOrder.LITTLE_ENDIAN);
     return head.fill(510, 1, 0x55)
         .fill(511, 1, 0xAA)
         .fill(446 + 4, 1, type)
-        .put(446 + 8, place.putInt(PARTITION / 512).putInt(8192).flip())
+        .put(446 + 8, extent.putInt(PARTITION / 512).putInt(8192).flip())
         .put(PARTITION, latin1("LUKS\u00ba\u00be"));
   }
 
@@ -171,11 +171,11 @@ class DiskReuseDetectorTest {
 
   @Test
   void aPoolThatWasWrittenAfterTheArrayWasCreatedIsNewer() throws IOException {
-    long made = Samples.internal().ctimeInstant().getEpochSecond();
+    long createdAt = Samples.internal().ctimeInstant().getEpochSecond();
     int uberblock = 128 << 10;
     Head head = member();
-    assertThat(find(head.put(uberblock, longs(0x00bab10c, 5000, 7, 1, made - 60)))).isEmpty();
-    assertThat(find(head.put(uberblock + 1024, longs(0x00bab10c, 5000, 8, 1, made + 60))))
+    assertThat(find(head.put(uberblock, longs(0x00bab10c, 5000, 7, 1, createdAt - 60)))).isEmpty();
+    assertThat(find(head.put(uberblock + 1024, longs(0x00bab10c, 5000, 8, 1, createdAt + 60))))
         .contains("a member of a ZFS pool");
   }
 
@@ -191,8 +191,8 @@ class DiskReuseDetectorTest {
     Instant then = own.utimeInstant();
     Superblock older = other.utime(Superblock.toRawTime(then.minusSeconds(9))).build();
     assertThat(find(member().put(older))).isEmpty();
-    Superblock younger = other.utime(Superblock.toRawTime(then.plusSeconds(9))).build();
-    assertThat(find(member().put(younger)).orElseThrow()).contains("md array", "other");
+    Superblock newer = other.utime(Superblock.toRawTime(then.plusSeconds(9))).build();
+    assertThat(find(member().put(newer)).orElseThrow()).contains("md array", "other");
   }
 
   @Test

@@ -96,7 +96,7 @@ class StaleMbrDetectorTest {
         disk + "?offset=" + start * 512);
   }
 
-  private boolean isHistory(Superblock.Builder member, Instant now) throws IOException {
+  private boolean isMbrStale(Superblock.Builder member, Instant now) throws IOException {
     Superblock superblock = member.build();
     put(4096, SuperblockCodec.encode(superblock));
     try (FileDevice device = FileDevice.open(disk, new DeviceAccess.ReadOnly())) {
@@ -104,17 +104,17 @@ class StaleMbrDetectorTest {
     }
   }
 
-  private boolean isHistory() throws IOException {
-    return isHistory(member(), NOW);
+  private boolean isMbrStale() throws IOException {
+    return isMbrStale(member(), NOW);
   }
 
   @ParameterizedTest
   @CsvSource({"-1, true", "0, false", "500, false", "1001, false"})
-  void aFileSystemBesideTheArraysDataIsOlderThanTheArrayOrInUse(long time, boolean history)
+  void aFileSystemBesideTheArraysDataIsOlderThanTheArrayOrInUse(long time, boolean stale)
       throws IOException {
     partition(0, 0, LINUX, DATA, 16384);
     makeExt4(DATA, DATA + 16384, CREATED + time);
-    assertThat(isHistory(member().dataOffset(4096).dataSize(END - 4096), NOW)).isEqualTo(history);
+    assertThat(isMbrStale(member().dataOffset(4096).dataSize(END - 4096), NOW)).isEqualTo(stale);
   }
 
   /**
@@ -137,20 +137,20 @@ class StaleMbrDetectorTest {
     "200000, 200000, true, false"
   })
   void aFileSystemInThePlaceOfTheArraysDataIsItsOwnIfTheArrayWasUpdatedLater(
-      long made, long written, boolean clean, boolean history) throws IOException {
+      long created, long written, boolean clean, boolean stale) throws IOException {
     partition(0, 0, LINUX, DATA, END - DATA);
-    makeExt4(DATA, END, CREATED + made);
+    makeExt4(DATA, END, CREATED + created);
     writeExt4(DATA, CREATED + written);
     Superblock.Builder member = member().resyncOffset(clean ? Superblock.MAX_SECTOR : 0);
-    assertThat(isHistory(member, NOW)).isEqualTo(history);
+    assertThat(isMbrStale(member, NOW)).isEqualTo(stale);
   }
 
   @ParameterizedTest
   @CsvSource({"500, false, true", "500, true, false", "-1, false, false", "1001, false, false"})
-  void aFileSystemThatWasInUseWhenTheArrayCrashedIsItsOwn(long made, boolean clean, boolean history)
-      throws IOException {
+  void aFileSystemThatWasInUseWhenTheArrayCrashedIsItsOwn(
+      long created, boolean clean, boolean stale) throws IOException {
     partition(0, 0, LINUX, DATA, END - DATA);
-    makeExt4(DATA, END, CREATED + made);
+    makeExt4(DATA, END, CREATED + created);
     HostCommands.run(
         "env",
         "E2FSPROGS_FAKE_TIME=" + (UPDATED + 50),
@@ -160,7 +160,7 @@ class StaleMbrDetectorTest {
         "feature needs_recovery",
         disk + "?offset=" + DATA * 512);
     Superblock.Builder member = member().resyncOffset(clean ? Superblock.MAX_SECTOR : 0);
-    assertThat(isHistory(member, NOW)).isEqualTo(history);
+    assertThat(isMbrStale(member, NOW)).isEqualTo(stale);
   }
 
   /** The sizes are encoded as mkfs.xfs, mkfs.btrfs and pvcreate write them. */
@@ -185,11 +185,11 @@ class StaleMbrDetectorTest {
       default -> makeExt4(DATA, END, UPDATED + 5);
     }
     partition(0, 0, LINUX, DATA, 16384);
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
     partition(0, 0, LINUX, DATA, END - DATA);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
     partition(0, 0, LINUX, DATA + 2048, 16384);
-    assertThat(isHistory()).isTrue(); // No file system begins there.
+    assertThat(isMbrStale()).isTrue(); // No file system begins there.
   }
 
   /**
@@ -204,53 +204,55 @@ class StaleMbrDetectorTest {
     Superblock.Builder member = member().dataOffset(data).dataSize(END - data);
     partition(0, 0, LINUX, DATA, END - DATA);
     put(END * 512 - 512, "conectix");
-    assertThat(isHistory(member, NOW)).isTrue();
-    assertThat(isHistory(member().dataOffset(DATA + 1024), NOW)).as("too little to tell").isFalse();
+    assertThat(isMbrStale(member, NOW)).isTrue();
+    assertThat(isMbrStale(member().dataOffset(DATA + 1024), NOW))
+        .as("too little to tell")
+        .isFalse();
     put((DATA + 2047) * 512, "x");
-    assertThat(isHistory(member, NOW)).isFalse();
+    assertThat(isMbrStale(member, NOW)).isFalse();
   }
 
   @Test
   void aSmallerFileSystemAtThatOffsetBelongsToThePartition() throws IOException {
     partition(0, 0, LINUX, DATA, 16384);
     makeExt4(DATA, DATA + 16384, CREATED + 500);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
   }
 
   @Test
   void partitionsWithoutRecognizedContentAreObsolete() throws IOException {
     partition(0, 0, LINUX, DATA, 16384);
     partition(0, 1, LINUX, DATA + 16384, 16384);
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
     put(DATA * 512, "XFSB"); // The array's data then overlaps the partition.
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
     byte[] data = new byte[1 << 20];
     new Random(15).nextBytes(data);
     put(DATA * 512, ByteBuffer.wrap(data));
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"XFSB", "LUKS\u00ba\u00be", "LABELONE", "-rom1fs-"})
-  void contentWithoutATimestampMayAlwaysBeInUse(String mark) throws IOException {
+  void contentWithoutATimestampMayAlwaysBeInUse(String signature) throws IOException {
     partition(0, 0, LINUX, DATA, 16384);
     partition(0, 1, LINUX, DATA + 16384, 16384);
     makeExt4(DATA, DATA + 16384, CREATED - 5000);
-    assertThat(isHistory()).isTrue();
-    put((DATA + 16384) * 512, mark);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isTrue();
+    put((DATA + 16384) * 512, signature);
+    assertThat(isMbrStale()).isFalse();
   }
 
   @Test
   void nothingIsKnownIfAClockWasWrong() throws IOException {
     partition(0, 0, LINUX, DATA, END - DATA);
     makeExt4(DATA, END, CREATED - 5000);
-    assertThat(isHistory()).isTrue();
-    assertThat(isHistory(member(), Instant.ofEpochSecond(CREATED))).isFalse();
-    assertThat(isHistory(member().utime(CREATED - 1), NOW)).isFalse();
+    assertThat(isMbrStale()).isTrue();
+    assertThat(isMbrStale(member(), Instant.ofEpochSecond(CREATED))).isFalse();
+    assertThat(isMbrStale(member().utime(CREATED - 1), NOW)).isFalse();
     // This time is a few minutes after the start of the year 2000.
     makeExt4(DATA, END, 946_684_900);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
   }
 
   @Test
@@ -260,9 +262,9 @@ class StaleMbrDetectorTest {
     partition(8192, 1, 0x05, 16384, 16384);
     partition(8192 + 16384, 0, LINUX, 64, 16000);
     partition(8192 + 16384, 1, 0x05, 0, 16384); // This entry points back to the first one.
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
     makeExt4(8192 + 16384 + 64, 8192 + 16384 + 64 + 16000, UPDATED + 5);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
   }
 
   @Test
@@ -270,17 +272,17 @@ class StaleMbrDetectorTest {
     partition(0, 0, LINUX, END, 16384);
     partition(0, 1, LINUX, 0xFFFF_FFFFL, 0xFFFF_FFFFL);
     partition(0, 2, 0x05, 0xFFFF_0000L, 0xFFFF_FFFFL);
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
     partition(0, 3, LINUX, 40000, 0xFFFF_FFFFL);
-    assertThat(isHistory()).isTrue();
+    assertThat(isMbrStale()).isTrue();
     makeExt4(40000, END, UPDATED + 5);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
   }
 
   @Test
   void aTableMayCountInBlocksOf4096Bytes() throws IOException {
     partition(0, 0, LINUX, 40000 / 8, 2000);
     makeExt4(40000, 40000 + 16000, UPDATED + 5);
-    assertThat(isHistory()).isFalse();
+    assertThat(isMbrStale()).isFalse();
   }
 }

@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
@@ -60,14 +60,14 @@ public final class PeerAddedDiskLocator {
     private long lastRequestMillis;
     private final long sinceMillis;
 
-    private AnnouncedDisk(DiskFinder.Announcement announcement, long now) {
+    private AnnouncedDisk(PeerAddedDiskFinder.Announcement announcement, long now) {
       sinceMillis = now;
       array = announcement.array();
       device = announcement.device();
       disk = announcement.disk();
     }
 
-    private boolean matches(DiskFinder.Announcement other) {
+    private boolean matches(PeerAddedDiskFinder.Announcement other) {
       return array.equals(other.array()) && device.equals(other.device());
     }
   }
@@ -110,14 +110,14 @@ public final class PeerAddedDiskLocator {
   }
 
   /** Searches for a disk on behalf of an array. */
-  DiskFinder.Result find(DiskFinder.Announcement announcement, OpenDiskSet.Opener opener)
-      throws IOException {
+  PeerAddedDiskFinder.Result find(
+      PeerAddedDiskFinder.Announcement announcement, OpenDiskSet.Opener opener) throws IOException {
     Optional<String> confirmedLocation;
     synchronized (this) {
       AnnouncedDisk known = trackAnnouncement(announcement);
       if (known.missing) {
         pending.remove(known);
-        return new DiskFinder.Missing();
+        return new PeerAddedDiskFinder.Missing();
       }
       confirmedLocation = known.location;
     }
@@ -127,20 +127,20 @@ public final class PeerAddedDiskLocator {
             .or(() -> scanner.find(announcement.device()))
             .or(() -> findAmongHostDevices(announcement));
     if (location.isEmpty()) {
-      return new DiskFinder.NotFound();
+      return new PeerAddedDiskFinder.NotFound();
     }
     BlockDevice found = opener.open(location.get());
     synchronized (this) {
       pending.removeIf(one -> one.matches(announcement));
     }
-    return new DiskFinder.Found(found);
+    return new PeerAddedDiskFinder.Found(found);
   }
 
   /**
    * Returns the state of an announcement, and publishes an event if it is new. The caller must hold
    * the lock.
    */
-  private AnnouncedDisk trackAnnouncement(DiskFinder.Announcement announcement) {
+  private AnnouncedDisk trackAnnouncement(PeerAddedDiskFinder.Announcement announcement) {
     removeExpired();
     AnnouncedDisk known =
         pending.stream()
@@ -151,7 +151,7 @@ public final class PeerAddedDiskLocator {
     return known;
   }
 
-  private AnnouncedDisk register(DiskFinder.Announcement announcement) {
+  private AnnouncedDisk register(PeerAddedDiskFinder.Announcement announcement) {
     var added = new AnnouncedDisk(announcement, env.millis());
     pending.add(added);
     events.publish(
@@ -165,7 +165,7 @@ public final class PeerAddedDiskLocator {
    * disk, because its UUID was generated moments ago and cannot have been cloned yet. A disk that
    * was a member before is rejected, because clones with the same UUID may exist.
    */
-  private Optional<String> findAmongHostDevices(DiskFinder.Announcement announcement) {
+  private Optional<String> findAmongHostDevices(PeerAddedDiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {
       return Optional.empty();
     }
@@ -175,7 +175,7 @@ public final class PeerAddedDiskLocator {
             disk -> disks.readSuperblock(disk).filter(own -> own.devRoles().isEmpty()).isPresent());
   }
 
-  private Optional<String> findByAnnouncedName(DiskFinder.Announcement announcement) {
+  private Optional<String> findByAnnouncedName(PeerAddedDiskFinder.Announcement announcement) {
     String name;
     try {
       name = DiskOpener.canonicalName(announcement.disk());
@@ -246,9 +246,7 @@ public final class PeerAddedDiskLocator {
     ImmutableList<AnnouncedDisk> found =
         pending.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
-      throw ArrayException.failed(
-          "this node has no new disk to confirm for %s"
-              .formatted(array));
+      throw ArrayException.failed("this node has no new disk to confirm for %s".formatted(array));
     }
     return found;
   }

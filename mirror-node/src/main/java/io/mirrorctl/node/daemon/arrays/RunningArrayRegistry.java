@@ -414,7 +414,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     OfflineArray offline = offlineArrays.get(name);
     try {
       if (offline != null && offline.pathLost() && reassemble(offline, () -> false)) {
-        LOG.log(Level.INFO, "{0}: its disks are responding again, so the array is back in use", name);
+        LOG.log(
+            Level.INFO, "{0}: its disks are responding again, so the array is back in use", name);
       }
       return true;
     } catch (IOException | RuntimeException e) {

@@ -24,7 +24,7 @@ public final class ControlServer implements Closeable {
    */
   private static final int MAX_REJECTED_CLIENTS = 16;
 
-  private final ControlSocket socket;
+  private final ControlSocketFile socket;
   private final Service service;
   private final Env env;
   private final Set<ControlConnection> connections = ConcurrentHashMap.newKeySet();
@@ -58,7 +58,7 @@ public final class ControlServer implements Closeable {
     void heartbeat() throws IOException;
   }
 
-  public ControlServer(ControlSocket socket, Service service, Env env) {
+  public ControlServer(ControlSocketFile socket, Service service, Env env) {
     this.socket = socket;
     this.service = service;
     this.env = env;

@@ -128,7 +128,7 @@ public final class NodeClient {
    * quickly, because encoding the request takes a third of its run time.
    */
   private void checkExists() throws CommandException {
-    ControlSocket.checkLength(socket);
+    ControlSocketFile.checkLength(socket);
     if (Files.notExists(socket)) {
       throw noNode(new NoSuchFileException(socket.toString()), "No such file or directory");
     }

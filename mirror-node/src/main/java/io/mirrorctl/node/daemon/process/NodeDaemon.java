@@ -33,7 +33,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.commands.NodeRequestDispatcher;
 import io.mirrorctl.node.daemon.control.ControlServer;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -74,7 +74,7 @@ public final class NodeDaemon implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeDaemon.class.getName());
 
   private final NodeConfig config;
-  private final Optional<ControlSocket> socket;
+  private final Optional<ControlSocketFile> socket;
   private final Optional<HttpEndpoint> http;
   private final Optional<ClusterMembership> membership;
   private final EventFeed events;
@@ -97,7 +97,7 @@ public final class NodeDaemon implements Closeable {
   /** Creates the node's components in dependency order. */
   NodeDaemon(
       NodeConfig config,
-      Optional<ControlSocket> socket,
+      Optional<ControlSocketFile> socket,
       Optional<HttpEndpoint> http,
       Optional<ClusterMembership> membership,
       EventFeed events,
@@ -265,7 +265,7 @@ public final class NodeDaemon implements Closeable {
 
   /** Returns the path of the control socket, if the node has one. */
   public Optional<Path> socket() {
-    return socket.map(ControlSocket::path);
+    return socket.map(ControlSocketFile::path);
   }
 
   /** Executes a request as if it had arrived over the control socket. */

@@ -11,7 +11,7 @@ import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.MembershipLostException;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
@@ -80,9 +80,9 @@ final class NodeStarter {
 
   /** Creates a node that has joined its cluster, if it has one, but is not serving yet. */
   private NodeDaemon open() throws IOException {
-    Optional<ControlSocket> socket =
+    Optional<ControlSocketFile> socket =
         config.socket().isPresent()
-            ? Optional.of(ControlSocket.open(config.socket().get()))
+            ? Optional.of(ControlSocketFile.open(config.socket().get()))
             : Optional.empty();
     Optional<HttpEndpoint> http = Optional.empty();
     try {

@@ -71,7 +71,7 @@ class AttachedWhileSharedTest {
     zookeeper.close();
   }
 
-  private static void bitmap(NodeDaemon node, BitmapKind kind) throws IOException {
+  private static void changeBitmap(NodeDaemon node, BitmapKind kind) throws IOException {
     var _ =
         node.execute(
             new NodeRequest.ChangeBitmap(
@@ -79,9 +79,10 @@ class AttachedWhileSharedTest {
   }
 
   private static NbdDevice attach(
-      NodeDaemon node, ExclusiveClientAttachLock.Client host, boolean returns) throws IOException {
+      NodeDaemon node, ExclusiveClientAttachLock.Client host, boolean reconnecting)
+      throws IOException {
     var uri = new NbdUri(false, node.nbdAddresses().getFirst(), "vol", Optional.empty());
-    return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, returns, Env.system());
+    return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, reconnecting, Env.system());
   }
 
   /**
@@ -93,13 +94,13 @@ class AttachedWhileSharedTest {
     for (BitmapKind next : List.of(BitmapKind.CLUSTERED, BitmapKind.INTERNAL)) {
       attach(one, H1, false).close();
 
-      assertThatThrownBy(() -> bitmap(one, next))
+      assertThatThrownBy(() -> changeBitmap(one, next))
           .hasMessageContaining("host h1 has attached the array");
       attach(one, H1, true).detach();
       await()
           .untilAsserted(
               () -> // A busy node is slow to notice that the host has disconnected.
-              assertThatCode(() -> bitmap(one, next)).doesNotThrowAnyException());
+              assertThatCode(() -> changeBitmap(one, next)).doesNotThrowAnyException());
     }
   }
 
@@ -109,11 +110,11 @@ class AttachedWhileSharedTest {
     attach(one, H1, false).close();
     var _ = one.execute(new NodeRequest.Stop("vol"));
     var _ = two.execute(vol);
-    bitmap(two, BitmapKind.CLUSTERED); // This node does not know of any attached host.
+    changeBitmap(two, BitmapKind.CLUSTERED); // This node does not know of any attached host.
     var _ = one.execute(vol);
     attach(two, H2, false).detach();
     var _ = two.execute(new NodeRequest.Stop("vol"));
-    bitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
+    changeBitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
 
     assertThatThrownBy(() -> attach(one, H1, true))
         .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);

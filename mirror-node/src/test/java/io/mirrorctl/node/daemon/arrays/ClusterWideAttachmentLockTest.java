@@ -63,14 +63,14 @@ class ClusterWideAttachmentLockTest {
   }
 
   /** Acquires the lock, ignoring its previous holder. */
-  private static Optional<String> take(
+  private static Optional<String> acquire(
       Node node,
       ExclusiveClientAttachLock.Client client,
-      boolean returns,
-      Duration patience,
-      Runnable wanted)
+      boolean reconnecting,
+      Duration timeout,
+      Runnable onContention)
       throws InterruptedException {
-    return node.lock.acquire(client, returns, patience, _ -> Optional.empty(), wanted);
+    return node.lock.acquire(client, reconnecting, timeout, _ -> Optional.empty(), onContention);
   }
 
   /**
@@ -79,31 +79,31 @@ class ClusterWideAttachmentLockTest {
    */
   @Test
   void theNodeThatServesAHostIsNotifiedOfEachWaitingHost() throws Exception {
-    var heard = new AtomicInteger();
-    assertThat(take(a, H1, false, TestTimeout.AFTER, heard::incrementAndGet)).isEmpty();
+    var notifications = new AtomicInteger();
+    assertThat(acquire(a, H1, false, TestTimeout.AFTER, notifications::incrementAndGet)).isEmpty();
 
     for (int i = 0; i < 3; i++) {
-      int before = heard.get();
+      int before = notifications.get();
       await()
           .atMost(TestTimeout.AFTER)
           .untilAsserted(() -> {
-            assertThat(take(b, H2, false, SHORT, () -> {}))
+            assertThat(acquire(b, H2, false, SHORT, () -> {}))
                 .hasValueSatisfying(why -> assertThat(why).contains("h1 has it attached"));
-            assertThat(heard.get()).isGreaterThan(before);
+            assertThat(notifications.get()).isGreaterThan(before);
           });
     }
     a.lock.release(false);
-    assertThat(take(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(acquire(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
   void anInterruptedWaiterDoesNotBlockOthers() throws Exception {
-    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(acquire(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
     Thread waiting =
         Thread.ofPlatform()
             .start(() -> {
               try {
-                take(b, H2, false, TestTimeout.AFTER, () -> {});
+                acquire(b, H2, false, TestTimeout.AFTER, () -> {});
               } catch (InterruptedException e) {
                 // This is expected.
               }
@@ -113,43 +113,43 @@ class ClusterWideAttachmentLockTest {
     waiting.join();
     a.lock.release(false);
 
-    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(acquire(a, H1, true, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
   void aHostThatReturnsToAnArrayWithoutARecordedHostIsRefused() throws Exception {
-    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {}))
+    assertThat(acquire(a, H1, true, TestTimeout.AFTER, () -> {}))
         .hasValueSatisfying(why -> assertThat(why).contains("was recreated", "will be lost"));
 
-    assertThat(take(b, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(acquire(b, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
   void aClaimIsReportedToNewHostsUntilItsHostHasDetachedTheArray() throws Exception {
     List<ExclusiveClientAttachLock.Claim> claims = new ArrayList<>();
-    Function<ExclusiveClientAttachLock.Claim, Optional<String>> standing =
+    Function<ExclusiveClientAttachLock.Claim, Optional<String>> claimCheck =
         claim -> {
           claims.add(claim);
           return Optional.of("not yet");
         };
-    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(acquire(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
     a.lock.release(false);
     for (int i = 0; i < 2; i++) {
-      assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+      assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, claimCheck, () -> {}))
           .hasValue("not yet");
     }
-    assertThat(a.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H1, true, TestTimeout.AFTER, claimCheck, () -> {})).isEmpty();
     a.lock.release(false);
-    assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+    assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, claimCheck, () -> {}))
         .hasValue("not yet");
 
     assertThat(claims).hasSize(3).allMatch(claim -> claim.holder().equals(H1));
     assertThat(claims.get(1)).isEqualTo(claims.getFirst());
     assertThat(claims.getLast()).isNotEqualTo(claims.getFirst());
 
-    assertThat(b.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    assertThat(b.lock.acquire(H1, true, TestTimeout.AFTER, claimCheck, () -> {})).isEmpty();
     b.lock.release(true);
-    assertThat(a.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H2, false, TestTimeout.AFTER, claimCheck, () -> {})).isEmpty();
     assertThat(claims).hasSize(3);
   }
 }

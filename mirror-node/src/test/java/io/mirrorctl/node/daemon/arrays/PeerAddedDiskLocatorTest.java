@@ -16,7 +16,7 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
@@ -83,19 +83,19 @@ class PeerAddedDiskLocatorTest {
         Env.system());
   }
 
-  private DiskFinder.Announcement announcement(Object name) {
-    return new DiskFinder.Announcement("m", device, name.toString());
+  private PeerAddedDiskFinder.Announcement announcement(Object name) {
+    return new PeerAddedDiskFinder.Announcement("m", device, name.toString());
   }
 
-  private DiskFinder.Result find(PeerAddedDiskLocator in, Object name) throws IOException {
-    DiskFinder.Result result =
+  private PeerAddedDiskFinder.Result find(PeerAddedDiskLocator in, Object name) throws IOException {
+    PeerAddedDiskFinder.Result result =
         in.find(
             announcement(name),
             path -> {
               opened.add(path);
               return FileDevice.open(Path.of(path), new DeviceAccess.ReadOnly());
             });
-    if (result instanceof DiskFinder.Found(var found)) {
+    if (result instanceof PeerAddedDiskFinder.Found(var found)) {
       found.close();
     }
     return result;
@@ -103,55 +103,56 @@ class PeerAddedDiskLocatorTest {
 
   @Test
   void aDiskIsFoundUnderTheNameItHasOnTheOtherNode() throws IOException {
-    assertThat(find(locator(), disk)).isInstanceOf(DiskFinder.Found.class);
+    assertThat(find(locator(), disk)).isInstanceOf(PeerAddedDiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
   }
 
   @Test
   void aDiskIsFoundUnderAnotherNameAmongThoseTheNodeScans() throws IOException {
     assertThat(find(locator(directory.resolve("*.img")), "/dev/elsewhere"))
-        .isInstanceOf(DiskFinder.Found.class);
+        .isInstanceOf(PeerAddedDiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
   }
 
   @Test
   void onlyANewAndUniqueBlockDeviceIsFoundAmongAllDevicesOfTheHost() throws IOException {
     hostDevices.add(disk.toString());
-    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(PeerAddedDiskFinder.NotFound.class);
 
     Superblock member = DiskOpener.DEFAULT.readSuperblock(disk.toString()).orElseThrow();
     Superblock announced = member.toBuilder().events(0).devRoles(ImmutableIntArray.of()).build();
     try (BlockDevice open = FileDevice.open(disk, new DeviceAccess.Exclusive())) {
       open.write(member.superOffset() * 512, SuperblockCodec.encode(announced), WriteOption.NONE);
     }
-    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
-    assertThat(find(locator(), directory.resolve("file"))).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(PeerAddedDiskFinder.Found.class);
+    assertThat(find(locator(), directory.resolve("file")))
+        .isInstanceOf(PeerAddedDiskFinder.NotFound.class);
 
     hostDevices.add(Files.copy(disk, directory.resolve("second-path")).toString());
-    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
+    assertThat(find(locator(), "/dev/elsewhere")).isInstanceOf(PeerAddedDiskFinder.NotFound.class);
   }
 
   @Test
   void aDifferentDiskWithTheSameNameIsNotUsed() throws IOException {
     Path other = directory.resolve("other.img");
     Files.write(other, new byte[1 << 20]);
-    assertThat(find(locator(), other)).isEqualTo(new DiskFinder.NotFound());
-    assertThat(find(locator(), "nbd://[")).isEqualTo(new DiskFinder.NotFound());
+    assertThat(find(locator(), other)).isEqualTo(new PeerAddedDiskFinder.NotFound());
+    assertThat(find(locator(), "nbd://[")).isEqualTo(new PeerAddedDiskFinder.NotFound());
     assertThat(opened).isEmpty();
   }
 
   @Test
   void aDiskThatIsNotFoundIsReportedOnceAndUsedAtTheConfirmedPath() throws Exception {
     PeerAddedDiskLocator node = locator();
-    try (EventFeed.Subscription told = events.subscribe()) {
-      assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
-      assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
-      NodeEvent event = told.next(0).orElseThrow();
+    try (EventFeed.Subscription subscription = events.subscribe()) {
+      assertThat(find(node, "/dev/elsewhere")).isEqualTo(new PeerAddedDiskFinder.NotFound());
+      assertThat(find(node, "/dev/elsewhere")).isEqualTo(new PeerAddedDiskFinder.NotFound());
+      NodeEvent event = subscription.next(0).orElseThrow();
       assertThat(event.event()).isEqualTo("disk-announced");
       assertThat(event.array()).isEqualTo("m");
       assertThat(event.disk()).contains("/dev/elsewhere");
       assertThat(event.message()).contains(MdUuid.format(device));
-      assertThat(told.next(0)).isEmpty();
+      assertThat(subscription.next(0)).isEmpty();
     }
     assertThat(node.pendingDisks("m"))
         .singleElement()
@@ -159,7 +160,7 @@ class PeerAddedDiskLocatorTest {
         .satisfies(searched -> assertThat(searched.deviceUuid()).isEqualTo(MdUuid.format(device)));
     assertThat(node.pendingDisks("other")).isEmpty();
     node.confirm("m", disk.toString());
-    assertThat(find(node, "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
+    assertThat(find(node, "/dev/elsewhere")).isInstanceOf(PeerAddedDiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
     assertThat(node.pendingDisks("m")).isEmpty();
   }
@@ -176,7 +177,7 @@ class PeerAddedDiskLocatorTest {
     Files.write(empty, new byte[1 << 20]);
     assertThatThrownBy(() -> node.confirm("m", empty.toString()))
         .hasMessageContaining("no superblock");
-    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
+    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new PeerAddedDiskFinder.NotFound());
   }
 
   @Test
@@ -184,17 +185,17 @@ class PeerAddedDiskLocatorTest {
     PeerAddedDiskLocator node = locator();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
         .hasMessageContaining("no new disk to confirm for m");
-    assertThatThrownBy(() -> node.markMissing("m"))
-        .hasMessageContaining("no new disk to confirm"); assertThat(find(node, disk)).isInstanceOf(DiskFinder.Found.class);
-    assertThatThrownBy(() -> node.markMissing("m"))
-        .hasMessageContaining("no new disk to confirm"); }
+    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no new disk to confirm");
+    assertThat(find(node, disk)).isInstanceOf(PeerAddedDiskFinder.Found.class);
+    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no new disk to confirm");
+  }
 
   @Test
   void aDiskDeclaredMissingIsReportedAsMissingOnce() throws IOException {
     PeerAddedDiskLocator node = locator();
     var _ = find(node, "/dev/elsewhere");
     node.markMissing("m");
-    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.Missing());
-    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
+    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new PeerAddedDiskFinder.Missing());
+    assertThat(find(node, "/dev/elsewhere")).isEqualTo(new PeerAddedDiskFinder.NotFound());
   }
 }

@@ -37,7 +37,7 @@ class RestartStateRecorderTest {
     Optional<Path> file = Optional.of(directory.resolve("state.json"));
     Env real = Env.system();
     var busy = new Env(real.ticker(), real.wallClock(), real.random(), _ -> {}, real.timer());
-    var next =
+    var recorder =
         new RestartStateRecorder(
             new StartupAssemblyList(List.of(), ScanConfig.NONE),
             new LastKnownDisks(file),
@@ -48,8 +48,8 @@ class RestartStateRecorderTest {
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       var array = new RunningArray(request, false, mirror, List.of(), real.ticker());
-      next.onDisksChanged(array);
-      ExclusiveClientAttachLock lock = next.attachLock(array);
+      recorder.onDisksChanged(array);
+      ExclusiveClientAttachLock lock = recorder.attachLock(array);
       assertThat(lock.acquire(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
           .isEmpty();
       assertThat(new LastKnownDisks(file).claim(array.uuid()).holder()).isEqualTo(host);
@@ -62,16 +62,16 @@ class RestartStateRecorderTest {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Env real = Env.system();
-    var lacking = new AtomicBoolean(true);
+    var outOfThreads = new AtomicBoolean(true);
     Executor io =
         task -> {
-          if (lacking.getAndSet(false)) {
+          if (outOfThreads.getAndSet(false)) {
             throw new OutOfMemoryError("planted: no thread");
           }
           real.io().execute(task);
         };
     var last = new LastKnownDisks(Optional.empty());
-    var next =
+    var recorder =
         new RestartStateRecorder(
             new StartupAssemblyList(List.of(), ScanConfig.NONE),
             last,
@@ -80,7 +80,7 @@ class RestartStateRecorderTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      next.onDisksChanged(new RunningArray(request, false, mirror, List.of(), real.ticker()));
+      recorder.onDisksChanged(new RunningArray(request, false, mirror, List.of(), real.ticker()));
       Awaitility.await().until(() -> last.of("vol").isPresent());
     }
   }

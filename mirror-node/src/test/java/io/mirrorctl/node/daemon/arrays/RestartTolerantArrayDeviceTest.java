@@ -30,33 +30,33 @@ class RestartTolerantArrayDeviceTest {
   @TempDir private Path directory;
   private RunningArray first;
   private RunningArray second;
-  private RunningArray now;
+  private RunningArray current;
 
   private final RestartTolerantArrayDevice device =
       new RestartTolerantArrayDevice() {
         @Override
         protected RunningArray array() {
-          return now;
+          return current;
         }
 
         @Override
         public String name() {
-          return now.name();
+          return current.name();
         }
 
         @Override
         public long sizeBytes() {
-          return now.clientDevice().sizeBytes();
+          return current.clientDevice().sizeBytes();
         }
 
         @Override
         public BlockSizes blockSizes() {
-          return now.clientDevice().blockSizes();
+          return current.clientDevice().blockSizes();
         }
 
         @Override
         public Set<DeviceFeature> features() {
-          return now.clientDevice().features();
+          return current.clientDevice().features();
         }
       };
 
@@ -72,7 +72,7 @@ class RestartTolerantArrayDeviceTest {
   void assemble() throws IOException {
     first = assemble("first");
     second = assemble("second");
-    now = first;
+    current = first;
   }
 
   @AfterEach
@@ -85,7 +85,7 @@ class RestartTolerantArrayDeviceTest {
   void aFlushFailsIfTheArrayWasReplacedWithUnflushedWrites() throws IOException {
     assertThat(device.ranges().adoptWrite()).isTrue();
 
-    now = second;
+    current = second;
 
     assertThatThrownBy(device::flush)
         .isInstanceOfSatisfying(
@@ -100,7 +100,7 @@ class RestartTolerantArrayDeviceTest {
     assertThat(ranges.adoptWrite()).isTrue();
 
     first.stop();
-    now = second;
+    current = second;
 
     assertThat(ranges.adoptWrite()).isFalse();
     device.flush();

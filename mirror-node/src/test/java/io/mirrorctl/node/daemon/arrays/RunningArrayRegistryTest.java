@@ -37,7 +37,7 @@ class RunningArrayRegistryTest {
     }
 
     @Override
-    public void serve(BooleanSupplier unwanted) {}
+    public void serve(BooleanSupplier cancelled) {}
 
     @Override
     public List<Endpoint> addresses() {
@@ -59,9 +59,9 @@ class RunningArrayRegistryTest {
   private RunningArrayRegistry arrays() {
     Env env = Env.system();
     var disks = new DiskOpener(NbdClientTls.DEFAULT, "node n1");
-    var search = new MemberDiskScanner(List.of(), disks, env);
+    var scanner = new MemberDiskScanner(List.of(), disks, env);
     var events = new EventFeed(env.wallClock());
-    var announced = new PeerAddedDiskLocator(disks, search, events, env);
+    var locator = new PeerAddedDiskLocator(disks, scanner, events, env);
     var startup = new StartupAssemblyList(List.of(), ScanConfig.NONE);
     var last = new LastKnownDisks(Optional.empty());
     return new RunningArrayRegistry(
@@ -70,10 +70,10 @@ class RunningArrayRegistryTest {
             Duration.ofSeconds(30),
             disks,
             Optional.empty(),
-            announced,
+            locator,
             new DegradedStartPolicy(ScanConfig.NONE, Optional.empty(), env),
             env),
-        new DiskCatalog(search, startup, last, List::of),
+        new DiskCatalog(scanner, startup, last, List::of),
         new RestartStateRecorder(startup, last, events, env),
         events,
         env);

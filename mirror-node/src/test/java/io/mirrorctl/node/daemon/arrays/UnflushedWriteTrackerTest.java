@@ -7,20 +7,21 @@ import java.util.Map;
 import org.junit.jupiter.api.Test;
 
 class UnflushedWriteTrackerTest {
-  private final Map<String, Long> own = new HashMap<>(Map.of("old", 0L, "new", 0L, "newest", 0L));
+  private final Map<String, Long> lossCounts =
+      new HashMap<>(Map.of("old", 0L, "new", 0L, "newest", 0L));
   private final UnflushedWriteTracker<String> unflushed =
-      new UnflushedWriteTracker<>("stopped well"::equals, own::get);
+      new UnflushedWriteTracker<>("stopped well"::equals, lossCounts::get);
 
-  private boolean fails(long begun, String now) {
-    boolean _ = unflushed.clearDirty(now);
+  private boolean flushFails(long begun, String current) {
+    boolean _ = unflushed.clearDirty(current);
     return unflushed.mustReportLoss(begun);
   }
 
   @Test
   void aLossIsReportedOnce() {
     unflushed.recordWrite("old");
-    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
-    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isTrue();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
@@ -28,31 +29,31 @@ class UnflushedWriteTrackerTest {
     unflushed.recordWrite("old");
     long one = unflushed.beginFlush();
     long other = unflushed.beginFlush();
-    assertThat(fails(one, "new")).isTrue();
-    assertThat(fails(other, "new")).isTrue();
+    assertThat(flushFails(one, "new")).isTrue();
+    assertThat(flushFails(other, "new")).isTrue();
   }
 
   @Test
   void writesFlushedBeforeARestartAreNotLost() {
     unflushed.recordWrite("old");
-    assertThat(fails(unflushed.beginFlush(), "old")).isFalse();
-    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
+    assertThat(flushFails(unflushed.beginFlush(), "old")).isFalse();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
   void writesFlushedByACleanStopAreNotLost() {
     unflushed.recordWrite("stopped well");
-    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isFalse();
     unflushed.recordWrite("stopped well");
     unflushed.recordWrite("new");
-    assertThat(fails(unflushed.beginFlush(), "new")).isFalse();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isFalse();
   }
 
   @Test
   void aLossIsReportedEvenAfterFurtherWrites() {
     unflushed.recordWrite("old");
     unflushed.recordWrite("new");
-    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isTrue();
   }
 
   @Test
@@ -60,15 +61,15 @@ class UnflushedWriteTrackerTest {
     unflushed.recordWrite("old");
     assertThat(unflushed.clearDirty("old")).isTrue();
     unflushed.recordWrite("old");
-    assertThat(fails(unflushed.beginFlush(), "new")).isTrue();
+    assertThat(flushFails(unflushed.beginFlush(), "new")).isTrue();
   }
 
   @Test
   void lossesAreCountedRegardlessOfWhoWasNotified() {
-    own.put("stopped well", 2L);
+    lossCounts.put("stopped well", 2L);
     assertThat(unflushed.losses("stopped well")).isEqualTo(2);
-    own.put("stopped well", 3L);
-    own.put("new", 1L);
+    lossCounts.put("stopped well", 3L);
+    lossCounts.put("new", 1L);
     assertThat(unflushed.losses("new")).isEqualTo(4);
     assertThat(unflushed.losses("new")).isEqualTo(4);
 
@@ -79,11 +80,11 @@ class UnflushedWriteTrackerTest {
 
   @Test
   void aFlushThatFailsAsItsNodeHaltsHasLostNothingThatWasFlushedBefore() {
-    own.put("old", 2L);
+    lossCounts.put("old", 2L);
     unflushed.recordWrite("old");
     assertThat(unflushed.clearDirty("old")).isTrue();
     assertThat(unflushed.losses("old")).isEqualTo(2);
-    own.put("old", 3L);
+    lossCounts.put("old", 3L);
     assertThat(unflushed.losses("new")).isEqualTo(2);
   }
 }

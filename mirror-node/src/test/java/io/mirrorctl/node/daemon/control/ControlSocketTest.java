@@ -148,7 +148,7 @@ class ControlSocketTest {
   void aSocketThatCannotBeCreatedIsReportedWithItsPath() {
     Path nowhere = Path.of("/proc/mirrorctl/node.sock");
 
-    assertThatThrownBy(() -> ControlSocket.open(nowhere))
+    assertThatThrownBy(() -> ControlSocketFile.open(nowhere))
         .hasMessageStartingWith("control socket " + nowhere + ": it cannot be created: ")
         .hasMessageEndingWith("with --socket");
   }
@@ -157,7 +157,7 @@ class ControlSocketTest {
   void aPathThatIsTooLongIsReported() {
     Path path = directory.resolve("x".repeat(120));
 
-    assertThatThrownBy(() -> ControlSocket.open(path)).hasMessageContaining("shorter one");
+    assertThatThrownBy(() -> ControlSocketFile.open(path)).hasMessageContaining("shorter one");
     assertThatThrownBy(() -> new NodeClient(path).status()).hasMessageContaining("shorter one");
   }
 
@@ -284,28 +284,28 @@ class ControlSocketTest {
   @Test
   void theDefaultPathIsTheUsersOwn() {
     Path home = Path.of("/home/u");
-    assertThat(ControlSocket.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, home))
+    assertThat(ControlSocketFile.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, home))
         .isEqualTo(Path.of("/s"));
-    assertThat(ControlSocket.defaultPath(Map.of("XDG_RUNTIME_DIR", "/run/user/7"), false, home))
+    assertThat(ControlSocketFile.defaultPath(Map.of("XDG_RUNTIME_DIR", "/run/user/7"), false, home))
         .isEqualTo(Path.of("/run/user/7/mirrorctl/node.sock"));
-    assertThat(ControlSocket.defaultPath(Map.of(), true, home))
+    assertThat(ControlSocketFile.defaultPath(Map.of(), true, home))
         .isEqualTo(Path.of("/run/mirrorctl/node.sock"));
-    assertThat(ControlSocket.defaultPath(Map.of(), false, home))
+    assertThat(ControlSocketFile.defaultPath(Map.of(), false, home))
         .isEqualTo(Path.of("/home/u/.mirrorctl/node.sock"));
   }
 
   @Test
   void aUserWithoutAHomeIsAskedForASocket() {
     Path unknown = Path.of("?");
-    assertThatThrownBy(() -> ControlSocket.defaultPath(Map.of(), false, unknown))
+    assertThatThrownBy(() -> ControlSocketFile.defaultPath(Map.of(), false, unknown))
         .extracting(CommandFailure::of)
         .satisfies(failure -> {
           assertThat(failure.code()).isEqualTo(ExitCode.USAGE);
           assertThat(failure.text()).contains("no home", "--socket");
         });
-    assertThat(ControlSocket.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, unknown))
+    assertThat(ControlSocketFile.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, unknown))
         .isEqualTo(Path.of("/s"));
-    assertThat(ControlSocket.defaultPath(Map.of(), true, unknown)).isAbsolute();
+    assertThat(ControlSocketFile.defaultPath(Map.of(), true, unknown)).isAbsolute();
   }
 
   @Test
@@ -313,13 +313,14 @@ class ControlSocketTest {
     Path service = Path.of("/run/mirrorctl/node.sock");
     Map<String, String> session = Map.of("XDG_RUNTIME_DIR", directory.toString());
     Path own = directory.resolve("own.sock");
-    assertThat(ControlSocket.defaultClientPath(own, session, true)).isEqualTo(service);
-    assertThat(ControlSocket.defaultClientPath(own, session, false)).isEqualTo(own);
+    assertThat(ControlSocketFile.defaultClientPath(own, session, true)).isEqualTo(service);
+    assertThat(ControlSocketFile.defaultClientPath(own, session, false)).isEqualTo(own);
     assertThat(
-            ControlSocket.defaultClientPath(own, Map.of("MIRRORCTL_SOCKET", own.toString()), true))
+            ControlSocketFile.defaultClientPath(
+                own, Map.of("MIRRORCTL_SOCKET", own.toString()), true))
         .isEqualTo(own);
-    try (var _ = ControlSocket.open(own)) {
-      assertThat(ControlSocket.defaultClientPath(own, session, true)).isEqualTo(own);
+    try (var _ = ControlSocketFile.open(own)) {
+      assertThat(ControlSocketFile.defaultClientPath(own, session, true)).isEqualTo(own);
     }
   }
 

@@ -64,7 +64,7 @@ class AssemblyDiskSelectorTest {
   }
 
   /** Shuffles the names of the disks. Disks that are offline get no name. */
-  private void rename(List<Path> names, int gone, Random random) throws IOException {
+  private void rename(List<Path> names, int missingCount, Random random) throws IOException {
     List<Path> aside = new ArrayList<>();
     for (Path name : names) {
       if (Files.exists(name)) {
@@ -74,7 +74,7 @@ class AssemblyDiskSelectorTest {
     List<Path> left = new ArrayList<>(names);
     Collections.shuffle(left, random);
     for (int i = 0; i < aside.size(); i++) {
-      if (i < gone) {
+      if (i < missingCount) {
         Files.delete(aside.get(i));
       } else {
         Files.move(aside.get(i), left.get(i));
@@ -102,8 +102,8 @@ class AssemblyDiskSelectorTest {
         names.addAll(disks);
         wanted.add(request(array, disks, random.nextBoolean()));
       }
-      int gone = random.nextInt(3);
-      rename(names, gone, random);
+      int missingCount = random.nextInt(3);
+      rename(names, missingCount, random);
       var catalog =
           new DiskCatalog(
               scanner,
@@ -120,7 +120,7 @@ class AssemblyDiskSelectorTest {
             started++;
           }
         } catch (ArrayException refused) {
-          assertThat(gone).as("round %d: %s", round, refused.getMessage()).isPositive();
+          assertThat(missingCount).as("round %d: %s", round, refused.getMessage()).isPositive();
         }
       }
       for (Path name : names) {

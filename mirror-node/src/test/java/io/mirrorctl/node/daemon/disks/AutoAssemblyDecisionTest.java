@@ -49,14 +49,14 @@ class AutoAssemblyDecisionTest {
     return ((AutoAssemblyDecision.Verdict.Start) decision.verdict()).request();
   }
 
-  private static String foreign(AutoAssemblyDecision decision) {
+  private static String foreignReason(AutoAssemblyDecision decision) {
     assertThat(decision.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Foreign.class);
     return ((AutoAssemblyDecision.Verdict.Foreign) decision.verdict()).reason();
   }
 
   @Test
   void disksWithTheSameUuidFormOneArrayNamedByTheirSuperblocks() {
-    List<AutoAssemblyDecision> choices =
+    List<AutoAssemblyDecision> decisions =
         found(
             ALONE,
             Map.of(),
@@ -64,36 +64,36 @@ class AutoAssemblyDecisionTest {
             member("/b", TWO, "here:plain"),
             member("/c", ONE, "here:vol"));
 
-    assertThat(choices).hasSize(2);
-    assertThat(request(choices.get(0)))
+    assertThat(decisions).hasSize(2);
+    assertThat(request(decisions.get(0)))
         .isEqualTo(NodeRequest.Assemble.of("vol", List.of("/a", "/c")));
-    assertThat(request(choices.get(1)).array()).isEqualTo("plain");
+    assertThat(request(decisions.get(1)).array()).isEqualTo("plain");
   }
 
   @Test
   void aRunningArrayIsRecognizedByItsUuidUnderAnyName() {
-    List<AutoAssemblyDecision> choices =
+    List<AutoAssemblyDecision> decisions =
         found(ALONE, Map.of("mine", ONE), member("/a", ONE, "here:vol"));
 
-    assertThat(choices)
+    assertThat(decisions)
         .containsExactly(
             new AutoAssemblyDecision(
                 "mine", Optional.of(ONE), new AutoAssemblyDecision.Verdict.Running()));
   }
 
-  private static String missing(AutoAssemblyDecision decision) {
+  private static String missingReason(AutoAssemblyDecision decision) {
     assertThat(decision.verdict()).isInstanceOf(AutoAssemblyDecision.Verdict.Missing.class);
     return ((AutoAssemblyDecision.Verdict.Missing) decision.verdict()).reason();
   }
 
   @Test
   void neitherOfTwoArraysWithTheSameNameIsAssembled() {
-    List<AutoAssemblyDecision> choices =
+    List<AutoAssemblyDecision> decisions =
         found(ALONE, Map.of(), member("/a", ONE, "here:vol"), member("/my b", TWO, "here:vol"));
 
-    assertThat(missing(choices.get(0)))
+    assertThat(missingReason(decisions.get(0)))
         .contains(MdUuid.format(TWO), "mirrorctl assemble vol /a,", "by its uuid");
-    assertThat(missing(choices.get(1)))
+    assertThat(missingReason(decisions.get(1)))
         .contains(MdUuid.format(ONE), "mirrorctl assemble vol '/my b',");
   }
 
@@ -102,21 +102,22 @@ class AutoAssemblyDecisionTest {
     AutoAssemblyDecision decision =
         found(ALONE, Map.of("vol", TWO), member("/a", ONE, "here:vol")).getFirst();
 
-    assertThat(missing(decision)).contains(MdUuid.format(TWO), "mirrorctl assemble OTHER-NAME /a");
+    assertThat(missingReason(decision))
+        .contains(MdUuid.format(TWO), "mirrorctl assemble OTHER-NAME /a");
   }
 
   @Test
   void anotherHostsArrayCausesNoConflict() {
-    List<AutoAssemblyDecision> choices =
+    List<AutoAssemblyDecision> decisions =
         found(ALONE, Map.of(), member("/a", ONE, "there:vol"), member("/b", TWO, "here:vol"));
 
-    assertThat(foreign(choices.get(0))).contains("created on host there");
-    assertThat(request(choices.get(1)).disks()).containsExactly("/b");
+    assertThat(foreignReason(decisions.get(0))).contains("created on host there");
+    assertThat(request(decisions.get(1)).disks()).containsExactly("/b");
   }
 
   @Test
   void anArrayWithoutAHostNameIsSkippedWithTheCommandThatAssemblesIt() {
-    assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "vol")).getFirst()))
+    assertThat(foreignReason(found(ALONE, Map.of(), member("/a", ONE, "vol")).getFirst()))
         .contains("do not record on which host", "mirrorctl assemble vol /a");
   }
 
@@ -125,14 +126,14 @@ class AutoAssemblyDecisionTest {
     String host = "ip-10-0-12-217.eu-central-1.compute.internal";
     var there = new AutoAssemblyDecision.ScanningNode(Optional.empty(), host);
     for (String array : List.of("v", "data", "twenty-three-characters")) {
-      String told = HostName.shortenTo(30 - array.length(), host) + ":" + array;
-      assertThat(told).hasSizeLessThanOrEqualTo(31);
+      String setName = HostName.shortenTo(30 - array.length(), host) + ":" + array;
+      assertThat(setName).hasSizeLessThanOrEqualTo(31);
 
-      assertThat(request(found(there, Map.of(), member("/a", ONE, told)).getFirst()).array())
+      assertThat(request(found(there, Map.of(), member("/a", ONE, setName)).getFirst()).array())
           .isEqualTo(array);
       for (String other : List.of("here", "ip-10-0-12-218.eu-central-1.compute.internal")) {
         var elsewhere = new AutoAssemblyDecision.ScanningNode(Optional.empty(), other);
-        assertThat(foreign(found(elsewhere, Map.of(), member("/a", ONE, told)).getFirst()))
+        assertThat(foreignReason(found(elsewhere, Map.of(), member("/a", ONE, setName)).getFirst()))
             .contains("created on host");
       }
     }
@@ -140,7 +141,7 @@ class AutoAssemblyDecisionTest {
 
   @Test
   void anotherHostsArrayIsNotAssembled() {
-    assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "there:vol")).getFirst()))
+    assertThat(foreignReason(found(ALONE, Map.of(), member("/a", ONE, "there:vol")).getFirst()))
         .contains("created on host there");
   }
 
@@ -149,9 +150,10 @@ class AutoAssemblyDecisionTest {
     var shared = member("/a", ONE, "lab:vol", BitmapKind.CLUSTERED, "lab");
     var strange = member("/b", TWO, "other:vol", BitmapKind.CLUSTERED, "other");
 
-    assertThat(foreign(found(ALONE, Map.of(), shared).getFirst())).contains("is not in a cluster");
+    assertThat(foreignReason(found(ALONE, Map.of(), shared).getFirst()))
+        .contains("is not in a cluster");
     assertThat(request(found(IN_LAB, Map.of(), shared).getFirst()).array()).isEqualTo("vol");
-    assertThat(foreign(found(IN_LAB, Map.of(), strange).getFirst()))
+    assertThat(foreignReason(found(IN_LAB, Map.of(), strange).getFirst()))
         .contains("array belongs to cluster other", "node belongs to cluster lab");
   }
 

@@ -47,7 +47,7 @@ class MemberDiskScannerTest {
    * Makes the files the members of a new array, which belongs to a cluster if the bitmap is
    * clustered.
    */
-  private void members(BitmapKind kind, Path... files) throws IOException {
+  private void createArray(BitmapKind kind, Path... files) throws IOException {
     new NewFiles(List.of(files), BYTES, 64 << 10).make("host:m", kind, "lab", 4, Env.system());
   }
 
@@ -75,9 +75,9 @@ class MemberDiskScannerTest {
   void membersAreFoundAmongTheDisksThatMatchAPattern() throws IOException {
     Path b = file("b.img");
     Path a = file("a.img");
-    members(BitmapKind.CLUSTERED, a, b);
+    createArray(BitmapKind.CLUSTERED, a, b);
     file("c.img");
-    members(BitmapKind.INTERNAL, file("d.raw"));
+    createArray(BitmapKind.INTERNAL, file("d.raw"));
 
     MemberDiskScanner.Result scanResult = scanner(directory.resolve("*.img")).probe();
 
@@ -92,18 +92,18 @@ class MemberDiskScannerTest {
   void aDiskIsFoundByItsOwnUuidWhereverItIs() throws IOException {
     Path a = file("x/1/a.img");
     Path b = file("x/2/b.img");
-    members(BitmapKind.INTERNAL, a, b);
-    var search = scanner(directory.resolve("x/?/*"));
-    UUID second = search.probe().members().get(1).superblock().deviceUuid();
+    createArray(BitmapKind.INTERNAL, a, b);
+    var scanner = scanner(directory.resolve("x/?/*"));
+    UUID second = scanner.probe().members().get(1).superblock().deviceUuid();
 
-    assertThat(search.find(second)).contains(b.toString());
-    assertThat(search.find(new UUID(1, 2))).isEmpty();
+    assertThat(scanner.find(second)).contains(b.toString());
+    assertThat(scanner.find(new UUID(1, 2))).isEmpty();
   }
 
   @Test
   void neitherOfTwoCopiesOfADiskIsChosen() throws IOException {
     Path a = file("a.img");
-    members(BitmapKind.INTERNAL, a);
+    createArray(BitmapKind.INTERNAL, a);
     UUID uuid = scanner(a).probe().members().getFirst().superblock().deviceUuid();
     Files.copy(a, directory.resolve("copy.img"));
 
@@ -113,7 +113,7 @@ class MemberDiskScannerTest {
   @Test
   void aDiskWithSeveralPathsIsOneDiskAndHasTheNameOfTheFirst() throws IOException {
     Path a = file("a.img");
-    members(BitmapKind.INTERNAL, a);
+    createArray(BitmapKind.INTERNAL, a);
     Path link = Files.createSymbolicLink(directory.resolve("by-id"), a);
 
     assertThat(disks(scanner(link, a).probe())).containsExactly(link.toString());
@@ -133,7 +133,7 @@ class MemberDiskScannerTest {
 
   @Test
   void hiddenFilesAndMissingDirectoriesMatchNothing() throws IOException {
-    members(BitmapKind.INTERNAL, file(".a.img"));
+    createArray(BitmapKind.INTERNAL, file(".a.img"));
 
     assertThat(
             scanner(directory.resolve("*"), directory.resolve("no/*/such")).probe().probedCount())
@@ -144,7 +144,7 @@ class MemberDiskScannerTest {
   @Test
   void aDiskInUseIsStillProbed() throws IOException {
     Path a = file("a.img");
-    members(BitmapKind.INTERNAL, a);
+    createArray(BitmapKind.INTERNAL, a);
 
     try (var _ = FileDevice.open(a, new DeviceAccess.Exclusive())) {
       assertThat(scanner(a).probe().members()).hasSize(1);
@@ -154,7 +154,7 @@ class MemberDiskScannerTest {
   @Test
   void aDiskBehindAServerIsFoundAndAnUnreachableServerIsNamed() throws IOException {
     Path a = file("a.img");
-    members(BitmapKind.INTERNAL, a);
+    createArray(BitmapKind.INTERNAL, a);
     Path socket = directory.resolve("nbd.sock");
     var config =
         new DiskServer.Config(
@@ -165,13 +165,13 @@ class MemberDiskScannerTest {
             false,
             NbdServerConfig.on(new Endpoint.Unix(socket)),
             Optional.empty());
-    String there = "nbd+unix:///a?socket=" + socket;
-    String away = "nbd+unix:///a?socket=" + directory.resolve("away.sock");
+    String reachable = "nbd+unix:///a?socket=" + socket;
+    String unreachable = "nbd+unix:///a?socket=" + directory.resolve("away.sock");
 
     try (var _ = DiskServer.start(config, Env.system())) {
-      MemberDiskScanner.Result scanResult = scanner(away, there).probe();
+      MemberDiskScanner.Result scanResult = scanner(unreachable, reachable).probe();
 
-      assertThat(disks(scanResult)).containsExactly(there);
+      assertThat(disks(scanResult)).containsExactly(reachable);
       assertThat(scanResult.exclusions()).singleElement().asString().contains("away.sock");
     }
   }
@@ -181,26 +181,26 @@ class MemberDiskScannerTest {
   void aHungDiskIsSkippedUntilItResponds() throws IOException {
     Path a = file("a.img");
     Path hanging = file("b.img");
-    members(BitmapKind.INTERNAL, a, hanging);
-    var answers = new CountDownLatch(1);
+    createArray(BitmapKind.INTERNAL, a, hanging);
+    var release = new CountDownLatch(1);
     var opened = new AtomicInteger();
     OpenDiskSet.Opener opener =
         disk -> {
           if (disk.equals(hanging.toString())) {
             opened.incrementAndGet();
-            Uninterruptibles.awaitUninterruptibly(answers);
+            Uninterruptibles.awaitUninterruptibly(release);
           }
           return DiskOpener.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
         };
     List<String> patterns = List.of(directory.resolve("*.img").toString());
-    var search = new MemberDiskScanner(patterns, opener, Duration.ofSeconds(2), Env.system());
+    var scanner = new MemberDiskScanner(patterns, opener, Duration.ofSeconds(2), Env.system());
 
     for (int i = 0; i < 3; i++) {
-      assertThat(search.probe().exclusions()).contains(hanging + ": it does not answer");
+      assertThat(scanner.probe().exclusions()).contains(hanging + ": it does not answer");
     }
     assertThat(opened).hasValue(1); // Each further attempt would block another thread.
-    answers.countDown();
-    Awaitility.await().until(() -> search.probe().members().size() == 2);
+    release.countDown();
+    Awaitility.await().until(() -> scanner.probe().members().size() == 2);
   }
 
   @Test

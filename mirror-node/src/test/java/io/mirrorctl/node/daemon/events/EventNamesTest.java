@@ -42,7 +42,7 @@ class EventNamesTest {
   void exactlyTheEmittedEventsAreListedWithTheirKeys() throws Exception {
     Map<String, Set<String>> made = new TreeMap<>();
     for (Class<?> kind : ArrayEvent.class.getPermittedSubclasses()) {
-      add(NodeEventFactory.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
+      add(NodeEventFactory.of(NOW, "m", (ArrayEvent) sampleOf(kind)), made);
     }
     for (Object event : factoryResults(ClusterEvent.class, ClusterEvent.class)) {
       add(NodeEventFactory.of(NOW, (ClusterEvent) event), made);
@@ -51,16 +51,16 @@ class EventNamesTest {
       add((NodeEvent) event, made);
     }
     add(NodeEvent.lost(NOW, 1), made);
-    Problem ofArray = problem(Severity.CRITICAL, "m", "m");
-    Problem ofNode = problem(Severity.WARNING, "", "n2");
-    add(NodeEventFactory.problem(NOW, ofArray), made);
-    add(NodeEventFactory.problem(NOW, ofNode), made);
-    add(NodeEventFactory.problemResolved(NOW, ofArray), made);
+    Problem arrayProblem = problem(Severity.CRITICAL, "m", "m");
+    Problem nodeProblem = problem(Severity.WARNING, "", "n2");
+    add(NodeEventFactory.problem(NOW, arrayProblem), made);
+    add(NodeEventFactory.problem(NOW, nodeProblem), made);
+    add(NodeEventFactory.problemResolved(NOW, arrayProblem), made);
     for (EventKind kind :
         List.of(EventKind.ARRAY_FAILED, EventKind.ARRAY_DEGRADED, EventKind.ARRAY_WAITING)) {
-      add(NodeEventFactory.problem(NOW, ofArray, kind), made);
+      add(NodeEventFactory.problem(NOW, arrayProblem, kind), made);
     }
-    add(NodeEventFactory.problem(NOW, ofNode, EventKind.TAKEOVER_WAITING), made);
+    add(NodeEventFactory.problem(NOW, nodeProblem, EventKind.TAKEOVER_WAITING), made);
     for (EventKind kind : List.of(EventKind.NODE_UNREACHABLE, EventKind.NODE_REACHABLE)) {
       add(NodeEventFactory.ofMonitor(NOW, kind, "x"), made);
     }
@@ -113,8 +113,8 @@ class EventNamesTest {
    * Returns the results of the class's static factory methods, except those that need another
    * event, an array or a problem as input.
    */
-  private static List<Object> factoryResults(Class<?> maker, Class<?> type) {
-    return Arrays.stream(maker.getDeclaredMethods())
+  private static List<Object> factoryResults(Class<?> factory, Class<?> type) {
+    return Arrays.stream(factory.getDeclaredMethods())
         .filter(method -> Modifier.isStatic(method.getModifiers()) && !method.isSynthetic())
         .filter(method -> !Modifier.isPrivate(method.getModifiers()))
         .filter(method -> method.getReturnType() == type && !method.getName().equals("of"))
@@ -128,21 +128,21 @@ class EventNamesTest {
   private static Object call(Method method) {
     try {
       method.setAccessible(true);
-      return method.invoke(null, anyOf(method.getParameterTypes()));
+      return method.invoke(null, sampleOf(method.getParameterTypes()));
     } catch (ReflectiveOperationException e) {
       throw new LinkageError(method.toString(), e);
     }
   }
 
-  private static Object[] anyOf(Class<?>[] types) throws ReflectiveOperationException {
+  private static Object[] sampleOf(Class<?>[] types) throws ReflectiveOperationException {
     Object[] values = new Object[types.length];
     for (int i = 0; i < types.length; i++) {
-      values[i] = anyOf(types[i]);
+      values[i] = sampleOf(types[i]);
     }
     return values;
   }
 
-  private static Object anyOf(Class<?> type) throws ReflectiveOperationException {
+  private static Object sampleOf(Class<?> type) throws ReflectiveOperationException {
     if (type == String.class) {
       return "x";
     }
@@ -174,7 +174,7 @@ class EventNamesTest {
               .toArray(Class<?>[]::new);
       Constructor<?> constructor = type.getDeclaredConstructor(components);
       constructor.setAccessible(true);
-      return constructor.newInstance(anyOf(components));
+      return constructor.newInstance(sampleOf(components));
     }
     throw new AssertionError("this test has to know what a %s may be".formatted(type));
   }

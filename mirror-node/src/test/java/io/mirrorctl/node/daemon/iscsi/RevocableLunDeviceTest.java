@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(TestTimeout.SECONDS)
 class RevocableLunDeviceTest {
-  private final CountDownLatch begun = new CountDownLatch(1);
+  private final CountDownLatch writeStarted = new CountDownLatch(1);
   private final CountDownLatch proceed = new CountDownLatch(1);
   private final CountDownLatch closed = new CountDownLatch(1);
 
@@ -29,7 +29,7 @@ class RevocableLunDeviceTest {
 
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      begun.countDown();
+      writeStarted.countDown();
       try {
         proceed.await();
       } catch (InterruptedException e) {
@@ -55,8 +55,8 @@ class RevocableLunDeviceTest {
             throw new AssertionError(e);
           }
         });
-    begun.await();
-    CompletableFuture<Boolean> sawItsEnd =
+    writeStarted.await();
+    CompletableFuture<Boolean> closedAfterWrite =
         CompletableFuture.supplyAsync(() -> {
           try {
             medium.close();
@@ -66,9 +66,9 @@ class RevocableLunDeviceTest {
           }
         });
     closed.await();
-    assertThat(sawItsEnd).as("a write is under way").isNotDone();
+    assertThat(closedAfterWrite).as("a write is under way").isNotDone();
     proceed.countDown();
-    assertThat(sawItsEnd.join()).isTrue();
+    assertThat(closedAfterWrite.join()).isTrue();
     write.join();
   }
 }

@@ -18,7 +18,7 @@ class InFlightRequestsTest {
             }
           });
 
-  private void secondsPass(int seconds) {
+  private void advanceSeconds(int seconds) {
     for (int i = 0; i < seconds; i++) {
       nanos.addAndGet(TimeUnit.SECONDS.toNanos(1));
       inFlight.advanceGeneration();
@@ -33,15 +33,15 @@ class InFlightRequestsTest {
     assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(2, 0));
     inFlight.end(first);
     inFlight.end(second);
-    secondsPass(3);
+    advanceSeconds(3);
     assertThat(inFlight.oldest()).isEmpty();
   }
 
   @Test
   void theAgeOfARequestIsNeverOverstatedAndAtMostATurnBehind() {
-    secondsPass(5);
+    advanceSeconds(5);
     int stuck = inFlight.begin();
-    secondsPass(10);
+    advanceSeconds(10);
     assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 9000));
     inFlight.end(stuck);
     assertThat(inFlight.oldest()).isEmpty();
@@ -52,14 +52,14 @@ class InFlightRequestsTest {
     int stuck = inFlight.begin();
     for (int i = 0; i < 20; i++) {
       int passing = inFlight.begin();
-      secondsPass(1);
+      advanceSeconds(1);
       inFlight.end(passing);
     }
     assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 19_000));
     int next = inFlight.begin();
     inFlight.end(stuck);
     assertThat(inFlight.oldest()).contains(new InFlightRequests.Summary(1, 0));
-    secondsPass(2);
+    advanceSeconds(2);
     assertThat(inFlight.oldest())
         .hasValueSatisfying(oldest -> assertThat(oldest.minAgeMillis()).isBetween(1000L, 2000L));
     inFlight.end(next);

@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 class MeteredDeviceTest {
   @Nested
-  class KeepsWhatTheDeviceBelowPromises extends BlockDeviceContract {
+  class DeviceContract extends BlockDeviceContract {
     @TempDir Path directory;
 
     @Override

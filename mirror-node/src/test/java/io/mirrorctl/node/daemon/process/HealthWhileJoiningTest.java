@@ -33,7 +33,7 @@ class HealthWhileJoiningTest {
     try (var free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
       port = free.getLocalPort();
     }
-    var unwanted = new AtomicBoolean();
+    var cancelled = new AtomicBoolean();
     try (var silent = new ServerSocket(0, 50, InetAddress.getLoopbackAddress())) {
       NodeConfig config =
           NodeConfig.of(ClusterConfig.of("c", "n1", "127.0.0.1:" + silent.getLocalPort()))
@@ -42,7 +42,7 @@ class HealthWhileJoiningTest {
           Thread.ofPlatform()
               .start(() -> {
                 try {
-                  NodeDaemon.start(config, Env.system(), unwanted::get).close();
+                  NodeDaemon.start(config, Env.system(), cancelled::get).close();
                 } catch (IOException | InterruptedException e) {
                   // The node was told to abandon the join.
                 }
@@ -57,7 +57,7 @@ class HealthWhileJoiningTest {
       assertThat(ready.statusCode()).isEqualTo(503);
       assertThat(ready.body()).contains("node n1 is not in its cluster yet");
 
-      unwanted.set(true);
+      cancelled.set(true);
       starting.interrupt();
       starting.join(TestTimeout.AFTER);
       assertThat(starting.isAlive()).isFalse();

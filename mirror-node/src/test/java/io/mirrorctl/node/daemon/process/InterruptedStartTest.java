@@ -46,8 +46,8 @@ import org.junit.jupiter.api.io.TempDir;
  * Tests a node that the other nodes eject while it starts, as they do with a node that has stalled.
  */
 class InterruptedStartTest {
-  private static final int TIMES = 2;
-  private static final int PLACE = 4096;
+  private static final int MAX_EJECTIONS = 2;
+  private static final int WRITE_BYTES = 4096;
   private static final int BLOCK = 512;
   private static final int OLD = 5;
   private static final int NEW = 7;
@@ -72,7 +72,7 @@ class InterruptedStartTest {
   /** Tries to eject the node. Called periodically while the node starts. */
   private boolean eject(NodeDaemon by, String node) {
     try {
-      if (ejections.get() < TIMES && isUp(by, node)) {
+      if (ejections.get() < MAX_EJECTIONS && isUp(by, node)) {
         var _ = by.execute(new NodeRequest.Eject(node, false));
         ejections.incrementAndGet();
       }
@@ -92,15 +92,15 @@ class InterruptedStartTest {
     var vol = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system());
-        NodeDaemon starts =
+        NodeDaemon survivor = NodeDaemon.start(config(zookeeper, "stays"), Env.system());
+        NodeDaemon joiner =
             NodeDaemon.start(
                 config(zookeeper, "starts").withArrays(vol),
                 Env.system(),
-                () -> eject(stays, "starts"))) {
-      assertThat(ejections).hasValue(TIMES);
-      assertThat(starts.execute(new NodeRequest.Members()).nodes()).hasSize(2);
-      assertThat(starts.execute(new NodeRequest.Detail("vol")).members()).hasSize(2);
+                () -> eject(survivor, "starts"))) {
+      assertThat(ejections).hasValue(MAX_EJECTIONS);
+      assertThat(joiner.execute(new NodeRequest.Members()).nodes()).hasSize(2);
+      assertThat(joiner.execute(new NodeRequest.Detail("vol")).members()).hasSize(2);
     }
   }
 
@@ -114,22 +114,22 @@ class InterruptedStartTest {
     var clock = new ShiftedClock();
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
-      NodeConfig starts = config(zookeeper, "starts").withArrays(array());
-      BooleanSupplier meanwhile =
+        NodeDaemon survivor = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
+      NodeConfig joiner = config(zookeeper, "starts").withArrays(array());
+      BooleanSupplier duringStart =
           () -> {
-            boolean mayTryAgain = ejections.get() < TIMES;
-            boolean unwanted = eject(stays, "starts");
-            if (mayTryAgain && ejections.get() == TIMES) {
+            boolean mayTryAgain = ejections.get() < MAX_EJECTIONS;
+            boolean cancelled = eject(survivor, "starts");
+            if (mayTryAgain && ejections.get() == MAX_EJECTIONS) {
               clock.forward(Duration.ofMinutes(1));
             }
-            return unwanted;
+            return cancelled;
           };
-      assertThatThrownBy(() -> NodeDaemon.start(starts, clock.env(), meanwhile).close())
+      assertThatThrownBy(() -> NodeDaemon.start(joiner, clock.env(), duringStart).close())
           .isInstanceOf(IOException.class)
           .hasMessageContainingAll("an operator asked for it", "has stopped, so start it again")
           .hasMessageNotContainingAny("come back", "trying to rejoin");
-      assertThat(ejections).hasValue(TIMES);
+      assertThat(ejections).hasValue(MAX_EJECTIONS);
     }
   }
 
@@ -137,7 +137,7 @@ class InterruptedStartTest {
    * Reports the other node as unreachable and waits until it is out of the cluster. Returns false
    * if it was not up.
    */
-  private static boolean accuse(NodeDaemon by, String node) {
+  private static boolean reportUnreachable(NodeDaemon by, String node) {
     try {
       if (!isUp(by, node)) {
         return false;
@@ -154,21 +154,22 @@ class InterruptedStartTest {
 
   @Test
   void failsWhenAnArbitrationGoesAgainstIt() throws Exception {
-    var accused = new AtomicBoolean();
+    var reported = new AtomicBoolean();
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays", "exit 0"), Env.system())) {
-      NodeConfig starts = config(zookeeper, "starts", "exit 1").withArrays(array());
-      BooleanSupplier meanwhile =
+        NodeDaemon survivor =
+            NodeDaemon.start(config(zookeeper, "stays", "exit 0"), Env.system())) {
+      NodeConfig joiner = config(zookeeper, "starts", "exit 1").withArrays(array());
+      BooleanSupplier duringStart =
           () -> {
-            if (!accused.get()) {
-              accused.set(accuse(stays, "starts"));
+            if (!reported.get()) {
+              reported.set(reportUnreachable(survivor, "starts"));
             }
             return false;
           };
-      assertThatThrownBy(() -> NodeDaemon.start(starts, Env.system(), meanwhile).close())
+      assertThatThrownBy(() -> NodeDaemon.start(joiner, Env.system(), duringStart).close())
           .hasMessageContaining("this node lost the arbitration");
-      assertThat(accused).isTrue();
+      assertThat(reported).isTrue();
     }
   }
 
@@ -181,7 +182,7 @@ class InterruptedStartTest {
 
   private static void write(NodeDaemon node, int value) throws IOException {
     try (BlockDevice device = node.device("vol")) {
-      device.write(0, ByteBuffer.wrap(block(PLACE, value)), WriteOption.NONE);
+      device.write(0, ByteBuffer.wrap(block(WRITE_BYTES, value)), WriteOption.NONE);
       device.flush();
     }
   }
@@ -211,24 +212,24 @@ class InterruptedStartTest {
   }
 
   /** A disk whose next write of old data blocks until the test releases it. */
-  private static final class HeldDisk extends ForwardingDevice {
-    private final AtomicBoolean holds = new AtomicBoolean();
+  private static final class BlockingDisk extends ForwardingDevice {
+    private final AtomicBoolean armed = new AtomicBoolean();
     private volatile boolean used;
     private final CountDownLatch reached = new CountDownLatch(1);
-    private final CountDownLatch free = new CountDownLatch(1);
+    private final CountDownLatch release = new CountDownLatch(1);
 
-    HeldDisk(BlockDevice disk) {
+    BlockingDisk(BlockDevice disk) {
       super(disk);
     }
 
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      used |= holds.get();
+      used |= armed.get();
       if (from.get(from.position()) == OLD
           && from.get(from.position() + BLOCK - 1) == OLD
-          && holds.compareAndSet(true, false)) {
+          && armed.compareAndSet(true, false)) {
         reached.countDown();
-        Uninterruptibles.awaitUninterruptibly(free);
+        Uninterruptibles.awaitUninterruptibly(release);
       }
       super.write(offset, from, options);
     }
@@ -243,43 +244,43 @@ class InterruptedStartTest {
     Path last = directory.resolve("d");
     var other = array("other", directory.resolve("c"), last, last.toString());
     var exports = new NbdExports();
-    try (var disk = new HeldDisk(FileDevice.open(copy, new DeviceAccess.Exclusive()));
+    try (var disk = new BlockingDisk(FileDevice.open(copy, new DeviceAccess.Exclusive()));
         var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
         var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
+        NodeDaemon survivor = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
       exports.add("b", disk, "");
-      var _ = stays.execute(vol);
-      var _ = stays.execute(new NodeRequest.Fail("vol", vol.disks().getLast()));
-      write(stays, OLD);
-      var _ = stays.execute(NodeRequest.Sync.pausing("vol"));
-      var _ = stays.execute(new NodeRequest.Remove("vol", vol.disks().getLast()));
-      var _ = stays.execute(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
-      var _ = stays.execute(new NodeRequest.Stop("vol"));
-      disk.holds.set(true);
-      BooleanSupplier meanwhile =
+      var _ = survivor.execute(vol);
+      var _ = survivor.execute(new NodeRequest.Fail("vol", vol.disks().getLast()));
+      write(survivor, OLD);
+      var _ = survivor.execute(NodeRequest.Sync.pausing("vol"));
+      var _ = survivor.execute(new NodeRequest.Remove("vol", vol.disks().getLast()));
+      var _ = survivor.execute(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
+      var _ = survivor.execute(new NodeRequest.Stop("vol"));
+      disk.armed.set(true);
+      BooleanSupplier duringStart =
           () -> {
             try {
-              if (disk.used && disk.free.getCount() > 0) {
+              if (disk.used && disk.release.getCount() > 0) {
                 Uninterruptibles.awaitUninterruptibly(disk.reached);
-                var _ = stays.execute(new NodeRequest.Eject("starts", false));
-                var _ = stays.execute(vol);
-                awaitInSync(stays);
-                write(stays, NEW);
-                disk.free.countDown();
+                var _ = survivor.execute(new NodeRequest.Eject("starts", false));
+                var _ = survivor.execute(vol);
+                awaitInSync(survivor);
+                write(survivor, NEW);
+                disk.release.countDown();
               }
               return false;
             } catch (IOException e) {
               throw new UncheckedIOException(e);
             }
           };
-      try (NodeDaemon starts =
+      try (NodeDaemon joiner =
           NodeDaemon.start(
               config(zookeeper, "starts").withArrays(vol, other).withDiskTimeout(Duration.ZERO),
               Env.system(),
-              meanwhile)) {
-        assertThat(disk.free.getCount()).as("held writes").isZero();
-        awaitInSync(starts);
+              duringStart)) {
+        assertThat(disk.release.getCount()).as("held writes").isZero();
+        awaitInSync(joiner);
         assertThat(count(copy, NEW)).isEqualTo(count(directory.resolve("a"), NEW));
       }
     }

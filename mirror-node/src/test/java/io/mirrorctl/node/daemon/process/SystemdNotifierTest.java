@@ -62,10 +62,10 @@ class SystemdNotifierTest {
 
   @Test
   void theManagerIsNotifiedThatTheProcessIsReadyAndThatItStops() throws IOException {
-    SystemdNotifier notice = listen(directory.resolve("notify").toString());
+    SystemdNotifier notifier = listen(directory.resolve("notify").toString());
 
-    notice.notifyReady("ready name=n1\nREADY=0");
-    notice.notifyStopping();
+    notifier.notifyReady("ready name=n1\nREADY=0");
+    notifier.notifyStopping();
 
     assertThat(notifications.readLine())
         .startsWith("READY=1|STATUS=ready name=n1")
@@ -93,16 +93,16 @@ class SystemdNotifierTest {
 
   @Test
   void theStopTimeoutIsExtendedOnlyWhileTheStopAdvances() throws IOException {
-    SystemdNotifier notice = listen(directory.resolve("notify").toString());
+    SystemdNotifier notifier = listen(directory.resolve("notify").toString());
     Env system = Env.system();
     var checks = new AtomicInteger();
     try (ScheduledExecutorService thread = Executors.newSingleThreadScheduledExecutor()) {
       var _ =
-          notice.extendStopTimeout(
+          notifier.extendStopTimeout(
               Duration.ofMillis(5),
               () -> {
                 if (checks.incrementAndGet() == 5) {
-                  notice.notifyReady("fifth check");
+                  notifier.notifyReady("fifth check");
                 }
                 return checks.get() <= 2;
               },

@@ -212,11 +212,11 @@ class HttpEndpointTest {
   @Test
   void aViewerReceivesUpdates() throws Exception {
     try (Socket viewer = connect()) {
-      BufferedReader news = openLiveFeed(viewer);
-      readUntil("text/event-stream", news);
-      readUntil("data: {\"node\":\"n1\"", news);
+      BufferedReader updates = openLiveFeed(viewer);
+      readUntil("text/event-stream", updates);
+      readUntil("data: {\"node\":\"n1\"", updates);
       node = "n2";
-      readUntil("data: {\"node\":\"n2\"", news);
+      readUntil("data: {\"node\":\"n2\"", updates);
     }
   }
 
@@ -227,9 +227,9 @@ class HttpEndpointTest {
       for (int i = 0; i < 3 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket viewer = connect();
         viewers.add(viewer);
-        BufferedReader news = openLiveFeed(viewer);
+        BufferedReader updates = openLiveFeed(viewer);
         if (i % 2 == 0) {
-          readUntil("event: now", news);
+          readUntil("event: now", updates);
         }
       }
       assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
@@ -274,20 +274,20 @@ class HttpEndpointTest {
 
   @Test
   void manyConcurrentRequestsAreAllAnswered() throws Exception {
-    List<Socket> asking = new ArrayList<>();
+    List<Socket> clients = new ArrayList<>();
     try {
       for (int i = 0; i < 3 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket socket = connect();
-        asking.add(socket);
+        clients.add(socket);
         socket.getOutputStream().write("GET /metrics HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
       }
-      for (Socket socket : asking) {
+      for (Socket socket : clients) {
         assertThat(new String(socket.getInputStream().readAllBytes(), US_ASCII))
             .startsWith("HTTP/1.1 200 OK\r\n")
             .endsWith("mirrorctl_zookeeper_operations_total{kind=\"read\"} 3.0\n");
       }
     } finally {
-      for (Socket socket : asking) {
+      for (Socket socket : clients) {
         socket.close();
       }
     }

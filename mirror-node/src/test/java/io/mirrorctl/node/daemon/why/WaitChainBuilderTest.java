@@ -116,12 +116,12 @@ class WaitChainBuilderTest {
         shared);
   }
 
-  private static BlockedIoStateSnapshot sources(Optional<ClusterSnapshot> cluster) {
+  private static BlockedIoStateSnapshot snapshot(Optional<ClusterSnapshot> cluster) {
     return new BlockedIoStateSnapshot(
         "n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
   }
 
-  private static BlockedIoStateSnapshot sources(
+  private static BlockedIoStateSnapshot snapshot(
       Optional<ClusterSnapshot> cluster,
       BlockedIoStateSnapshot.ArraySnapshot array,
       BlockedIoStateSnapshot.Command... commands) {
@@ -130,9 +130,9 @@ class WaitChainBuilderTest {
   }
 
   /** Returns one line per waiter, with its causes indented below it. */
-  private static List<String> render(BlockedIoStateSnapshot seen) {
+  private static List<String> render(BlockedIoStateSnapshot snapshot) {
     List<String> lines = new ArrayList<>();
-    WaitChainBuilder.of(seen).forEach(waiter -> appendLines(waiter, "", lines));
+    WaitChainBuilder.of(snapshot).forEach(waiter -> appendLines(waiter, "", lines));
     return lines;
   }
 
@@ -153,7 +153,7 @@ class WaitChainBuilderTest {
   void aWaitOfLessThanASecondIsNotReported() {
     assertThat(
             render(
-                sources(
+                snapshot(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
                         900,
@@ -166,9 +166,9 @@ class WaitChainBuilderTest {
 
   @Test
   void aChainLeadsFromARequestThroughAChangeToAnUnresponsiveNode() {
-    List<String> told =
+    List<String> chain =
         render(
-            sources(
+            snapshot(
                 Optional.of(cluster(Optional.empty(), LEASE, N2, silent(N3, 12_500))),
                 array(
                     11_000,
@@ -179,7 +179,7 @@ class WaitChainBuilderTest {
                             waits("ack0002", 1, 11_900, "n3"),
                             waits("ack0000", 0, 11_950, "n2"))))));
 
-    assertThat(told)
+    assertThat(chain)
         .containsExactly(
             "the first of 3 client requests < a response >=11000",
             "  the first of 3 requests < a member change to finish [n2] 12000",
@@ -189,9 +189,9 @@ class WaitChainBuilderTest {
 
   @Test
   void aCommandWaitsForTheTokenAndBlocksTheNextCommand() {
-    List<String> told =
+    List<String> chain =
         render(
-            sources(
+            snapshot(
                 Optional.of(cluster(Optional.empty(), LEASE, N2)),
                 array(
                     0,
@@ -202,7 +202,7 @@ class WaitChainBuilderTest {
                 new BlockedIoStateSnapshot.Command(
                     "remove m /b", Optional.of("m"), Optional.empty(), 2000)));
 
-    assertThat(told)
+    assertThat(chain)
         .containsExactly(
             "the command fail m /b < n1 to execute it 4100",
             "  n1 < its turn to change the array or to broadcast a message [n2] 4000",
@@ -212,9 +212,9 @@ class WaitChainBuilderTest {
 
   @Test
   void nodesThatWaitForEachOtherDoNotMakeAnEndlessChain() {
-    List<String> told =
+    List<String> chain =
         render(
-            sources(
+            snapshot(
                 Optional.of(cluster(Optional.empty(), LEASE, N2)),
                 array(
                     0,
@@ -224,7 +224,7 @@ class WaitChainBuilderTest {
                             waits("range0001", 0, 5000, "n2"),
                             waits("range0002", 1, 5000, "n1"))))));
 
-    assertThat(told)
+    assertThat(chain)
         .containsExactly(
             "n1 < range 1 of the array, to read or write there [n2] 5000",
             "  n2 < range 2 of the array, to read or write there [n1] 5000");
@@ -237,9 +237,9 @@ class WaitChainBuilderTest {
             Optional.of(new ClusterSnapshot.IoPause(HoldCause.LEASE, 2500)),
             new ClusterSnapshot.LeaseStatus(0, 9000, true),
             N2);
-    List<String> told =
+    List<String> chain =
         render(
-            sources(
+            snapshot(
                 Optional.of(cluster),
                 array(
                     2000,
@@ -248,19 +248,19 @@ class WaitChainBuilderTest {
                         new BlockedIoStateSnapshot.ClusterState(
                             0, NODES, Optional.empty(), List.of())))));
 
-    assertThat(told)
+    assertThat(chain)
         .containsExactly(
             "the first of 3 client requests < a response >=2000",
             "  the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
-    assertThat(render(sources(Optional.of(cluster), array(0, List.of(), Optional.empty()))))
+    assertThat(render(snapshot(Optional.of(cluster), array(0, List.of(), Optional.empty()))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
   }
 
   @Test
   void aFailedFenceCommandIsReportedWithItsOutput() {
-    List<BlockedOperation> told =
+    List<BlockedOperation> chain =
         WaitChainBuilder.of(
-            sources(
+            snapshot(
                 Optional.of(
                     cluster(
                         Optional.empty(),
@@ -268,11 +268,11 @@ class WaitChainBuilderTest {
                         dying(N2, "its session is over, fencing has not succeeded yet: no power"))),
                 array(0, List.of(), Optional.of(shared()))));
 
-    assertThat(told).hasSize(1);
-    assertThat(told.getFirst().what())
+    assertThat(chain).hasSize(1);
+    assertThat(chain.getFirst().what())
         .contains("can no longer write", "fencing has not succeeded yet: no power");
-    assertThat(told.getFirst().by()).contains("n2");
-    assertThat(told.getFirst().advice().orElseThrow()).contains("mirrorctl eject n2 --fenced");
+    assertThat(chain.getFirst().by()).contains("n2");
+    assertThat(chain.getFirst().advice().orElseThrow()).contains("mirrorctl eject n2 --fenced");
   }
 
   @Test
@@ -289,7 +289,7 @@ class WaitChainBuilderTest {
 
     assertThat(
             render(
-                sources(
+                snapshot(
                     Optional.of(cluster(Optional.empty(), LEASE, N3)),
                     array(0, List.of(), Optional.of(shared)))))
         .containsExactly(
@@ -314,16 +314,16 @@ class WaitChainBuilderTest {
             List.of(),
             Optional.empty());
 
-    List<BlockedOperation> told = WaitChainBuilder.of(sources(Optional.empty(), array));
+    List<BlockedOperation> chain = WaitChainBuilder.of(snapshot(Optional.empty(), array));
 
-    assertThat(render(sources(Optional.empty(), array)))
+    assertThat(render(snapshot(Optional.empty(), array)))
         .containsExactly(
             "the first of 2 client requests < a response >=7000",
             "  the first of 2 writes < bitmap pages to be written to all disks 7500",
             "    the first of 4 requests < disk /b to respond [/b] >=7400");
-    assertThat(told.getFirst().because().getFirst().because().getFirst().advice().orElseThrow())
+    assertThat(chain.getFirst().because().getFirst().because().getFirst().advice().orElseThrow())
         .contains("mirrorctl fail m /b");
-    assertThat(told.getFirst().array()).contains("m");
+    assertThat(chain.getFirst().array()).contains("m");
   }
 
   @Test
@@ -340,7 +340,7 @@ class WaitChainBuilderTest {
             List.of(),
             Optional.empty());
 
-    assertThat(render(sources(Optional.empty(), array)))
+    assertThat(render(snapshot(Optional.empty(), array)))
         .containsExactly(
             "the first of 2 client requests < a response >=7000",
             "  disk /b < its server to export it again: a different disk responds, with a member of web [/b] 7500");
@@ -350,7 +350,7 @@ class WaitChainBuilderTest {
   void writesThatWaitForACopyNameTheNodeThatCopies() {
     assertThat(
             render(
-                sources(
+                snapshot(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
                         2000,
@@ -365,7 +365,7 @@ class WaitChainBuilderTest {
   void anUnrecordedFailureIsReportedEvenWhenNoRequestWaits() {
     assertThat(
             render(
-                sources(
+                snapshot(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
                         0,
@@ -380,16 +380,16 @@ class WaitChainBuilderTest {
   void theWaitOfANodeWithoutALeaseIsReportedImmediately() {
     var hold = new ClusterSnapshot.IoPause(HoldCause.LEASE, 0);
 
-    assertThat(render(sources(Optional.of(out(0)))))
+    assertThat(render(snapshot(Optional.of(out(0)))))
         .containsExactly(
             "n1 < readmission to cluster c through ZooKeeper at zk:2181: its session was lost 0");
-    assertThat(render(sources(Optional.of(cluster(Optional.of(hold), LEASE)))))
+    assertThat(render(snapshot(Optional.of(cluster(Optional.of(hold), LEASE)))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 0");
   }
 
   @Test
   void anInactiveArrayAndAPausedCopyAreReportedAsWaits() {
-    BlockedIoStateSnapshot seen =
+    BlockedIoStateSnapshot snapshot =
         new BlockedIoStateSnapshot(
             "n1",
             Optional.of(out(8000)),
@@ -418,19 +418,19 @@ class WaitChainBuilderTest {
                     OptionalLong.empty())),
             List.of());
 
-    assertThat(render(seen))
+    assertThat(render(snapshot))
         .containsExactly(
             "the sync < an operator to resume it ?",
             "a client of m < it to start on this node: its session was lost 8100",
             "  n1 < readmission to cluster c through ZooKeeper at zk:2181: its session was lost 8000",
             "a client of later < it to start on this node: disk x is not there ?");
-    assertThat(WaitChainBuilder.of(seen).getFirst().advice().orElseThrow())
+    assertThat(WaitChainBuilder.of(snapshot).getFirst().advice().orElseThrow())
         .contains("mirrorctl sync own --resume");
   }
 
   @Test
   void aStopReportsWhichDiskItWaitsFor() {
-    BlockedIoStateSnapshot seen =
+    BlockedIoStateSnapshot snapshot =
         new BlockedIoStateSnapshot(
             "n1",
             Optional.empty(),
@@ -441,7 +441,7 @@ class WaitChainBuilderTest {
                 new BlockedIoStateSnapshot.Command(
                     "stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
 
-    assertThat(render(seen))
+    assertThat(render(snapshot))
         .containsExactly(
             "the command stop m < n1 to execute it 4000",
             "  n1 < disk /dev/b to complete earlier writes, which could still change it [/dev/b] ?");
@@ -449,7 +449,7 @@ class WaitChainBuilderTest {
 
   @Test
   void anUnresponsiveMembershipServiceIsReported() {
-    BlockedIoStateSnapshot seen =
+    BlockedIoStateSnapshot snapshot =
         new BlockedIoStateSnapshot(
             "n1",
             Optional.empty(),
@@ -458,7 +458,7 @@ class WaitChainBuilderTest {
             List.of(),
             List.of());
 
-    assertThat(render(seen))
+    assertThat(render(snapshot))
         .containsExactly(
             "the first of 3 client requests < a response >=3000",
             "  n1 < its membership service to respond: the members: no answer within 5 s ?");
@@ -469,8 +469,8 @@ class WaitChainBuilderTest {
     BlockedIoStateSnapshot.Command check =
         new BlockedIoStateSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
 
-    assertThat(render(sources(Optional.empty(), working("check"), check))).isEmpty();
-    assertThat(render(sources(Optional.empty(), working("recovery"), check)))
+    assertThat(render(snapshot(Optional.empty(), working("check"), check))).isEmpty();
+    assertThat(render(snapshot(Optional.empty(), working("recovery"), check)))
         .containsExactly("the command check m < n1 to execute it 9000");
   }
 
@@ -501,7 +501,7 @@ class WaitChainBuilderTest {
             List.of(new PeerAddedDiskLocator.PendingDisk("/dev/x", "1:2:3:4", 6000)),
             Optional.empty());
 
-    BlockedOperation waiter = WaitChainBuilder.of(sources(Optional.empty(), searching)).getFirst();
+    BlockedOperation waiter = WaitChainBuilder.of(snapshot(Optional.empty(), searching)).getFirst();
 
     assertThat(waiter.who()).isEqualTo("disk /dev/x, which another node is adding");
     assertThat(waiter.by()).contains("n1");

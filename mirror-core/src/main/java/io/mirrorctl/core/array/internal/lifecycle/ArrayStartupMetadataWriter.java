@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.lifecycle;
 
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
@@ -79,8 +79,8 @@ public final class ArrayStartupMetadataWriter {
       members.change(set -> set);
       bumpEventsIfNoBitmap(kind, members);
     }
-    Optional<PostLeaseWriteImpact> lateWrites = cluster.late();
-    if (lateWrites.filter(PostLeaseWriteImpact::metadata).isPresent()) {
+    Optional<LateWriteImpact> lateWrites = cluster.late();
+    if (lateWrites.filter(LateWriteImpact::metadata).isPresent()) {
       // No slot reliably shows which bits were cleared at lower event counts.
       long events = members.current().events();
       bitmap.updateHeader(header ->
@@ -125,7 +125,7 @@ public final class ArrayStartupMetadataWriter {
    * completed after this node's lease had expired). The whole array is marked if a late write may
    * have changed a bitmap slot, because that slot may now belong to another node.
    */
-  private void markLateWritesForResync(PostLeaseWriteImpact lateWrites) throws IOException {
+  private void markLateWritesForResync(LateWriteImpact lateWrites) throws IOException {
     List<SectorRange> needed =
         lateWrites.metadata()
             ? List.of(new SectorRange(0, members.current().sizeSectors()))

@@ -6,8 +6,8 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
 import io.mirrorctl.core.array.internal.membership.DiskReAddConsensus;
@@ -306,7 +306,7 @@ public final class AutomaticReAdd {
         : waiting("this error clears: " + history.lastError());
   }
 
-  private static boolean isIdleAndConnected(MemberDevice device) {
+  private static boolean isIdleAndConnected(AbandonableDevice device) {
     return device.isConnected()
         && device.pendingWritesError().isEmpty()
         && device.trouble().isEmpty();

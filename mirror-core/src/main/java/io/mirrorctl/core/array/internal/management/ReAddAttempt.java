@@ -65,7 +65,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
   private void checkSpace(CandidateDisk disk) throws IOException {
     cluster.exclusively(() -> {
       confirm();
-      DiskSpaceProbe.run(disk.device(), disk.superblock());
+      SpaceAllocationProbe.run(disk.device(), disk.superblock());
     });
   }
 

@@ -53,7 +53,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     void ended(@Nullable Throwable failure);
   }
 
-  final MemberDevice disk;
+  final AbandonableDevice disk;
   private final boolean usesCallerBuffer;
   private Runnable onCompletion = () -> {};
   private @Nullable Throwable failure;
@@ -62,7 +62,10 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   private volatile boolean abandoned;
 
   private DiskRequest(
-      MemberDevice disk, boolean isMutation, long lateThresholdNanos, boolean usesCallerBuffer) {
+      AbandonableDevice disk,
+      boolean isMutation,
+      long lateThresholdNanos,
+      boolean usesCallerBuffer) {
     super(isMutation, usesCallerBuffer ? NEVER_LATE : lateThresholdNanos);
     this.disk = disk;
     this.usesCallerBuffer = usesCallerBuffer;
@@ -273,7 +276,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
      *     SlowReadException}
      */
     Read(
-        MemberDevice disk,
+        AbandonableDevice disk,
         long offset,
         ByteBuffer into,
         @Nullable ByteBuffer copy,
@@ -330,7 +333,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
      *     abandoned
      */
     Write(
-        MemberDevice disk,
+        AbandonableDevice disk,
         long offset,
         SharedWriteBuffer bytes,
         @Nullable ByteBuffer copy,
@@ -374,7 +377,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
 
   /** A flush, which makes the writes that the disk has completed durable. */
   static final class Flush extends DiskRequest {
-    Flush(MemberDevice disk) {
+    Flush(AbandonableDevice disk) {
       super(disk, true, NEVER_LATE, false);
     }
 
@@ -396,7 +399,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   static final class Other extends DiskRequest {
     private final IoTask task;
 
-    Other(MemberDevice disk, boolean isMutation, IoTask task) {
+    Other(AbandonableDevice disk, boolean isMutation, IoTask task) {
       super(disk, isMutation, NEVER_LATE, false);
       this.task = task;
     }

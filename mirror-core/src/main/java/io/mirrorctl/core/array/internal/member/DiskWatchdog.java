@@ -39,21 +39,21 @@ public final class DiskWatchdog {
   public interface TimeoutHandler {
     /**
      * Handles an unresponsive disk. The handler decides whether and when to {@linkplain
-     * MemberDevice#abandon abandon} the disk.
+     * AbandonableDevice#abandon abandon} the disk.
      */
-    void onTimeout(MemberDevice device, String cause);
+    void onTimeout(AbandonableDevice device, String cause);
   }
 
   private final Env env;
   private final ReadLatencyEstimator readLatency = new ReadLatencyEstimator();
   private final AtomicInteger busyThreads = new AtomicInteger();
   private final long timeoutNanos;
-  private final CopyOnWriteArrayList<MemberDevice> busyDevices = new CopyOnWriteArrayList<>();
+  private final CopyOnWriteArrayList<AbandonableDevice> busyDevices = new CopyOnWriteArrayList<>();
   private final AtomicBoolean timerRunning = new AtomicBoolean();
   // This default applies until an array that depends on the disk sets a handler.
-  private volatile TimeoutHandler timeoutHandler = MemberDevice::abandon;
-  private volatile Consumer<MemberDevice> unreachableListener = _ -> {};
-  private volatile Function<MemberDevice, Vote> shutdownVoter = _ -> Vote.IN_USE;
+  private volatile TimeoutHandler timeoutHandler = AbandonableDevice::abandon;
+  private volatile Consumer<AbandonableDevice> unreachableListener = _ -> {};
+  private volatile Function<AbandonableDevice, Vote> shutdownVoter = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
   /**
@@ -83,8 +83,10 @@ public final class DiskWatchdog {
   }
 
   /** Wraps a disk for use by an array, so that this watchdog monitors it. */
-  public MemberDevice wrap(BlockDevice disk) {
-    return disk instanceof MemberDevice guarded ? guarded : new MemberDevice(disk, this, env);
+  public AbandonableDevice wrap(BlockDevice disk) {
+    return disk instanceof AbandonableDevice guarded
+        ? guarded
+        : new AbandonableDevice(disk, this, env);
   }
 
   /**
@@ -114,7 +116,7 @@ public final class DiskWatchdog {
    * disconnected server, the watchdog calls the listener on every timer tick. The listener must not
    * block.
    */
-  public void setUnreachableListener(Consumer<MemberDevice> listener) {
+  public void setUnreachableListener(Consumer<AbandonableDevice> listener) {
     unreachableListener = listener;
   }
 
@@ -122,7 +124,7 @@ public final class DiskWatchdog {
    * Sets the function that responds to a disk server's shutdown announcement. The function must not
    * block.
    */
-  public void setShutdownVoter(Function<MemberDevice, Vote> voter) {
+  public void setShutdownVoter(Function<AbandonableDevice, Vote> voter) {
     shutdownVoter = voter;
   }
 
@@ -130,7 +132,7 @@ public final class DiskWatchdog {
    * Returns whether the array still needs a disk whose server has announced a shutdown. While the
    * array is closing, the answer is "in use", because its final writes must still reach the disk.
    */
-  Vote onShutdownAnnounced(MemberDevice device) {
+  Vote onShutdownAnnounced(AbandonableDevice device) {
     return closing ? Vote.IN_USE : shutdownVoter.apply(device);
   }
 
@@ -164,7 +166,7 @@ public final class DiskWatchdog {
   }
 
   /** Starts to monitor a device that has a request in flight. */
-  void monitor(MemberDevice device) {
+  void monitor(AbandonableDevice device) {
     if (!busyDevices.contains(device)) {
       boolean _ = busyDevices.addIfAbsent(device);
     }
@@ -187,7 +189,7 @@ public final class DiskWatchdog {
     long elapsed = Math.min(now - lastTickNanos, 2 * TICK_NANOS);
     lastTickNanos = now;
     AioEngine.assistBlockedThreadsOfProcess();
-    for (MemberDevice device : busyDevices) {
+    for (AbandonableDevice device : busyDevices) {
       device.advanceTime(elapsed);
       if (!closing && device.isUnreachableFor(Timeouts.RECONNECT.toNanos())) {
         unreachableListener.accept(device);

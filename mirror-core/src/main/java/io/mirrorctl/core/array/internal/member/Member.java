@@ -44,7 +44,7 @@ public final class Member {
    */
   private static final long UNALIGNED_READ_BYTES = 1 << 20;
 
-  private final MemberDevice device;
+  private final AbandonableDevice device;
   private final BadBlocks badBlocks;
   private final AtomicInteger readErrors = new AtomicInteger();
   private final AtomicInteger correctedReads = new AtomicInteger();
@@ -82,7 +82,7 @@ public final class Member {
    */
   private volatile Superblock lastSentSuperblock;
 
-  public Member(MemberDevice device, Superblock superblock, BadBlockLog bad) {
+  public Member(AbandonableDevice device, Superblock superblock, BadBlockLog bad) {
     this.device = device;
     this.superblock = superblock;
     this.lastSentSuperblock = superblock;
@@ -103,7 +103,7 @@ public final class Member {
     return device.name();
   }
 
-  public MemberDevice device() {
+  public AbandonableDevice device() {
     return device;
   }
 

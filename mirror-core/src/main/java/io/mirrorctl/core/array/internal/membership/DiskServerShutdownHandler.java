@@ -1,9 +1,9 @@
 package io.mirrorctl.core.array.internal.membership;
 
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Env;
@@ -66,7 +66,7 @@ public final class DiskServerShutdownHandler {
    * Returns this node's vote on whether the disk's server may exit. This method also starts to
    * release the disk if possible.
    */
-  public Vote vote(MemberDevice device) {
+  public Vote vote(AbandonableDevice device) {
     // Read the re-add status before the member set, so that a concurrent re-add appears in at least
     // one of the two.
     List<ReAddStatus> failed = failedDisks.get();
@@ -100,7 +100,7 @@ public final class DiskServerShutdownHandler {
    * needs a few seconds to notice a reconnected disk.
    */
   private static boolean hasJustReconnected(MirrorLeg leg, List<ReAddStatus> failed) {
-    MemberDevice device = leg.member().device();
+    AbandonableDevice device = leg.member().device();
     return leg.isFaulty()
         && device.isConnected()
         && !device.isStopping()
@@ -170,6 +170,7 @@ public final class DiskServerShutdownHandler {
       return set;
     }
     member.recordFailureCause(DiskFailureCause.SHUTDOWN);
-    return set.with(member, leg -> leg.with(new MemberState.Faulty(MemberDevice.SERVER_STOPPING)));
+    return set.with(
+        member, leg -> leg.with(new MemberState.Faulty(AbandonableDevice.SERVER_STOPPING)));
   }
 }

@@ -94,8 +94,8 @@ public final class MemberSetCommitter {
   private final AtomicInteger urgentOperations = new AtomicInteger();
 
   /**
-   * The number of {@code runUrgentRead} calls in progress. Each call reads from the members what other
-   * nodes have written, while I/O is suspended on all nodes.
+   * The number of {@code runUrgentRead} calls in progress. Each call reads from the members what
+   * other nodes have written, while I/O is suspended on all nodes.
    */
   private final AtomicInteger urgentReads = new AtomicInteger();
 

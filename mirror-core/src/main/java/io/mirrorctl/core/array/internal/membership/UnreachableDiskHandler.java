@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.membership;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.env.Timeouts;
 import java.util.function.BooleanSupplier;
@@ -56,7 +56,7 @@ public final class UnreachableDiskHandler {
    * Checks a disk that has no connection and for which requests are waiting. This method does not
    * block.
    */
-  public void check(MemberDevice device) {
+  public void check(AbandonableDevice device) {
     cluster.serverUnreachable();
     if (!device.hasLease() || availableCopies().findAny().isEmpty()) {
       graceEndNanos = ticker.read() + Timeouts.RECONNECT_AFTER_OUTAGE.toNanos();
@@ -72,17 +72,17 @@ public final class UnreachableDiskHandler {
     }
   }
 
-  private boolean isOverdue(MemberDevice device) {
+  private boolean isOverdue(AbandonableDevice device) {
     return device.isUnreachableFor(cluster.unreachableDiskTimeout().toNanos())
         && ticker.read() - graceEndNanos >= 0
         && isReAddEnabled.getAsBoolean()
         && availableCopies().anyMatch(copy -> !copy.isStalled());
   }
 
-  private Stream<MemberDevice> availableCopies() {
+  private Stream<AbandonableDevice> availableCopies() {
     return members.current().inSync().stream()
         .map(leg -> leg.member().device())
-        .filter(MemberDevice::isAvailable);
+        .filter(AbandonableDevice::isAvailable);
   }
 
   private void fail(Member member) {

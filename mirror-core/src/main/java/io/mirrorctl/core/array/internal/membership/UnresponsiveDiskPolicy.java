@@ -2,9 +2,9 @@ package io.mirrorctl.core.array.internal.membership;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
@@ -57,7 +57,7 @@ public final class UnresponsiveDiskPolicy {
    * Handles a disk that has not responded for a long time. The array waits for the last in-sync
    * member, unless the array is being closed.
    */
-  public void onTimeout(MemberDevice device, String cause) {
+  public void onTimeout(AbandonableDevice device, String cause) {
     boolean remainsInUse = !fail(device, cause);
     if (remainsInUse && watchdog.isClosing() && !cluster.isShared()) {
       device.abandon(cause);
@@ -75,7 +75,7 @@ public final class UnresponsiveDiskPolicy {
    * @return false if the member is the last in-sync member or all other members are known to be
    *     gone; the member then remains in the array, but other nodes are not kept waiting for it
    */
-  private boolean fail(MemberDevice device, String cause) {
+  private boolean fail(AbandonableDevice device, String cause) {
     if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
       // Do not take the lock, because a change that is accessing this disk may hold it.
       device.abandon(cause);
@@ -84,7 +84,7 @@ public final class UnresponsiveDiskPolicy {
     return members.withLock(() -> fail(legOf(device), device, cause));
   }
 
-  private boolean fail(Optional<MirrorLeg> leg, MemberDevice device, String cause) {
+  private boolean fail(Optional<MirrorLeg> leg, AbandonableDevice device, String cause) {
     if (leg.filter(this::isLastOnlyInProposal).isPresent()) {
       // Abandoning the disk makes the pending change fail. The current set of members, which has
       // another in-sync member, then stays active.
@@ -119,7 +119,7 @@ public final class UnresponsiveDiskPolicy {
     return true;
   }
 
-  private Optional<MirrorLeg> legOf(MemberDevice device) {
+  private Optional<MirrorLeg> legOf(AbandonableDevice device) {
     return members.current().findFirst(member -> member.device() == device);
   }
 

@@ -4,8 +4,8 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -107,7 +107,7 @@ public final class DiskIdentityMonitor {
       expectedDisks.put(uuid, expected);
       disk.setConnectionCheck(expected);
     }
-    if (device instanceof MemberDevice member) {
+    if (device instanceof AbandonableDevice member) {
       member.listenForShutdown();
     }
   }

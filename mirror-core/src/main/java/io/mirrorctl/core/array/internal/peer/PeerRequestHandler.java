@@ -16,11 +16,11 @@ import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
@@ -240,8 +240,8 @@ public final class PeerRequestHandler implements ArrayControl {
     MemberSet set = members.current();
     MirrorLeg leg =
         set.findByNumber(number)
-            .orElseThrow(
-                () -> ArrayException.failed("member %d is not open on this node".formatted(number)));
+            .orElseThrow(() ->
+                ArrayException.failed("member %d is not open on this node".formatted(number)));
     if (!leg.receivesWrites()) {
       throw ArrayException.failed(leg.member() + " has failed");
     }
@@ -271,15 +271,15 @@ public final class PeerRequestHandler implements ArrayControl {
 
   @Override
   public Optional<DiskServerSessionRecovery> sessions(int number) {
-    return device(number).flatMap(MemberDevice::sessionRecovery);
+    return device(number).flatMap(AbandonableDevice::sessionRecovery);
   }
 
   @Override
   public boolean isUnresponsive(int number) {
-    return device(number).filter(MemberDevice::isStalled).isPresent();
+    return device(number).filter(AbandonableDevice::isStalled).isPresent();
   }
 
-  private Optional<MemberDevice> device(int number) {
+  private Optional<AbandonableDevice> device(int number) {
     return members.current().writable().stream()
         .map(MirrorLeg::member)
         .filter(member -> member.devNumber() == number)

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.sync;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
@@ -496,9 +496,9 @@ public final class ResyncRangeCopier {
   private static final class LateWriteRanges {
     private final Map<UUID, BadBlockLog> byMember = new HashMap<>();
 
-    LateWriteRanges(Optional<PostLeaseWriteImpact> effects) {
+    LateWriteRanges(Optional<LateWriteImpact> effects) {
       effects
-          .filter(PostLeaseWriteImpact::takenOver)
+          .filter(LateWriteImpact::takenOver)
           .ifPresent(lateWrites ->
               lateWrites
                   .data()

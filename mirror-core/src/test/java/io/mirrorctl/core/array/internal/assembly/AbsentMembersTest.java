@@ -36,7 +36,7 @@ class AbsentMembersTest {
   private static final String NAME = "test";
 
   /** The possible defects of a disk that can be opened. */
-  enum Wrong {
+  enum Defect {
     WIPED("not a member of an array"),
     DAMAGED("superblock is corrupt"),
     UNREADABLE("disk1"),
@@ -45,13 +45,13 @@ class AbsentMembersTest {
 
     private final String cause;
 
-    Wrong(String cause) {
+    Defect(String cause) {
       this.cause = cause;
     }
   }
 
-  private static SimDisk spoil(SimDisk disk, Wrong wrong) throws IOException {
-    return switch (wrong) {
+  private static SimDisk applyDefect(SimDisk disk, Defect defect) throws IOException {
+    return switch (defect) {
       case WIPED -> {
         disk.corrupt(4096, new byte[4096]);
         yield disk;
@@ -82,7 +82,7 @@ class AbsentMembersTest {
 
   @ParameterizedTest
   @EnumSource
-  void withRunTheArrayStartsFromItsUsableMembers(Wrong wrong) throws Exception {
+  void withRunTheArrayStartsFromItsUsableMembers(Defect defect) throws Exception {
     for (int good = 0; good < 2; good++) {
       List<SimDisk> disks = disks(2);
       createArray(BitmapKind.INTERNAL, disks);
@@ -90,13 +90,13 @@ class AbsentMembersTest {
         write(mirror, 0, 7, 4096);
       }
       List<SimDisk> after = reopen(disks);
-      SimDisk bad = spoil(after.get(1), wrong);
+      SimDisk bad = applyDefect(after.get(1), defect);
       List<SimDisk> named = good == 0 ? List.of(after.get(0), bad) : List.of(bad, after.get(0));
       try (LocalMirror mirror = assemble(RUN, named)) {
         assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(7, 4096));
         assertThat(mirror.array().status().degraded()).isTrue();
         assertThat(mirror.array().notices())
-            .anyMatch(notice -> notice.contains("disk1") && notice.contains(wrong.cause));
+            .anyMatch(notice -> notice.contains("disk1") && notice.contains(defect.cause));
       }
     }
   }
@@ -113,10 +113,10 @@ class AbsentMembersTest {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.CLUSTERED, disks);
     List<SimDisk> bad =
-        List.of(spoil(disks.get(0), Wrong.WIPED), spoil(disks.get(1), Wrong.DAMAGED));
+        List.of(applyDefect(disks.get(0), Defect.WIPED), applyDefect(disks.get(1), Defect.DAMAGED));
 
     assertThatThrownBy(() -> SharedArrayProperties.read(bad))
-        .hasMessageContainingAll("disk0", Wrong.WIPED.cause, "disk1", Wrong.DAMAGED.cause);
+        .hasMessageContainingAll("disk0", Defect.WIPED.cause, "disk1", Defect.DAMAGED.cause);
   }
 
   @Test
@@ -140,7 +140,7 @@ class AbsentMembersTest {
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aRemovedDiskIsNotMistakenForItsSuccessor(BitmapKind bitmap) throws Exception {
-    for (boolean wentOnAlone : new boolean[] {true, false}) {
+    for (boolean continuedAlone : new boolean[] {true, false}) {
       List<SimDisk> disks = disks(2);
       createArray(bitmap, disks);
       SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
@@ -149,7 +149,7 @@ class AbsentMembersTest {
         mirror.array().members().remove("disk1");
         mirror.array().members().add(fresh, false);
         awaitInSync(mirror);
-        if (wentOnAlone) {
+        if (continuedAlone) {
           mirror.array().members().fail("disk0");
           write(mirror, 0, 3, 4096);
         }

@@ -1,17 +1,17 @@
 package io.mirrorctl.core.array.internal.assembly;
 
-import static io.mirrorctl.core.array.ArrayRig.again;
 import static io.mirrorctl.core.array.ArrayRig.assemble;
+import static io.mirrorctl.core.array.ArrayRig.assertArrayRefuses;
 import static io.mirrorctl.core.array.ArrayRig.assertEqualData;
 import static io.mirrorctl.core.array.ArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ArrayRig.closeAndReopen;
 import static io.mirrorctl.core.array.ArrayRig.createArray;
 import static io.mirrorctl.core.array.ArrayRig.dataStart;
 import static io.mirrorctl.core.array.ArrayRig.disks;
 import static io.mirrorctl.core.array.ArrayRig.newDisks;
 import static io.mirrorctl.core.array.ArrayRig.onDisk;
 import static io.mirrorctl.core.array.ArrayRig.read;
-import static io.mirrorctl.core.array.ArrayRig.refused;
 import static io.mirrorctl.core.array.ArrayRig.reopen;
 import static io.mirrorctl.core.array.ArrayRig.rewrite;
 import static io.mirrorctl.core.array.ArrayRig.state;
@@ -66,7 +66,8 @@ class AssembledArrayStateTest {
   @Test
   void aMissingMemberNeedsRun() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
-    refused(ArrayException.Reason.PROTECTED, "--run", () -> assemble(List.of(disks.get(1))));
+    assertArrayRefuses(
+        ArrayException.Reason.PROTECTED, "--run", () -> assemble(List.of(disks.get(1))));
     disks.get(1).close();
     try (LocalMirror mirror = assemble(RUN, List.of(disks.get(1).reopen()))) {
       assertThat(mirror.array().status().degraded()).isTrue();
@@ -76,7 +77,8 @@ class AssembledArrayStateTest {
 
   @Test
   void withoutAnyDiskThereIsNoArray() {
-    refused(ArrayException.Reason.FAILED, "none of the array's disks", () -> assemble(List.of()));
+    assertArrayRefuses(
+        ArrayException.Reason.FAILED, "none of the array's disks", () -> assemble(List.of()));
   }
 
   /**
@@ -96,8 +98,9 @@ class AssembledArrayStateTest {
     }
     List<SimDisk> after = reopen(disks);
     after.get(1).corrupt(4096, before); // The other superblocks were written first.
-    refused(ArrayException.Reason.PROTECTED, "--run starts the array", () -> assemble(after));
-    List<SimDisk> then = again(after);
+    assertArrayRefuses(
+        ArrayException.Reason.PROTECTED, "--run starts the array", () -> assemble(after));
+    List<SimDisk> then = closeAndReopen(after);
     try (LocalMirror mirror = assemble(RUN, then)) {
       assertThat(state(mirror, then.get(1))).isInstanceOf(MemberState.Faulty.class);
       mirror.array().members().reAdd("disk1");
@@ -119,10 +122,12 @@ class AssembledArrayStateTest {
           }
         }
       }
-      List<SimDisk> halves = again(disks);
-      refused(ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, halves));
-      List<SimDisk> turned = again(List.of(halves.get(1), halves.get(0)));
-      refused(ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, turned));
+      List<SimDisk> copies = closeAndReopen(disks);
+      assertArrayRefuses(
+          ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, copies));
+      List<SimDisk> reversed = closeAndReopen(List.of(copies.get(1), copies.get(0)));
+      assertArrayRefuses(
+          ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, reversed));
     }
   }
 
@@ -134,13 +139,13 @@ class AssembledArrayStateTest {
         write(mirror, 0, i + 1, 4096);
       }
     }
-    List<SimDisk> after = again(disks);
+    List<SimDisk> after = closeAndReopen(disks);
     try (LocalMirror mirror = assemble(RUN, List.of(after.get(0)))) {
-      refused(
+      assertArrayRefuses(
           ArrayException.Reason.PROTECTED,
           "newer data",
           () -> mirror.array().members().reAdd(after.get(1)));
-      refused(
+      assertArrayRefuses(
           ArrayException.Reason.PROTECTED,
           "newer data",
           () -> mirror.array().members().add(after.get(1), false));
@@ -173,13 +178,13 @@ class AssembledArrayStateTest {
   void membersOfDifferentArraysAndCopiesOfOneMemberAreRefused() throws Exception {
     List<SimDisk> one = newDisks(BitmapKind.INTERNAL, 2);
     List<SimDisk> other = newDisks(BitmapKind.INTERNAL, 2);
-    refused(
+    assertArrayRefuses(
         ArrayException.Reason.FAILED,
         "different arrays",
         () -> assemble(RUN, List.of(one.get(0), other.get(1))));
     SimDisk copy = new SimDisk("copy", ArrayRig.DISK_BYTES);
     copy.corrupt(4096, other.get(0).peek(4096, 4096));
-    refused(
+    assertArrayRefuses(
         ArrayException.Reason.FAILED,
         "copies of one member",
         () -> assemble(RUN, List.of(other.get(0), copy)));
@@ -211,18 +216,18 @@ class AssembledArrayStateTest {
     long events = superblock(after.get(1)).events();
     // This restores the state before the last change.
     rewrite(after.get(2), own -> own.events(events - 1));
-    CountDownLatch looked = new CountDownLatch(1);
+    CountDownLatch stateObserved = new CountDownLatch(1);
     long dataStart = dataStart(after.get(2));
     after
         .get(2)
         .setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE && operation.offset() >= dataStart) {
-            Uninterruptibles.awaitUninterruptibly(looked);
+            Uninterruptibles.awaitUninterruptibly(stateObserved);
           }
         });
     try (LocalMirror mirror = assemble(after.subList(1, 3))) {
       MemberState before = state(mirror, after.get(2));
-      looked.countDown();
+      stateObserved.countDown();
       assertThat(before).isInstanceOf(MemberState.Recovering.class);
       awaitInSync(mirror);
       assertEqualData(after.get(1), after.get(2));
@@ -287,7 +292,8 @@ class AssembledArrayStateTest {
             new SimDisk("disk1", ArrayRig.DISK_BYTES, 4096));
     createArray(BitmapKind.INTERNAL, disks);
     rewrite(disks.get(1), s -> s.dataOffset(s.build().dataOffset() - 3));
-    refused(ArrayException.Reason.FAILED, "not aligned to the sector size", () -> assemble(disks));
+    assertArrayRefuses(
+        ArrayException.Reason.FAILED, "not aligned to the sector size", () -> assemble(disks));
   }
 
   private static void beginToReplaceTheFirst(List<SimDisk> disks, boolean failTheSecond)

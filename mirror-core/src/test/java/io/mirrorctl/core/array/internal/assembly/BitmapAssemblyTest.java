@@ -1,15 +1,15 @@
 package io.mirrorctl.core.array.internal.assembly;
 
-import static io.mirrorctl.core.array.ArrayRig.again;
 import static io.mirrorctl.core.array.ArrayRig.assemble;
+import static io.mirrorctl.core.array.ArrayRig.assertArrayRefuses;
 import static io.mirrorctl.core.array.ArrayRig.assertEqualData;
 import static io.mirrorctl.core.array.ArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ArrayRig.closeAndReopen;
 import static io.mirrorctl.core.array.ArrayRig.createArray;
 import static io.mirrorctl.core.array.ArrayRig.dataStart;
 import static io.mirrorctl.core.array.ArrayRig.newDisks;
 import static io.mirrorctl.core.array.ArrayRig.read;
-import static io.mirrorctl.core.array.ArrayRig.refused;
 import static io.mirrorctl.core.array.ArrayRig.reopen;
 import static io.mirrorctl.core.array.ArrayRig.rewrite;
 import static io.mirrorctl.core.array.ArrayRig.state;
@@ -81,7 +81,7 @@ class BitmapAssemblyTest {
   @Test
   void aStandaloneNodeAssemblesAClusteredArrayOnlyWithForce() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.CLUSTERED, 2);
-    refused(ArrayException.Reason.PROTECTED, "--force", () -> assemble(RUN, disks));
+    assertArrayRefuses(ArrayException.Reason.PROTECTED, "--force", () -> assemble(RUN, disks));
   }
 
   @Test
@@ -262,8 +262,9 @@ class BitmapAssemblyTest {
     for (SimDisk disk : disks) {
       rewriteHeader(disk, 0, h -> h.version(3));
     }
-    refused(ArrayException.Reason.FAILED, "version 3", () -> assemble(disks));
-    try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withReadOnly(true), again(disks))) {
+    assertArrayRefuses(ArrayException.Reason.FAILED, "version 3", () -> assemble(disks));
+    try (LocalMirror mirror =
+        assemble(ArrayOptions.DEFAULT.withReadOnly(true), closeAndReopen(disks))) {
       assertThat(read(mirror, 0, 512)).isEqualTo(bytes(0, 512));
     }
   }

@@ -53,7 +53,7 @@ class ReusedDisksTest {
   }
 
   /** Creates one partition on the disk, containing an encrypted volume. */
-  private static void take(SimDisk disk) {
+  private static void reuseForLuks(SimDisk disk) {
     byte[] volume = "LUKS\u00ba\u00be".getBytes(StandardCharsets.ISO_8859_1);
     disk.corrupt(disk.sizeBytes() / 2, Arrays.copyOf(volume, 512));
     partition(disk, 8);
@@ -89,7 +89,7 @@ class ReusedDisksTest {
   @Test
   void aReusedDiskIsRejectedUnlessForced() throws IOException {
     List<SimDisk> disks = members();
-    take(disks.get(1));
+    reuseForLuks(disks.get(1));
     assertRefused(() -> assemble(disks));
     assertRefused(() -> assemble(ArrayOptions.DEFAULT.withReadOnly(true), reopen(disks)));
 
@@ -123,25 +123,25 @@ class ReusedDisksTest {
     assemble(disks).close();
 
     new Random(16).nextBytes(data);
-    List<SimDisk> taken = reopen(disks);
-    taken.get(1).corrupt(taken.get(1).sizeBytes() / 2, data);
-    assertRefused(() -> assemble(taken));
+    List<SimDisk> reused = reopen(disks);
+    reused.get(1).corrupt(reused.get(1).sizeBytes() / 2, data);
+    assertRefused(() -> assemble(reused));
     if (tableOnBoth) {
-      assertRefused(() -> assemble(RUN, reopen(taken)));
+      assertRefused(() -> assemble(RUN, reopen(reused)));
     }
-    assemble(FORCE, reopen(taken)).close();
-    assemble(reopen(taken)).close(); // The partition table has been erased.
+    assemble(FORCE, reopen(reused)).close();
+    assemble(reopen(reused)).close(); // The partition table has been erased.
   }
 
   /** Otherwise the foreign data would be read, and copied to the other members after a crash. */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aForcedDiskIsRebuiltFromTheOthers(boolean named) throws IOException {
+  void aForcedDiskIsRebuiltFromTheOthers(boolean hasSignature) throws IOException {
     List<SimDisk> disks = members();
     SimDisk disk = disks.get(0);
     int middle = Math.toIntExact(disk.sizeBytes() / 2);
-    if (named) {
-      take(disk);
+    if (hasSignature) {
+      reuseForLuks(disk);
     } else {
       byte[] data = new byte[100 << 10];
       new Random(17).nextBytes(data);
@@ -186,7 +186,7 @@ class ReusedDisksTest {
   void anArrayThatMayStartDegradedStartsWithoutTheReusedDisk() throws IOException {
     for (ArrayOptions options : List.of(RUN, RUN.withForce(true))) {
       List<SimDisk> disks = members();
-      take(disks.get(0));
+      reuseForLuks(disks.get(0));
       byte[] before = contents(disks.get(0));
       try (LocalMirror mirror = assemble(options, disks)) {
         assertThat(mirror.array().status().members())
@@ -204,17 +204,17 @@ class ReusedDisksTest {
     try (LocalMirror mirror = assemble(disks)) {
       Members members = mirror.array().members();
       members.fail("disk1");
-      take(disks.get(1));
+      reuseForLuks(disks.get(1));
       assertRefused(() -> members.reAdd("disk1"));
       assertRefused(() -> members.dryRun().reAdd("disk1"));
       members.remove("disk1");
-      SimDisk back = disks.get(1).reopen();
-      assertRefused(() -> members.reAdd(back));
-      assertRefused(() -> members.add(back, false));
-      assertRefused(() -> members.dryRun().add(back, false));
-      assertRefused(() -> members.replace("disk0", back, false));
+      SimDisk returned = disks.get(1).reopen();
+      assertRefused(() -> members.reAdd(returned));
+      assertRefused(() -> members.add(returned, false));
+      assertRefused(() -> members.dryRun().add(returned, false));
+      assertRefused(() -> members.replace("disk0", returned, false));
 
-      members.add(back, true);
+      members.add(returned, true);
 
       awaitInSync(mirror);
     }
@@ -255,19 +255,19 @@ class ReusedDisksTest {
       Members members = mirror.array().members();
       members.fail("disk1");
       members.remove("disk1");
-      SimDisk back = disks.get(1).reopen();
+      SimDisk returned = disks.get(1).reopen();
       byte[] data = new byte[100 << 10];
       new Random(18).nextBytes(data);
-      back.corrupt(back.sizeBytes() / 2, data);
-      partition(back, 256);
-      assertRefused(() -> members.reAdd(back));
-      assertRefused(() -> members.add(back, false));
-      assertRefused(() -> members.dryRun().reAdd(back));
+      returned.corrupt(returned.sizeBytes() / 2, data);
+      partition(returned, 256);
+      assertRefused(() -> members.reAdd(returned));
+      assertRefused(() -> members.add(returned, false));
+      assertRefused(() -> members.dryRun().reAdd(returned));
 
-      members.add(back, true);
+      members.add(returned, true);
 
       awaitInSync(mirror);
-      ArrayRig.assertEqualData(disks.get(0), back);
+      ArrayRig.assertEqualData(disks.get(0), returned);
     }
     assemble(reopen(disks)).close();
   }
@@ -275,15 +275,15 @@ class ReusedDisksTest {
   @Test
   void anArrayCreatedWithForceCanBeAssembled() throws IOException {
     List<SimDisk> disks = disks(2);
-    take(disks.get(0));
+    reuseForLuks(disks.get(0));
     assertRefused(() -> createArray(BitmapKind.INTERNAL, disks));
 
-    createByForce(disks);
+    createWithForce(disks);
 
     assemble(disks).close();
   }
 
-  private static void createByForce(List<SimDisk> disks) throws IOException {
+  private static void createWithForce(List<SimDisk> disks) throws IOException {
     var request =
         new ArrayCreation.Request(
             "any:test",

@@ -1,12 +1,12 @@
 package io.mirrorctl.core.array.internal.assembly;
 
 import static io.mirrorctl.core.array.ArrayRig.DISK_BYTES;
-import static io.mirrorctl.core.array.ArrayRig.again;
 import static io.mirrorctl.core.array.ArrayRig.assemble;
+import static io.mirrorctl.core.array.ArrayRig.assertArrayRefuses;
 import static io.mirrorctl.core.array.ArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ArrayRig.closeAndReopen;
 import static io.mirrorctl.core.array.ArrayRig.read;
-import static io.mirrorctl.core.array.ArrayRig.refused;
 import static io.mirrorctl.core.array.ArrayRig.reopen;
 import static io.mirrorctl.core.array.ArrayRig.rewrite;
 import static io.mirrorctl.core.array.ArrayRig.superblock;
@@ -65,7 +65,7 @@ class SectorSizeTest {
       throws IOException {
     List<SimDisk> open = disks;
     for (int start = 0; start < 2; start++) {
-      open = again(open);
+      open = closeAndReopen(open);
       try (LocalMirror mirror = assemble(open)) {
         assertThat(advertised(mirror.array())).isEqualTo(bytes);
         assertThat(mirror.array().notices())
@@ -182,7 +182,7 @@ class SectorSizeTest {
   @Test
   void clusteringIsRefusedIfItWouldChangeTheSize() throws IOException {
     try (LocalMirror mirror = assemble(copy(create(BitmapKind.NONE, 512), 4096))) {
-      refused(
+      assertArrayRefuses(
           ArrayException.Reason.PROTECTED,
           "the array has 512-byte sectors",
           () -> mirror.array().changeBitmapAtStop(CLUSTERED));
@@ -215,7 +215,7 @@ class SectorSizeTest {
     try (var cluster = new InProcessTestCluster(disks)) {
       var port = new TestNode(cluster, 0, disks);
       DiskWatchdog watch = DiskWatchdog.withoutTimeout();
-      refused(
+      assertArrayRefuses(
           ArrayException.Reason.PROTECTED,
           "4096-byte sectors of a, b",
           () -> AssembledArrayState.read("test", disks, ArrayOptions.DEFAULT, port, watch));

@@ -44,10 +44,10 @@ class AtomicWritesTest {
   /** The disk sectors that the write modifies. */
   private static final SectorRange IN_PLACE = SectorRange.coveringBytes((1 << 20) + AT, LENGTH);
 
-  private final List<SimDisk> disks = RedoBench.disks(created());
+  private final List<SimDisk> disks = RedoBench.disks(createImages());
   private final MirrorArray array = assemble(disks);
 
-  private static List<DiskImage> created() {
+  private static List<DiskImage> createImages() {
     try {
       return RedoBench.create(BitmapKind.INTERNAL);
     } catch (IOException e) {
@@ -81,7 +81,7 @@ class AtomicWritesTest {
    * Returns the disk images at a point where one member had a sector of the write and the other had
    * none.
    */
-  private List<DiskImage> cutOff() throws IOException {
+  private List<DiskImage> tornWriteImages() throws IOException {
     write(1);
     List<DiskImage> left = new ArrayList<>();
     for (SimDisk first : disks) {
@@ -125,7 +125,7 @@ class AtomicWritesTest {
     MirrorArray left =
         MirrorArray.assemble(
             "left",
-            RedoBench.disks(cutOff()),
+            RedoBench.disks(tornWriteImages()),
             ArrayOptions.DEFAULT.withReadOnly(true),
             ClusterPort.singleNode(),
             CrashBench.env(Runnable::run));
@@ -139,8 +139,8 @@ class AtomicWritesTest {
 
   @Test
   void useByAnotherProgramDuringAPartialWriteIsReported() throws IOException {
-    List<SimDisk> left = RedoBench.disks(cutOff());
-    RedoBench.useElsewhere(left, 12, ArrayRig.bytes(9, 512), false);
+    List<SimDisk> left = RedoBench.disks(tornWriteImages());
+    RedoBench.simulateForeignUse(left, 12, ArrayRig.bytes(9, 512), false);
 
     MirrorArray found = assemble(left);
 
@@ -265,12 +265,15 @@ class AtomicWritesTest {
                     () -> other.getState() == Thread.State.WAITING || growing.getFirst().isDone());
           }
         });
-    Throwable taken = catchThrowable(() -> ArrayInternals.of(array).redo().create(false, 4096));
-    Throwable grown = catchThrowable(() -> growing.getFirst().get());
+    Throwable createFailure =
+        catchThrowable(() -> ArrayInternals.of(array).redo().create(false, 4096));
+    Throwable growFailure = catchThrowable(() -> growing.getFirst().get());
 
-    assertThat(taken == null).as("%s, %s", taken, grown).isNotEqualTo(grown == null);
+    assertThat(createFailure == null)
+        .as("%s, %s", createFailure, growFailure)
+        .isNotEqualTo(growFailure == null);
     assertThat(array.device().sizeBytes())
-        .isEqualTo(taken == null ? before * 512L - 3 * 4096 : after * 512L);
+        .isEqualTo(createFailure == null ? before * 512L - 3 * 4096 : after * 512L);
   }
 
   /**
@@ -292,7 +295,7 @@ class AtomicWritesTest {
 
   @Test
   void theWriteIsAtomicWhateverFails() throws IOException {
-    List<DiskImage> images = created();
+    List<DiskImage> images = createImages();
     int outcomes = 0;
     for (int from = 6; from < 20; from++) {
       for (int members = 1; members <= 2; members++) {

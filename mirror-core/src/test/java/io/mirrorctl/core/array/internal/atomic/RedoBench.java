@@ -80,7 +80,7 @@ final class RedoBench {
   }
 
   /** Returns the disk position of the only entry in the redo area. */
-  static long place(long dataOffset) {
+  static long entryOffset(long dataOffset) {
     return dataOffset * SectorRange.SECTOR_BYTES + SECTORS * 512L;
   }
 
@@ -88,15 +88,16 @@ final class RedoBench {
    * Simulates temporary use of the array by Linux or an earlier release, which is unaware of the
    * redo area and writes the superblocks before the data.
    *
-   * @param keeps a planted bug: whether the flag for the redo area stays set
+   * @param keepsRedoFlag a planted bug: whether the flag for the redo area stays set
    */
-  static void useElsewhere(List<SimDisk> disks, int sector, byte[] data, boolean keeps)
-      throws IOException {
+  static void simulateForeignUse(
+      List<SimDisk> disks, int sector, byte[] data, boolean keepsRedoFlag) throws IOException {
     for (SimDisk disk : disks) {
       Superblock own = ArrayRig.superblock(disk);
       ArrayRig.rewrite(
           disk,
-          superblock -> superblock.events(own.events() + 1).utime(own.utime()).keepsRedo(keeps));
+          superblock ->
+              superblock.events(own.events() + 1).utime(own.utime()).keepsRedo(keepsRedoFlag));
       disk.corrupt((own.dataOffset() + sector) * SectorRange.SECTOR_BYTES, data);
     }
   }

@@ -9,7 +9,7 @@ import io.mirrorctl.core.array.CrashPoints;
 import io.mirrorctl.core.array.DiskImage;
 import io.mirrorctl.core.array.DiskLog;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.internal.atomic.RedoRecoveryCheck.Guest;
+import io.mirrorctl.core.array.internal.atomic.RedoRecoveryCheck.ForeignProgram;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -47,8 +47,8 @@ class RedoCrashTest {
     STOP
   }
 
-  private static void live(
-      BitmapKind kind, UnaryOperator<BlockDevice> planted, Guest guest, String operations)
+  private static void runWorkload(
+      BitmapKind kind, UnaryOperator<BlockDevice> planted, ForeignProgram guest, String operations)
       throws IOException {
     List<DiskImage> before = RedoBench.create(kind);
     List<SimDisk> disks = RedoBench.disks(before);
@@ -79,12 +79,13 @@ class RedoCrashTest {
         }
       }
     }
-    RedoRecoveryCheck powerBack = new RedoRecoveryCheck(FIRST, COUNT, plain, guest);
+    RedoRecoveryCheck recoveryCheck = new RedoRecoveryCheck(FIRST, COUNT, plain, guest);
     CrashPoints points =
-        new CrashPoints(before, (left, promised) -> powerBack.check(left, oracle, promised));
-    points.judge(log.entries(), 0, oracle.durableVersions());
+        new CrashPoints(before, (left, promised) -> recoveryCheck.check(left, oracle, promised));
+    points.check(log.entries(), 0, oracle.durableVersions());
     System.out.printf(
-        "%s, bitmap %s: %d cuts, %s%n", operations, kind, points.cuts(), powerBack.figures());
+        "%s, bitmap %s: %d cuts, %s%n",
+        operations, kind, points.cuts(), recoveryCheck.statistics());
   }
 
   private static MirrorArray start(
@@ -96,38 +97,38 @@ class RedoCrashTest {
     return RedoBench.assemble(members, log);
   }
 
-  private static void live(BitmapKind kind, String operations) throws IOException {
-    live(kind, UnaryOperator.identity(), Guest.STRANGER, operations);
+  private static void runWorkload(BitmapKind kind, String operations) throws IOException {
+    runWorkload(kind, UnaryOperator.identity(), ForeignProgram.STRANGER, operations);
   }
 
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
   void anAtomicWriteIsAppliedEntirelyOrNotAtAll(BitmapKind kind) throws IOException {
-    live(kind, "ATOMIC");
+    runWorkload(kind, "ATOMIC");
   }
 
   @Tag("nightly")
   @Test
   void aWriteIsAtomicAfterAnotherOneInTheSamePlace() throws IOException {
-    live(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
+    runWorkload(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
   }
 
   @Tag("slow")
   @Test
   void aWriteIsAtomicOnADegradedArray() throws IOException {
-    live(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
+    runWorkload(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
   }
 
   @Tag("nightly")
   @Test
   void aWriteIsAtomicAfterAStop() throws IOException {
-    live(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
+    runWorkload(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
   }
 
   @Tag("slow")
   @Test
   void aLaterWriteIsNotUndone() throws IOException {
-    live(BitmapKind.INTERNAL, "ATOMIC PLAIN");
+    runWorkload(BitmapKind.INTERNAL, "ATOMIC PLAIN");
   }
 
   /**
@@ -153,15 +154,16 @@ class RedoCrashTest {
     CrashPoints points =
         new CrashPoints(
             before,
-            (left, owed) -> {
+            (left, promised) -> {
               MirrorArray again = RedoBench.assemble(RedoBench.disks(left), Runnable::run);
               again.redo().erase();
               byte[] data = new byte[1024];
               again.device().read(end - 512, ByteBuffer.wrap(data));
-              assertThat(owed[0] < 1 || Arrays.equals(data, 0, 512, front, 0, 512)).isTrue();
-              assertThat(owed[0] < 2 || Arrays.equals(data, 512, 1024, behind, 0, 512)).isTrue();
+              assertThat(promised[0] < 1 || Arrays.equals(data, 0, 512, front, 0, 512)).isTrue();
+              assertThat(promised[0] < 2 || Arrays.equals(data, 512, 1024, behind, 0, 512))
+                  .isTrue();
             });
-    points.judge(log.entries(), 0, acknowledged);
+    points.check(log.entries(), 0, acknowledged);
     assertThat(points.cuts()).isGreaterThan(10);
   }
 
@@ -175,43 +177,49 @@ class RedoCrashTest {
           public void write(long offset, ByteBuffer from, Set<WriteOption> options)
               throws IOException {
             boolean planted =
-                offset == RedoBench.place((1 << 20) / 512) && lengths.test(from.remaining());
+                offset == RedoBench.entryOffset((1 << 20) / 512) && lengths.test(from.remaining());
             super.write(offset, from, planted ? WriteOption.NONE : options);
           }
         };
   }
 
-  private static void assertFound(
-      String complaint, UnaryOperator<BlockDevice> planted, Guest guest, String operations) {
-    assertThatThrownBy(() -> live(BitmapKind.INTERNAL, planted, guest, operations))
+  private static void assertBugDetected(
+      String expectedMessage,
+      UnaryOperator<BlockDevice> planted,
+      ForeignProgram guest,
+      String operations) {
+    assertThatThrownBy(() -> runWorkload(BitmapKind.INTERNAL, planted, guest, operations))
         .isInstanceOf(Throwable.class)
-        .hasMessageContaining(complaint);
+        .hasMessageContaining(expectedMessage);
   }
 
   @Tag("slow")
   @Test
   void redoDataThatIsNotDurableBeforeTheInPlaceWriteIsDetected() {
-    assertFound(
-        "beside that of the first", notDurable(length -> length > 4096), Guest.STRANGER, "ATOMIC");
+    assertBugDetected(
+        "beside that of the first",
+        notDurable(length -> length > 4096),
+        ForeignProgram.STRANGER,
+        "ATOMIC");
   }
 
   @Tag("slow")
   @Test
   void anEntryThatIsNotInvalidatedBeforeItsRangeIsReleasedIsDetected() {
-    assertFound(
+    assertBugDetected(
         "sector 3 holds version 1; 2 to 2 may be read",
         notDurable(length -> length == 4096),
-        Guest.STRANGER,
+        ForeignProgram.STRANGER,
         "ATOMIC PLAIN");
   }
 
   @Tag("slow")
   @Test
   void aReplayAfterAnotherProgramUsedTheArrayIsDetected() {
-    assertFound(
+    assertBugDetected(
         "what another program has written",
         UnaryOperator.identity(),
-        Guest.SILENT_STRANGER,
+        ForeignProgram.SILENT_STRANGER,
         "ATOMIC");
   }
 }

@@ -35,7 +35,7 @@ final class RedoRecoveryCheck {
    * The other program, if any, that uses the disks between the power cut and this program's
    * restart.
    */
-  enum Guest {
+  enum ForeignProgram {
     /** A program that is unaware of the redo area, and whose superblocks show that. */
     STRANGER,
     /**
@@ -51,7 +51,7 @@ final class RedoRecoveryCheck {
   private final int first;
   private final int count;
   private final Set<Integer> plain;
-  private final Guest guest;
+  private final ForeignProgram guest;
   private final Set<HashCode> seen = new HashSet<>();
   private final Set<HashCode> seenData = new HashSet<>();
   private long outcomes;
@@ -62,14 +62,14 @@ final class RedoRecoveryCheck {
    * @param first the first of the sectors that are written together
    * @param plain the versions of those sectors that need not be atomic
    */
-  RedoRecoveryCheck(int first, int count, Set<Integer> plain, Guest guest) {
+  RedoRecoveryCheck(int first, int count, Set<Integer> plain, ForeignProgram guest) {
     this.first = first;
     this.count = count;
     this.plain = plain;
     this.guest = guest;
   }
 
-  String figures() {
+  String statistics() {
     return "%d outcomes, %d of them different, %d with other data"
         .formatted(outcomes, seen.size(), seenData.size());
   }
@@ -86,10 +86,11 @@ final class RedoRecoveryCheck {
     for (int disk : inSync) {
       var _ = checkNewWrites(List.of(RedoBench.disks(images).get(disk)), oracle, promised);
     }
-    List<SimDisk> lent = inSync.stream().map(RedoBench.disks(images)::get).toList();
-    byte[] theirs = ArrayRig.bytes(0x5a, 512);
-    RedoBench.useElsewhere(lent, first, theirs, guest == Guest.SILENT_STRANGER);
-    assertHolds("what another program has written", lent, theirs);
+    List<SimDisk> inSyncDisks = inSync.stream().map(RedoBench.disks(images)::get).toList();
+    byte[] foreignData = ArrayRig.bytes(0x5a, 512);
+    RedoBench.simulateForeignUse(
+        inSyncDisks, first, foreignData, guest == ForeignProgram.SILENT_STRANGER);
+    assertHolds("what another program has written", inSyncDisks, foreignData);
   }
 
   private void assertHolds(String what, List<SimDisk> disks, byte[] data) throws IOException {
@@ -123,7 +124,7 @@ final class RedoRecoveryCheck {
   private List<Integer> checkNewWrites(List<SimDisk> disks, SectorOracle oracle, int[] promised)
       throws IOException {
     MirrorArray array = RedoBench.assemble(disks, Runnable::run);
-    checkWhole(array, oracle, promised);
+    checkAtomicity(array, oracle, promised);
     List<Integer> inSync = inSync(array, disks);
     array.device().write(first * 512L, ArrayRig.filled(0xa5, 512), WriteOption.ONLY_DURABLE);
     for (int disk : inSync) {
@@ -143,7 +144,7 @@ final class RedoRecoveryCheck {
     return inSync;
   }
 
-  private void checkWhole(MirrorArray array, SectorOracle oracle, int[] promised)
+  private void checkAtomicity(MirrorArray array, SectorOracle oracle, int[] promised)
       throws IOException {
     byte[] data = RedoBench.read(array);
     oracle.check(data, promised);
@@ -175,16 +176,16 @@ final class RedoRecoveryCheck {
               if (seenData.add(fingerprint(left, owed, DATA_START))) {
                 List<SimDisk> both = RedoBench.disks(left);
                 MirrorArray array = RedoBench.assemble(both, Runnable::run);
-                checkWhole(array, oracle, owed);
+                checkAtomicity(array, oracle, owed);
                 for (int disk : inSync(array, both)) { // The other disk is lost as well.
                   List<DiskImage> alone = List.of(left.get(disk));
                   if (seenData.add(fingerprint(alone, owed, DATA_START))) {
-                    checkWhole(
+                    checkAtomicity(
                         RedoBench.assemble(RedoBench.disks(alone), Runnable::run), oracle, owed);
                   }
                 }
               }
             });
-    points.judge(log.entries(), 0, promised);
+    points.check(log.entries(), 0, promised);
   }
 }

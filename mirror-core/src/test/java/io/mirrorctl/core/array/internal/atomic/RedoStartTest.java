@@ -38,7 +38,7 @@ class RedoStartTest {
   private static final long DATA_START = 2048;
   private static final long CLIENT_BYTES = RedoBench.SECTORS * 512L;
   private static final long WHOLE_BYTES = RedoBench.DISK_BYTES - (1 << 20);
-  private static final int PLACE = RedoBench.SECTORS;
+  private static final int ENTRY_SECTOR = RedoBench.SECTORS;
 
   private final List<SimDisk> disks = disks();
 
@@ -75,7 +75,7 @@ class RedoStartTest {
 
   @Test
   void dataThatAnotherProgramWroteOverTheRedoAreaIsPreserved() throws IOException {
-    RedoBench.useElsewhere(disks, PLACE, ArrayRig.bytes(9, 512), false);
+    RedoBench.simulateForeignUse(disks, ENTRY_SECTOR, ArrayRig.bytes(9, 512), false);
 
     MirrorArray array = assemble(disks);
 
@@ -91,7 +91,7 @@ class RedoStartTest {
     before.device().writeAtomically(0, ArrayRig.filled(1, 4096));
     before.close();
     List<SimDisk> again = ArrayRig.reopen(disks);
-    RedoBench.useElsewhere(again, 0, ArrayRig.bytes(9, 512), false);
+    RedoBench.simulateForeignUse(again, 0, ArrayRig.bytes(9, 512), false);
 
     MirrorArray array = assemble(again);
 
@@ -102,11 +102,11 @@ class RedoStartTest {
 
   @Test
   void aLeftoverEntryOnOneMemberIsNotReplayedAfterUseByAnotherProgram() throws IOException {
-    List<SimDisk> left = RedoBench.disks(cutOffAfterItWasInPlace());
+    List<SimDisk> left = RedoBench.disks(imagesAfterInPlaceWrite());
     // The entry has been completed on this member.
-    left.getFirst().corrupt((DATA_START + PLACE) * 512, new byte[4096]);
+    left.getFirst().corrupt((DATA_START + ENTRY_SECTOR) * 512, new byte[4096]);
     byte[] newer = ArrayRig.bytes(9, 512);
-    RedoBench.useElsewhere(left, 0, newer, false);
+    RedoBench.simulateForeignUse(left, 0, newer, false);
     MirrorArray _ = assemble(left);
 
     SimDisk alone = DiskImage.of(left.get(1)).disk("alone", RedoBench.DISK_BYTES);
@@ -118,12 +118,13 @@ class RedoStartTest {
   /**
    * Returns images in which the zeroes are in place on both disks and are also in both redo areas.
    */
-  private List<DiskImage> cutOffAfterItWasInPlace() throws IOException {
+  private List<DiskImage> imagesAfterInPlaceWrite() throws IOException {
     List<DiskImage> left = new ArrayList<>();
     disks
         .get(1)
         .setHook(operation -> {
-          if (operation.kind() == SimOperation.Kind.WRITE && operation.touches(onDisk(PLACE, 1))) {
+          if (operation.kind() == SimOperation.Kind.WRITE
+              && operation.touches(onDisk(ENTRY_SECTOR, 1))) {
             disks.forEach(disk -> left.add(DiskImage.of(disk)));
           }
         });
@@ -133,7 +134,7 @@ class RedoStartTest {
 
   @Test
   void anUnwritableRedoSlotDoesNotPreventAssembly() throws IOException {
-    disks.forEach(disk -> disk.inject(SimFault.writes(onDisk(PLACE, 1), IoFailure.MEDIUM)));
+    disks.forEach(disk -> disk.inject(SimFault.writes(onDisk(ENTRY_SECTOR, 1), IoFailure.MEDIUM)));
 
     MirrorArray array = assemble(disks);
 
@@ -145,12 +146,12 @@ class RedoStartTest {
 
   @Test
   void anUnreadableRedoSlotIsDiscardedWithForce() throws IOException {
-    disks.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));
+    disks.forEach(disk -> disk.inject(SimFault.reads(onDisk(ENTRY_SECTOR, 1), IoFailure.MEDIUM)));
 
     assertThatThrownBy(() -> assemble(disks)).hasMessageContaining("--force discards the write");
 
     List<SimDisk> again = ArrayRig.reopen(disks);
-    again.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));
+    again.forEach(disk -> disk.inject(SimFault.reads(onDisk(ENTRY_SECTOR, 1), IoFailure.MEDIUM)));
     assertThat(read(assemble(again, true), 0, 512)).containsOnly(0);
   }
 
@@ -264,7 +265,7 @@ class RedoStartTest {
     before.redo().erase();
     before.close();
     ClusterPort alone = ClusterPort.singleNode();
-    List<Object> told = new ArrayList<>();
+    List<Object> reportedUses = new ArrayList<>();
     var port =
         (ClusterPort)
             Proxy.newProxyInstance(
@@ -272,8 +273,8 @@ class RedoStartTest {
                 new Class<?>[] {ClusterPort.class},
                 (_, method, args) -> {
                   if (method.getName().equals("redo")) {
-                    told.add(args[0]);
-                  } else if (method.getName().equals("transact") && !told.isEmpty()) {
+                    reportedUses.add(args[0]);
+                  } else if (method.getName().equals("transact") && !reportedUses.isEmpty()) {
                     throw new IOException("the cluster cannot be asked");
                   }
                   return method.invoke(alone, args);
@@ -290,6 +291,6 @@ class RedoStartTest {
         .hasMessageContaining("be asked");
 
     assertThat(array.device().sizeBytes()).isEqualTo(CLIENT_BYTES);
-    assertThat(told).last().isEqualTo(ClusterPort.RedoUse.KEPT);
+    assertThat(reportedUses).last().isEqualTo(ClusterPort.RedoUse.KEPT);
   }
 }

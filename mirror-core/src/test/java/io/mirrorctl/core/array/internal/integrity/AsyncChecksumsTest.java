@@ -49,7 +49,7 @@ class AsyncChecksumsTest {
   AsyncChecksumsTest() throws IOException {}
 
   /** Performs the first write after an idle period, which needs a thread. */
-  private void awaken() throws IOException {
+  private void performFirstWrite() throws IOException {
     ChecksumBench.write(array, ChecksumBench.BLOCKS - 1, 1);
   }
 
@@ -63,7 +63,7 @@ class AsyncChecksumsTest {
     return array.device().start(batch, 0, into, Transfer.read(outcomes::add));
   }
 
-  private Transfer.Outcome end() throws InterruptedException {
+  private Transfer.Outcome awaitOutcome() throws InterruptedException {
     batch.submit();
     return outcomes.take();
   }
@@ -71,13 +71,13 @@ class AsyncChecksumsTest {
   private byte[] read() throws InterruptedException {
     ByteBuffer into = ByteBuffer.allocate(BLOCK_BYTES);
     assertThat(startRead(into)).isTrue();
-    assertThat(end()).isEqualTo(Transfer.Outcome.DONE);
+    assertThat(awaitOutcome()).isEqualTo(Transfer.Outcome.DONE);
     return into.array();
   }
 
   private void write(ByteBuffer from) throws InterruptedException {
     assertThat(array.device().start(batch, 0, from, Transfer.write(false, outcomes::add))).isTrue();
-    assertThat(end()).isEqualTo(Transfer.Outcome.DONE);
+    assertThat(awaitOutcome()).isEqualTo(Transfer.Outcome.DONE);
   }
 
   /** Loads the checksum pages into the cache. */
@@ -126,7 +126,7 @@ class AsyncChecksumsTest {
     disks.get(0).corrupt(DATA, content(8));
     disks.get(1).corrupt(DATA, content(9));
     assertThat(startRead(ByteBuffer.allocate(BLOCK_BYTES))).isTrue();
-    assertThat(end())
+    assertThat(awaitOutcome())
         .isInstanceOfSatisfying(
             Transfer.Failed.class,
             failed -> assertThat(failed.cause().failure()).isEqualTo(IoFailure.MEDIUM));
@@ -147,7 +147,7 @@ class AsyncChecksumsTest {
   @ParameterizedTest
   @ValueSource(ints = {1, 2})
   void aWriteRecordsItsChecksum(int writes) throws Exception {
-    awaken();
+    performFirstWrite();
     for (int version = 1; version <= writes; version++) {
       write(
           ByteBuffer.allocate(2 * BLOCK_BYTES)
@@ -159,23 +159,23 @@ class AsyncChecksumsTest {
 
     array.clearIdleBits();
     ChecksumBench.store(array);
-    ChecksumBench.assertTrueOnDisks(disks);
+    ChecksumBench.assertStoredChecksumsValid(disks);
     assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
   }
 
   @Test
   void aWriteThatFailsOnOneMemberStillRecordsItsChecksum() throws Exception {
-    awaken();
+    performFirstWrite();
     write(ByteBuffer.wrap(content(1)));
     SectorRange first = SectorRange.coveringBytes(DATA, BLOCK_BYTES);
     disks.get(1).inject(SimFault.writes(first, IoFailure.MEDIUM).once());
     write(ByteBuffer.wrap(content(2)));
-    ChecksumBench.assertNoneIsCalledWrong(array);
+    ChecksumBench.assertNoChecksumErrors(array);
 
     array.members().reAdd("disk1");
     CrashBench.copyAll(array);
     array.clearIdleBits();
-    ChecksumBench.assertTrueOnDisks(disks);
-    ChecksumBench.assertNoneIsCalledWrong(array);
+    ChecksumBench.assertStoredChecksumsValid(disks);
+    ChecksumBench.assertNoChecksumErrors(array);
   }
 }

@@ -87,21 +87,21 @@ final class ChecksumCrashSearch {
    *
    * @return false if the array rejected a step; the preceding steps are still verified
    */
-  boolean judge(List<Step> steps) {
+  boolean verify(List<Step> steps) {
     try {
       var workload = new Workload();
-      boolean isWhole = workload.run(steps);
-      var points = new CrashPoints(created, (left, _) -> judgeOutcome(left));
-      points.judge(workload.log.entries(), 0, new int[0]);
+      boolean ranAllSteps = workload.run(steps);
+      var points = new CrashPoints(created, (left, _) -> verifyOutcome(left));
+      points.check(workload.log.entries(), 0, new int[0]);
       workloads++;
       cuts += points.cuts();
-      return isWhole;
+      return ranAllSteps;
     } catch (AssertionError | Exception e) {
       throw new AssertionError("after %s: %s".formatted(steps, e.getMessage()), e);
     }
   }
 
-  String figures() {
+  String statistics() {
     return "%d workloads, %d crash points, %d outcomes, %d of them different"
         .formatted(workloads, cuts, outcomes, seen.size());
   }
@@ -129,18 +129,18 @@ final class ChecksumCrashSearch {
         .toList();
   }
 
-  private void judgeOutcome(List<DiskImage> left) throws IOException {
+  private void verifyOutcome(List<DiskImage> left) throws IOException {
     outcomes++;
-    List<HashCode> prints = left.stream().map(DiskImage::fingerprint).toList();
-    if (!seen.add(Hashing.combineOrdered(prints))) {
+    List<HashCode> fingerprints = left.stream().map(DiskImage::fingerprint).toList();
+    if (!seen.add(Hashing.combineOrdered(fingerprints))) {
       return;
     }
     List<SimDisk> disks = disks(left);
     List<SimDisk> inSync = inSync(members(disks));
-    ChecksumBench.assertTrueOnDisks(inSync);
+    ChecksumBench.assertStoredChecksumsValid(inSync);
     checkAfterRestart(members(disks));
     for (int i = 0; i < disks.size(); i++) {
-      if (inSync.contains(disks.get(i)) && seenAlone.add(prints.get(i))) {
+      if (inSync.contains(disks.get(i)) && seenAlone.add(fingerprints.get(i))) {
         checkAfterRestart(List.of(left.get(i).disk("disk" + i, DISK_BYTES)));
       }
     }
@@ -151,17 +151,17 @@ final class ChecksumCrashSearch {
    * them for all blocks.
    */
   private static void checkAfterRestart(List<SimDisk> members) throws IOException {
-    boolean isToBeCovered;
+    boolean expectsCoverage;
     try (MirrorArray array = ChecksumBench.assemble(members)) {
-      ChecksumBench.assertNoneIsCalledWrong(array);
+      ChecksumBench.assertNoChecksumErrors(array);
       CrashBench.copyAll(array);
-      ChecksumBench.fill(array);
-      ChecksumBench.assertNoneIsCalledWrong(array);
-      isToBeCovered = array.checksums().status().isPresent() && !array.status().degraded();
+      ChecksumBench.computeChecksums(array);
+      ChecksumBench.assertNoChecksumErrors(array);
+      expectsCoverage = array.checksums().status().isPresent() && !array.status().degraded();
     }
-    List<SimDisk> inSync = inSync(ArrayRig.again(members));
-    ChecksumBench.assertTrueOnDisks(inSync);
-    for (SimDisk disk : isToBeCovered ? inSync : List.<SimDisk>of()) {
+    List<SimDisk> inSync = inSync(ArrayRig.closeAndReopen(members));
+    ChecksumBench.assertStoredChecksumsValid(inSync);
+    for (SimDisk disk : expectsCoverage ? inSync : List.<SimDisk>of()) {
       assertThat(new ChecksumOracle().isCovered(List.of(disk))).as("%s is covered", disk).isTrue();
     }
   }
@@ -189,7 +189,7 @@ final class ChecksumCrashSearch {
         } catch (ArrayException refused) {
           return false;
         }
-        ChecksumBench.assertNoneWasCounted(array);
+        ChecksumBench.assertNoErrorsCounted(array);
       }
       return true;
     }
@@ -202,14 +202,14 @@ final class ChecksumCrashSearch {
         case TRIM -> array.device().discard(0, BLOCK_BYTES + 512, WriteOption.NONE);
         case SWEEP -> array.clearIdleBits();
         case STORE -> ChecksumBench.store(array);
-        case FILL -> ChecksumBench.fill(array);
+        case FILL -> ChecksumBench.computeChecksums(array);
         case COPY -> CrashBench.copyAll(array);
-        case CHECK -> ChecksumBench.assertNoneIsCalledWrong(array);
+        case CHECK -> ChecksumBench.assertNoChecksumErrors(array);
         case STOP, DIE -> {
           if (step == Step.STOP) {
             array.close();
           }
-          disks = ArrayRig.again(disks);
+          disks = ArrayRig.closeAndReopen(disks);
           array = start();
         }
         case FAIL -> array.members().fail("disk1");

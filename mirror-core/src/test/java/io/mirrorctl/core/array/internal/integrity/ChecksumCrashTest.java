@@ -25,9 +25,9 @@ class ChecksumCrashTest {
     var search = new ChecksumCrashSearch(kind);
     for (String line : workloads) {
       List<Step> steps = Splitter.on(' ').splitToStream(line).map(Step::valueOf).toList();
-      assertThat(search.judge(steps)).as("the array allows %s", line).isTrue();
+      assertThat(search.verify(steps)).as("the array allows %s", line).isTrue();
     }
-    System.out.printf("checksums, %s: %s%n", List.of(workloads), search.figures());
+    System.out.printf("checksums, %s: %s%n", List.of(workloads), search.statistics());
   }
 
   private static void search(String... workloads) throws IOException {
@@ -100,8 +100,8 @@ class ChecksumCrashTest {
       List<Step> steps = new ArrayList<>(List.of(Step.WRITE_0));
       steps.addAll(two);
       steps.addAll(List.of(Step.COPY, Step.SWEEP));
-      boolean _ = search.judge(steps);
+      boolean _ = search.verify(steps);
     }
-    System.out.printf("checksums, any two steps: %s%n", search.figures());
+    System.out.printf("checksums, any two steps: %s%n", search.statistics());
   }
 }

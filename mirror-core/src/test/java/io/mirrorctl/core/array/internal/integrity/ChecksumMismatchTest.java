@@ -96,16 +96,16 @@ class ChecksumMismatchTest {
    */
   @ParameterizedTest
   @ValueSource(ints = {0, 1})
-  void aDiskThatDroppedBothDataAndChecksumPageIsNotTrusted(int liar) throws IOException {
+  void aDiskThatDroppedBothDataAndChecksumPageIsNotTrusted(int staleDisk) throws IOException {
     List<SimDisk> disks = covered(2);
     long page = dataStart(disks.getFirst()) + AREA.pageOffset(0);
-    byte[] oldPage = disks.get(liar).peek(page, BLOCK);
+    byte[] oldPage = disks.get(staleDisk).peek(page, BLOCK);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 5 * BLOCK, 7, BLOCK);
     }
     disks = reopen(disks);
-    disks.get(liar).corrupt(page, oldPage);
-    disks.get(liar).corrupt(dataStart(disks.get(liar)) + 5 * BLOCK, fifth());
+    disks.get(staleDisk).corrupt(page, oldPage);
+    disks.get(staleDisk).corrupt(dataStart(disks.get(staleDisk)) + 5 * BLOCK, fifth());
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 6 * BLOCK, 8, BLOCK); // This rebuilds the page.
     }
@@ -114,7 +114,7 @@ class ChecksumMismatchTest {
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(scrub(mirror, new Correction.Mend()).mismatches())
           .singleElement()
-          .satisfies(found -> assertThat(found.wrong()).containsExactly("disk" + liar));
+          .satisfies(found -> assertThat(found.wrong()).containsExactly("disk" + staleDisk));
       assertThat(read(mirror, 5 * BLOCK, BLOCK)).isEqualTo(bytes(7, BLOCK));
     }
   }

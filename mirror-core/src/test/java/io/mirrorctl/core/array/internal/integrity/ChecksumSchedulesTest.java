@@ -4,13 +4,13 @@ import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.VALUES_PER_PAGE;
 import static io.mirrorctl.core.array.ChecksumBench.assemble;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneIsCalledWrong;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneWasCounted;
-import static io.mirrorctl.core.array.ChecksumBench.assertTrueOnDisks;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoChecksumErrors;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoErrorsCounted;
+import static io.mirrorctl.core.array.ChecksumBench.assertStoredChecksumsValid;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.content;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
 import static io.mirrorctl.core.array.ChecksumBench.once;
 import static io.mirrorctl.core.array.ChecksumBench.read;
 import static io.mirrorctl.core.array.ChecksumBench.store;
@@ -86,7 +86,7 @@ class ChecksumSchedulesTest {
           once(disks.get(1)::setHook, ChecksumSchedulesTest::isFlush, () -> write(array, 3, 2));
       array.clearIdleBits();
       assertThat(late).isTrue();
-      assertTrueOnDisks(disks);
+      assertStoredChecksumsValid(disks);
     }
   }
 
@@ -102,7 +102,7 @@ class ChecksumSchedulesTest {
             } catch (IOException e) {
               throw new UncheckedIOException(e);
             }
-            assertTrueOnDisks(disks);
+            assertStoredChecksumsValid(disks);
             ArrayInternals.of(array)
                 .checksums()
                 .subsystem()
@@ -117,7 +117,7 @@ class ChecksumSchedulesTest {
               blocks(0, 1), lateNote, ArrayInternals.of(array).bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
       write.complete();
-      assertNoneIsCalledWrong(array);
+      assertNoChecksumErrors(array);
     }
   }
 
@@ -132,8 +132,8 @@ class ChecksumSchedulesTest {
       store(array);
       assertThat(late).isTrue();
       array.clearIdleBits();
-      assertTrueOnDisks(disks);
-      assertNoneIsCalledWrong(array);
+      assertStoredChecksumsValid(disks);
+      assertNoChecksumErrors(array);
     }
   }
 
@@ -157,7 +157,7 @@ class ChecksumSchedulesTest {
     try (MirrorArray used = array[0]) {
       write(used, 0, 1);
       assertThat(read.get()).isEqualTo(content(1));
-      assertNoneWasCounted(used);
+      assertNoErrorsCounted(used);
     }
   }
 
@@ -210,15 +210,15 @@ class ChecksumSchedulesTest {
               });
       store(array);
       assertThat(lost).isTrue();
-      assertTrueOnDisks(disks);
+      assertStoredChecksumsValid(disks);
       if (ArrayInternals.of(array).members().current().legs().stream()
           .anyMatch(MirrorLeg::isFaulty)) {
         array.members().reAdd("disk1");
       }
       CrashBench.copyAll(array);
-      fill(array);
+      computeChecksums(array);
     }
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
     assertThat(new ChecksumOracle().isCovered(List.of(disks.get(1)))).isTrue();
   }
 
@@ -234,7 +234,7 @@ class ChecksumSchedulesTest {
       disks.get(1).corrupt(DATA + AREA.pageOffset(0), oldPage);
       array.members().reAdd("disk1");
       CrashBench.copyAll(array);
-      assertTrueOnDisks(disks);
+      assertStoredChecksumsValid(disks);
     }
   }
 
@@ -247,19 +247,19 @@ class ChecksumSchedulesTest {
       assertThatThrownBy(() -> write(array, 0, 1)).isInstanceOf(IOException.class);
       disks.forEach(SimDisk::heal);
       assertThat(read(array, 0)).isEqualTo(content(1));
-      assertNoneIsCalledWrong(array);
+      assertNoChecksumErrors(array);
 
       CrashBench.copyAll(array);
       array.clearIdleBits();
-      assertTrueOnDisks(disks);
-      assertNoneIsCalledWrong(array);
+      assertStoredChecksumsValid(disks);
+      assertNoChecksumErrors(array);
     }
   }
 
   /** The disks hold the old block, while clients read the new one. */
   @Test
   void anInterruptedAtomicWriteOnAReadOnlyArrayIsNotReportedAsCorrupt() throws IOException {
-    List<DiskImage> cutOff = new ArrayList<>();
+    List<DiskImage> crashImages = new ArrayList<>();
     try (MirrorArray array = assemble(disks)) {
       ArrayInternals.of(array).redo().create(false, BLOCK_BYTES);
       array.clearIdleBits();
@@ -267,24 +267,24 @@ class ChecksumSchedulesTest {
           once(
               hook -> disks.forEach(disk -> disk.setHook(hook)),
               operation -> operation.changes(SectorRange.coveringBytes(DATA, BLOCK_BYTES)),
-              () -> disks.forEach(disk -> cutOff.add(DiskImage.of(disk))));
+              () -> disks.forEach(disk -> crashImages.add(DiskImage.of(disk))));
       array.device().writeAtomically(0, ByteBuffer.wrap(content(1)));
     }
     for (boolean readOnly : new boolean[] {true, false}) {
       List<SimDisk> left =
           List.of(
-              cutOff.get(0).disk("disk0", ChecksumBench.DISK_BYTES),
-              cutOff.get(1).disk("disk1", ChecksumBench.DISK_BYTES));
+              crashImages.get(0).disk("disk0", ChecksumBench.DISK_BYTES),
+              crashImages.get(1).disk("disk1", ChecksumBench.DISK_BYTES));
       ArrayOptions options = ArrayOptions.DEFAULT.withForce(true).withReadOnly(readOnly);
       try (MirrorArray array =
           MirrorArray.assemble(
               "left", left, options, ClusterPort.singleNode(), CrashBench.env(Runnable::run))) {
         assertThat(array.checksums().status()).isPresent();
         assertThat(read(array, 0)).isEqualTo(content(1));
-        assertNoneWasCounted(array);
+        assertNoErrorsCounted(array);
       }
       assertThat(firstBlock(left.getFirst())).isEqualTo(content(readOnly ? 0 : 1));
-      assertTrueOnDisks(left);
+      assertStoredChecksumsValid(left);
     }
   }
 
@@ -298,7 +298,7 @@ class ChecksumSchedulesTest {
       array.checksums().turnOn(Checksums.Verify.CACHED, VALUES_PER_PAGE);
       array.members().fail("disk1");
       disks.getFirst().corrupt(DATA, content(9));
-      fill(array);
+      computeChecksums(array);
       array.members().reAdd("disk1");
       CrashBench.copyAll(array);
 
@@ -345,7 +345,7 @@ class ChecksumSchedulesTest {
       CrashBench.copyAll(array);
       assertThat(stored).isTrue();
       store(array);
-      assertTrueOnDisks(List.of(disks.get(1), added));
+      assertStoredChecksumsValid(List.of(disks.get(1), added));
     }
   }
 }

@@ -2,12 +2,12 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneIsCalledWrong;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneWasCounted;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoChecksumErrors;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoErrorsCounted;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.content;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
 import static io.mirrorctl.core.array.ChecksumBench.once;
 import static io.mirrorctl.core.array.ChecksumBench.read;
 import static io.mirrorctl.core.array.ChecksumBench.store;
@@ -43,7 +43,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** Scripted schedules of verified reads on an array that three nodes share. */
 @ExtendWith(SuppressLogging.class)
 class ClusteredReadVerifierTest {
-  private static final int ROT = 99;
+  private static final int CORRUPT_VERSION = 99;
 
   private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.CLUSTERED);
   private final InProcessTestCluster cluster =
@@ -55,13 +55,13 @@ class ClusteredReadVerifierTest {
   private final MirrorArray two = second.array();
 
   /** The disk from which all nodes read, and the other disk. */
-  private final int usual =
+  private final int readDisk =
       ReadBalancingStrategy.CLUSTERED
           .choose(ArrayInternals.of(one).members().current(), 0, true, _ -> true)
           .orElseThrow()
           .role();
 
-  private final int other = 1 - usual;
+  private final int otherDisk = 1 - readDisk;
 
   ClusteredReadVerifierTest() throws Exception {}
 
@@ -73,9 +73,9 @@ class ClusteredReadVerifierTest {
     return disks.get(disk).peek(DATA + block * BLOCK_BYTES, BLOCK_BYTES);
   }
 
-  private static void sweepAndFill(MirrorArray array) throws IOException {
+  private static void sweepAndComputeChecksums(MirrorArray array) throws IOException {
     array.clearIdleBits();
-    fill(array);
+    computeChecksums(array);
   }
 
   /**
@@ -84,20 +84,20 @@ class ClusteredReadVerifierTest {
    */
   private void loseAWrite() throws IOException {
     write(two, 0, 1);
-    corrupt(other, 0, 0);
+    corrupt(otherDisk, 0, 0);
   }
 
   private void assertWriteSurvives(int version) throws IOException {
     assertThat(read(one, 0)).as("the acknowledged write").isEqualTo(content(version));
     var _ = check(one, new Correction.Mend());
-    assertThat(stored(usual, 0)).as("the acknowledged write").isEqualTo(content(version));
-    assertNoneWasCounted(one);
+    assertThat(stored(readDisk, 0)).as("the acknowledged write").isEqualTo(content(version));
+    assertNoErrorsCounted(one);
   }
 
   private void assertRepairedByARead(long block, int version) throws IOException {
-    corrupt(usual, block, ROT);
+    corrupt(readDisk, block, CORRUPT_VERSION);
     assertThat(read(one, block)).isEqualTo(content(version));
-    assertThat(stored(usual, block)).isEqualTo(content(version));
+    assertThat(stored(readDisk, block)).isEqualTo(content(version));
   }
 
   @Test
@@ -105,8 +105,8 @@ class ClusteredReadVerifierTest {
     var _ = read(one, 0);
     disks.forEach(SimDisk::clearLog);
     var _ = read(one, 1);
-    assertThat(disks.get(usual).log()).hasSize(1);
-    assertThat(disks.get(other).log()).isEmpty();
+    assertThat(disks.get(readDisk).log()).hasSize(1);
+    assertThat(disks.get(otherDisk).log()).isEmpty();
     assertThat(cluster.resyncsBegun()).isZero();
   }
 
@@ -116,10 +116,10 @@ class ClusteredReadVerifierTest {
     write(two, 0, 1);
     assertThat(read(one, 0)).isEqualTo(content(1));
     assertThat(cluster.resyncsBegun()).as("locks taken").isZero();
-    disks.get(other).clearLog();
+    disks.get(otherDisk).clearLog();
     assertThat(read(one, 0)).isEqualTo(content(1));
-    assertThat(disks.get(other).log()).isEmpty();
-    assertNoneWasCounted(one);
+    assertThat(disks.get(otherDisk).log()).isEmpty();
+    assertNoErrorsCounted(one);
   }
 
   @Test
@@ -128,7 +128,7 @@ class ClusteredReadVerifierTest {
     two.clearIdleBits();
     var _ = read(one, 0);
     store(one);
-    fill(two);
+    computeChecksums(two);
     store(one);
     assertRepairedByARead(0, 1);
   }
@@ -139,9 +139,9 @@ class ClusteredReadVerifierTest {
     var reads = new AtomicInteger();
     AtomicBoolean landed =
         once(
-            first.disk(other)::hook,
+            first.disk(otherDisk)::hook,
             operation -> operation.offset() == DATA && reads.incrementAndGet() == 2,
-            () -> corrupt(other, 0, 1));
+            () -> corrupt(otherDisk, 0, 1));
     assertThat(read(one, 0)).isEqualTo(content(1));
     assertThat(landed).isTrue();
     assertThat(cluster.resyncsBegun()).isZero();
@@ -172,7 +172,7 @@ class ClusteredReadVerifierTest {
   @Test
   void noChecksumIsComputedForDifferingCopies() throws IOException {
     loseAWrite();
-    sweepAndFill(two);
+    sweepAndComputeChecksums(two);
     assertWriteSurvives(1);
     assertThat(two.checksums().status().orElseThrow().coveredBytes())
         .isEqualTo((BLOCKS - 1L) * BLOCK_BYTES);
@@ -190,7 +190,7 @@ class ClusteredReadVerifierTest {
             second.disk(0)::hook,
             operation -> operation.changes(SectorRange.coveringBytes(page, BLOCK_BYTES)),
             this::loseAWrite);
-    fill(two);
+    computeChecksums(two);
     assertThat(raced).isTrue();
     assertWriteSurvives(1);
     assertRepairedByARead(1, 1);
@@ -200,9 +200,9 @@ class ClusteredReadVerifierTest {
   void theChecksumOfAnEarlierWriterDoesNotDecide() throws IOException {
     write(one, 0, 1);
     write(two, 0, 2);
-    corrupt(other, 0, 1);
-    sweepAndFill(two);
-    sweepAndFill(one);
+    corrupt(otherDisk, 0, 1);
+    sweepAndComputeChecksums(two);
+    sweepAndComputeChecksums(one);
     assertWriteSurvives(2);
   }
 
@@ -212,10 +212,10 @@ class ClusteredReadVerifierTest {
         once(first.disk(1)::hook, operation -> operation.offset() == DATA, () -> write(two, 0, 2));
     write(one, 0, 1);
     assertThat(stored(0, 0)).isNotEqualTo(stored(1, 0));
-    assertNoneIsCalledWrong(third.array());
-    sweepAndFill(one);
-    sweepAndFill(two);
-    assertNoneIsCalledWrong(third.array());
+    assertNoChecksumErrors(third.array());
+    sweepAndComputeChecksums(one);
+    sweepAndComputeChecksums(two);
+    assertNoChecksumErrors(third.array());
   }
 
   @Test
@@ -271,16 +271,16 @@ class ClusteredReadVerifierTest {
 
   @Test
   void anotherNodeCompletesTheRepairOfADeadOne() throws IOException {
-    corrupt(usual, 0, ROT);
+    corrupt(readDisk, 0, CORRUPT_VERSION);
     var _ =
         once(
-            second.disk(usual)::hook,
+            second.disk(readDisk)::hook,
             operation -> operation.changes(SectorRange.coveringBytes(DATA, BLOCK_BYTES)),
             () -> second.die("killed"));
     assertThatThrownBy(() -> read(two, 0)).isInstanceOf(IOException.class);
-    cluster.bury(second);
+    cluster.recoverFrom(second);
     assertThat(read(one, 0)).isEqualTo(content(0));
-    assertThat(stored(usual, 0)).isEqualTo(content(0));
+    assertThat(stored(readDisk, 0)).isEqualTo(content(0));
   }
 
   @Test
@@ -290,7 +290,7 @@ class ClusteredReadVerifierTest {
     var suspended = new AtomicBoolean();
     var _ =
         once(
-            first.disk(usual)::hook,
+            first.disk(readDisk)::hook,
             operation ->
                 operation.changes(SectorRange.coveringBytes(DATA + BLOCK_BYTES, BLOCK_BYTES)),
             () -> suspended.set(!two.windows().isEmpty()));
@@ -301,21 +301,21 @@ class ClusteredReadVerifierTest {
 
   @Test
   void computingChecksumsPreservesThoseOfUnwrittenBlocks() throws IOException {
-    corrupt(usual, 1, ROT);
+    corrupt(readDisk, 1, CORRUPT_VERSION);
     write(two, 0, 1);
-    sweepAndFill(two);
+    sweepAndComputeChecksums(two);
     assertRepairedByARead(1, 0);
   }
 
   @Test
   void aBlockThatIsRewrittenBeforeTheWindowIsReadAgain() throws IOException {
-    corrupt(usual, 0, ROT);
+    corrupt(readDisk, 0, CORRUPT_VERSION);
     AtomicBoolean rewritten =
         cluster.once(
             "announced",
             () -> {
               write(two, 0, 1);
-              sweepAndFill(two);
+              sweepAndComputeChecksums(two);
             });
     assertWriteSurvives(1);
     assertThat(rewritten).isTrue();
@@ -323,7 +323,7 @@ class ClusteredReadVerifierTest {
 
   @Test
   void aCompareAndWriteReleasesItsRangeForTheRepair() throws IOException {
-    corrupt(usual, 0, ROT);
+    corrupt(readDisk, 0, CORRUPT_VERSION);
     AtomicBoolean announced =
         cluster.once(
             "announced", () -> assertThat(ArrayInternals.of(one).ranges().size()).isZero());
@@ -343,7 +343,7 @@ class ClusteredReadVerifierTest {
   @Test
   void allNodesVerifyPartsOfBlocksOnRequest() throws IOException {
     two.checksums().turnOn(Checksums.Verify.ALL);
-    corrupt(usual, 0, ROT);
+    corrupt(readDisk, 0, CORRUPT_VERSION);
     ByteBuffer sector = ByteBuffer.allocate(512);
     one.device().read(0, sector);
     assertThat(sector.array()).containsOnly(0);

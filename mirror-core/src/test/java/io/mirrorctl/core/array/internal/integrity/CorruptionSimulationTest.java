@@ -103,13 +103,13 @@ class CorruptionSimulationTest {
         mayBeUndecided = bench.array != before && unplugged == victim;
       }
       plugIn();
-      bench.settle();
+      bench.finishBackgroundWork();
       var _ = check(bench.array, new Correction.Mend());
       if (mayBeUndecided) {
         restoreListedBlocks();
       }
       for (int block = 0; block < BLOCKS; block++) {
-        bench.assertEverywhere(block, expected[block]);
+        bench.assertOnAllDisks(block, expected[block]);
       }
       assertThat(bench.findings().damaged().union(bench.findings().differing()).ranges())
           .as("stale findings")
@@ -150,9 +150,9 @@ class CorruptionSimulationTest {
                 .as("I15: read")
                 .isEqualTo(content(expected[block]));
         case READ_ERROR -> readWithError(block, disk);
-        case SETTLE -> bench.settle();
+        case SETTLE -> bench.finishBackgroundWork();
         case CRASH -> bench.crash();
-        case TORN_WRITE -> tear(block);
+        case TORN_WRITE -> tearWrite(block);
         case RESTART -> bench.restart();
         case UNPLUG_OR_RETURN -> {
           if (unplugged >= 0) {
@@ -183,7 +183,7 @@ class CorruptionSimulationTest {
       }
     }
 
-    private void tear(int block) throws IOException {
+    private void tearWrite(int block) throws IOException {
       if (!corrupted.contains(block)) {
         bench.crashDuringWrite(block, ++version);
         int seen = Byte.toUnsignedInt(read(bench.array, block)[0]);

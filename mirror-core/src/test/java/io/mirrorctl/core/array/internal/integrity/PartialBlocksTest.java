@@ -1,10 +1,10 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
-import static io.mirrorctl.core.array.ChecksumBench.assertTrueOnDisks;
+import static io.mirrorctl.core.array.ChecksumBench.assertStoredChecksumsValid;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.store;
 import static io.mirrorctl.core.array.ChecksumBench.write;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
@@ -48,7 +48,7 @@ class PartialBlocksTest {
   }
 
   private void assertCovered() {
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
     assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
   }
 
@@ -60,7 +60,7 @@ class PartialBlocksTest {
     store(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS - 1);
     assertThat(array.checksums().work().nextRangeToCompute(0, 1)).contains(blocks(1, 1));
-    fill(array);
+    computeChecksums(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS);
     assertCovered();
   }
@@ -83,7 +83,7 @@ class PartialBlocksTest {
         _ -> true);
     store(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS - 1);
-    fill(array);
+    computeChecksums(array);
     assertCovered();
   }
 

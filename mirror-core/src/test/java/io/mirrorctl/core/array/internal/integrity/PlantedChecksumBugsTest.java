@@ -15,29 +15,30 @@ import org.junit.jupiter.params.provider.MethodSource;
 @Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class PlantedChecksumBugsTest {
-  private static final String UNTRUE = "I13: among";
-  private static final String ACCUSED = "I14:";
+  private static final String STALE_CHECKSUM = "I13: among";
+  private static final String FALSE_MISMATCH = "I14:";
 
   /**
    * A planted bug and the test that must detect it.
    *
    * @param test a test in this package, as {@code Class#method}
-   * @param complaint a part of the failure message that the test must produce
+   * @param expectedMessage a part of the failure message that the test must produce
    */
-  record Sought(PlantedBug bug, String test, String complaint) {
+  record BugCase(PlantedBug bug, String test, String expectedMessage) {
     @Override
     public String toString() {
       return bug.name();
     }
   }
 
-  private static PlantedBug bug(String name, String what, String file, String right, String wrong) {
-    return PlantedBug.of(name + ": " + what, "core/" + file, right, wrong);
+  private static PlantedBug bug(
+      String name, String description, String file, String original, String replacement) {
+    return PlantedBug.of(name + ": " + description, "core/" + file, original, replacement);
   }
 
-  static Stream<Sought> ofOneNode() {
+  static Stream<BugCase> ofOneNode() {
     return Stream.of(
-        new Sought(
+        new BugCase(
             bug(
                 "C1",
                 "checksum marks are written after the flush instead of before it",
@@ -45,17 +46,17 @@ class PlantedChecksumBugsTest {
                 "preFlushTask.run(); writes.flushWritableMembers();",
                 "writes.flushWritableMembers(); preFlushTask.run();"),
             "internal.integrity.ChecksumCrashTest#sweepingAndStoringAPageAreCrashSafe",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C2",
                 "a resync does not invalidate the checksums of a dirty chunk",
-                "array/internal/sync/FullResyncPass",
+                "array/internal/sync/SyncCopyPass",
                 "checksums.discardChecksums(geometry.chunkRange(chunk));",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aWriteThatFailsOnAllMembersLeavesNoStaleChecksum",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C3",
                 "a write is marked complete in the bitmap before its checksum is recorded",
@@ -63,8 +64,8 @@ class PlantedChecksumBugsTest {
                 "recordChecksums.run();",
                 "end(true); recordChecksums.run();"),
             "internal.integrity.ChecksumSchedulesTest#aSweepKeepsTheBitOfAWriteWhoseChecksumIsNotYetRecorded",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C4",
                 "a checksum mark is cleared although its page has changed again",
@@ -72,8 +73,8 @@ class PlantedChecksumBugsTest {
                 "&& draft.source.changeCount() == draft.changes",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aWriteWhileItsPageIsFlushedKeepsTheMark",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C5",
                 "a checksum mark is cleared before its page is flushed",
@@ -81,8 +82,8 @@ class PlantedChecksumBugsTest {
                 "writes.flushWritableMembers(); if (mayStore()",
                 "if (mayStore()"),
             "internal.integrity.ChecksumCrashTest#sweepingAndStoringAPageAreCrashSafe",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C6",
                 "checksum pages are computed and stored while the array is degraded",
@@ -91,7 +92,7 @@ class PlantedChecksumBugsTest {
                 ""),
             "internal.integrity.ChecksumSchedulesTest#noChecksumIsComputedWhileTheArrayIsDegraded",
             "disk1"),
-        new Sought(
+        new BugCase(
             bug(
                 "C7",
                 "a checksum page is built from only one member's copy",
@@ -100,7 +101,7 @@ class PlantedChecksumBugsTest {
                 ".limit(1)"),
             "internal.integrity.ChecksumSchedulesTest#aPageIsNotBuiltFromADiskThatDroppedWrites",
             "expected"),
-        new Sought(
+        new BugCase(
             bug(
                 "C8",
                 "a partial write to a block keeps the old checksum",
@@ -109,7 +110,7 @@ class PlantedChecksumBugsTest {
                 ""),
             "internal.integrity.ChecksumCrashTest#partialWritesAndTrimsAreCrashSafe",
             "I1"),
-        new Sought(
+        new BugCase(
             bug(
                 "C11",
                 "checksums are re-enabled without invalidating the old pages",
@@ -118,7 +119,7 @@ class PlantedChecksumBugsTest {
                 "active.writer().loadMarks(cluster.slot());"),
             "internal.integrity.ChecksumsTest#checksumsStayDisabledAndReEnablingTrustsNoOldPage",
             "Mismatch"),
-        new Sought(
+        new BugCase(
             bug(
                     "C12",
                     "a mismatch is evaluated without holding the range lock",
@@ -130,8 +131,8 @@ class PlantedChecksumBugsTest {
                     "!rangeLock.isFree(range)",
                     "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadWaitsUntilAConcurrentWriteHasRecordedItsChecksum",
-            ACCUSED),
-        new Sought(
+            FALSE_MISMATCH),
+        new BugCase(
             bug(
                     "C13",
                     "a rebuild from a corrupt copy gives the corrupt data a valid checksum",
@@ -141,7 +142,7 @@ class PlantedChecksumBugsTest {
                 .with("core/array/Scrubbing", ".forEach(common::clear)", ""),
             "internal.integrity.ChecksumSchedulesTest#aRebuildFromACorruptCopyDoesNotHideTheCorruption",
             "size"),
-        new Sought(
+        new BugCase(
             bug(
                 "C16",
                 "a member that is being rebuilt receives no checksum pages",
@@ -149,8 +150,8 @@ class PlantedChecksumBugsTest {
                 "storage.writePages(first, pages, MirrorLeg::isRecovering);",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aMemberThatReturnsGetsThePageThatItMissed",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C19",
                 "the source of a copy is not verified",
@@ -159,7 +160,7 @@ class PlantedChecksumBugsTest {
                 "BlockChecksums.EMPTY;"),
             "internal.integrity.ChecksumMismatchTest#aNewDiskIsRebuiltFromTheCorrectCopyAndGetsTheChecksums",
             "expected"),
-        new Sought(
+        new BugCase(
             bug(
                 "C20",
                 "checksums are trusted although only one superblock has them enabled",
@@ -170,9 +171,9 @@ class PlantedChecksumBugsTest {
             "size"));
   }
 
-  static Stream<Sought> ofSeveralNodes() {
+  static Stream<BugCase> ofSeveralNodes() {
     return Stream.of(
-        new Sought(
+        new BugCase(
             bug(
                 "C9",
                 "a dead node's checksum marks are cleared instead of adopted",
@@ -180,8 +181,8 @@ class PlantedChecksumBugsTest {
                 "active.writer().loadMarks(slot); active.writer().clearAdoptedMarks(List.of(slot));",
                 "active.writer().clearAdoptedMarks(List.of(slot));"),
             "internal.integrity.SharedChecksumsTest#theMarksOfADeadNodeAreTakenOver",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C10",
                 "another node's checksum marks are read before its bitmap",
@@ -189,8 +190,8 @@ class PlantedChecksumBugsTest {
                 "possiblyWritten.addAll(dirtyIn(slot, range)); possiblyWritten.addAll(markedIn(slot, range));",
                 "possiblyWritten.addAll(markedIn(slot, range)); possiblyWritten.addAll(dirtyIn(slot, range));"),
             "internal.integrity.SharedChecksumsTest#aSweepBetweenTheReadsOfASlotHidesNoWrite",
-            ACCUSED),
-        new Sought(
+            FALSE_MISMATCH),
+        new BugCase(
             bug(
                 "C14",
                 "a node keeps its pending checksums after its maintenance turn ends",
@@ -198,8 +199,8 @@ class PlantedChecksumBugsTest {
                 "subsystem.table().invalidateUnstored();",
                 ""),
             "internal.integrity.SharedChecksumsTest#aNodeDiscardsAPartlyComputedPageAfterItsTurn",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C15",
                 "a mismatch is evaluated concurrently with a takeover",
@@ -207,8 +208,8 @@ class PlantedChecksumBugsTest {
                 "cluster.exclusively(() -> collect(range, written));",
                 "collect(range, written);"),
             "internal.integrity.SharedChecksumsTest#aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite",
-            ACCUSED),
-        new Sought(
+            FALSE_MISMATCH),
+        new BugCase(
             bug(
                 "C17",
                 "a member that is being rebuilt receives no checksum marks",
@@ -216,8 +217,8 @@ class PlantedChecksumBugsTest {
                 "storage.writeMarks(table.area(), slot, marks, MirrorLeg::isRecovering, false);",
                 ""),
             "internal.integrity.SharedChecksumsTest#aRebuiltMemberGetsTheMarksOfAllSlots",
-            UNTRUE),
-        new Sought(
+            STALE_CHECKSUM),
+        new BugCase(
             bug(
                 "C18",
                 "checksum marks are not all rewritten after a member change",
@@ -225,12 +226,12 @@ class PlantedChecksumBugsTest {
                 "durable || !now.equals(marksEpoch);",
                 "durable;"),
             "internal.integrity.SharedChecksumsTest#aNodeWritesAllItsMarksAgainAfterAChangeOfMembers",
-            UNTRUE));
+            STALE_CHECKSUM));
   }
 
   @ParameterizedTest
   @MethodSource({"ofOneNode", "ofSeveralNodes"})
-  void eachBugIsDetectedByItsTest(Sought sought) throws Exception {
-    sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
+  void eachBugIsDetectedByItsTest(BugCase bugCase) throws Exception {
+    bugCase.bug().assertFoundBy("core.array." + bugCase.test(), bugCase.expectedMessage());
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.SuppressLogging;
-import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.Sought;
+import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.BugCase;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
@@ -18,9 +18,9 @@ class PlantedRecoveryBugsTest {
   private static final String SIMULATION =
       "internal.integrity.CorruptionSimulationTest#noCorruptionSpreadsAndNoWriteIsLost";
 
-  static Stream<Sought> bugs() {
+  static Stream<BugCase> bugs() {
     return Stream.of(
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source1: a resync ignores the last known checksum",
                 "core/array/internal/integrity/RepairSourceSelector",
@@ -28,7 +28,7 @@ class PlantedRecoveryBugsTest {
                 ""),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source2: a re-add invalidates checksums",
                 "core/bitmap/WriteIntentBitmap",
@@ -36,7 +36,7 @@ class PlantedRecoveryBugsTest {
                 "markDirtyChunksNeeded(false);"),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source3: a returning member is never a source",
                 "core/array/internal/integrity/ChecksumVerifier",
@@ -44,7 +44,7 @@ class PlantedRecoveryBugsTest {
                 "recovering = Map.of();"),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source4: a read repair is not verified",
                 "core/array/internal/io/ReadRepair",
@@ -52,7 +52,7 @@ class PlantedRecoveryBugsTest {
                 ""),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source5: a read is served before the resync has chosen the correct copy",
                 "core/array/internal/io/ArrayIoPath",
@@ -60,15 +60,15 @@ class PlantedRecoveryBugsTest {
                 ""),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source6: checksums beyond a dirty chunk are discarded unused",
-                "core/array/internal/sync/FullResyncPass",
+                "core/array/internal/sync/SyncCopyPass",
                 "copier.reconcile(subsystem, rest);",
                 ""),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
                 "core/array/internal/integrity/UnsyncedBlockGuard",
@@ -76,7 +76,7 @@ class PlantedRecoveryBugsTest {
                 "if (false) {"),
             SIMULATION,
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source8: checksums remain valid after a crash",
                 "core/array/internal/assembly/AssembledArrayState",
@@ -84,7 +84,7 @@ class PlantedRecoveryBugsTest {
                 "loadSlot(candidate, slot, bitmap, true);"),
             "internal.integrity.RecoverySourceTest#afterARestartAReturningCopyIsListedButDoesNotWin",
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source9: a majority is ignored",
                 "core/array/internal/integrity/RepairSourceSelector",
@@ -92,7 +92,7 @@ class PlantedRecoveryBugsTest {
                 "return Optional.<MirrorLeg>empty()"),
             "internal.integrity.RecoverySourceTest#aMajorityBeatsADiskThatLostAFlushedWrite",
             "I15"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source10: a takeover restores the old copy",
                 "core/array/internal/integrity/MemberCopyReconciler",
@@ -100,7 +100,7 @@ class PlantedRecoveryBugsTest {
                 "!equalizes"),
             "internal.integrity.RecoverySourceTest#aTakeoverKeepsTheCopyThatSurvivorsRead",
             "I10"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
                 "core/array/internal/integrity/UnsyncedBlockGuard",
@@ -108,7 +108,7 @@ class PlantedRecoveryBugsTest {
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",
             "I10"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source12: uncertain sectors are not listed",
                 "core/array/internal/integrity/DamageLog",
@@ -116,7 +116,7 @@ class PlantedRecoveryBugsTest {
                 "r.uncertain()"),
             "internal.integrity.RecoverySourceTest#aResyncKeepsTheMatchingCopyAndArchivesTheOther",
             "uncertain sectors"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source13: damaged blocks get new checksums",
                 "core/array/Scrubbing",
@@ -124,7 +124,7 @@ class PlantedRecoveryBugsTest {
                 ""),
             "internal.integrity.RecoverySourceTest#damageSurvivesCrashesAndNewDisksUntilItIsRewritten",
             "damaged sectors"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source14: a save overwrites the changes of another node",
                 "core/array/internal/integrity/DamageLog",
@@ -132,7 +132,7 @@ class PlantedRecoveryBugsTest {
                 "Set<"),
             "internal.integrity.RecoverySourceTest#aTakeoverKeepsTheCopyThatSurvivorsRead",
             "both changes"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "source15: a hole is reported on the evidence of a single member",
                 "core/array/internal/integrity/HoleVerifyingExtentReader",
@@ -144,7 +144,7 @@ class PlantedRecoveryBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void eachBugIsDetectedByItsTest(Sought sought) throws Exception {
-    sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
+  void eachBugIsDetectedByItsTest(BugCase bugCase) throws Exception {
+    bugCase.bug().assertFoundBy("core.array." + bugCase.test(), bugCase.expectedMessage());
   }
 }

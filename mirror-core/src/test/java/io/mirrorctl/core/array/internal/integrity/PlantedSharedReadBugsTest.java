@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.SuppressLogging;
-import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.Sought;
+import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.BugCase;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
@@ -16,9 +16,9 @@ import org.junit.jupiter.params.provider.MethodSource;
 @Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class PlantedSharedReadBugsTest {
-  static Stream<Sought> bugs() {
+  static Stream<BugCase> bugs() {
     return Stream.of(
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR1: the replies of other nodes are ignored",
                 "core/array/internal/integrity/PeerWrittenBlockFinder",
@@ -26,7 +26,7 @@ class PlantedSharedReadBugsTest {
                 "List.<SectorRange>of()"),
             "internal.integrity.ClusteredReadVerifierTest#aWriteThatOneDiskLostIsNotUndone",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR2: a block becomes stale only after its write",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
@@ -34,7 +34,7 @@ class PlantedSharedReadBugsTest {
                 "return () -> subsystem.table().invalidate(range);"),
             "internal.integrity.ClusteredReadVerifierTest#aWriteInFlightIsReportedAsWritten",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR3: a dead node is assumed to have written nothing",
                 "core/array/internal/integrity/PeerWrittenBlockFinder",
@@ -42,7 +42,7 @@ class PlantedSharedReadBugsTest {
                 ".orElse(List.of());"),
             "internal.integrity.ClusteredReadVerifierTest#aDeadWriterDoesNotCountAsHavingWrittenNothing",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR4: a takeover does not invalidate the dead node's marked checksum pages",
                 "core/array/internal/integrity/ChecksumWriter",
@@ -50,7 +50,7 @@ class PlantedSharedReadBugsTest {
                 "storage.readMarks(slot).stream().forEach(page -> table.scheduleRewrite(page, true));"),
             "internal.integrity.ClusteredReadVerifierTest#adoptedPagesAreUnknown",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR5: computing checksums keeps the old value for a block whose copies differ",
                 "core/checksum/ChecksumTable",
@@ -58,7 +58,7 @@ class PlantedSharedReadBugsTest {
                 "values.add(valueOf(block, updates, newest) == NONE ? newest.value(block) : valueOf(block, updates, newest));"),
             "internal.integrity.ClusteredReadVerifierTest#noChecksumIsComputedForDifferingCopies",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR6: the writer's own checksum is stored",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
@@ -66,7 +66,7 @@ class PlantedSharedReadBugsTest {
                 "recordAfterWrite(subsystem, BlockChecksums.of(offset, data))"),
             "internal.integrity.ClusteredReadVerifierTest#theChecksumOfAnEarlierWriterDoesNotDecide",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR7: storing a checksum page loses track of a concurrent write",
                 "core/checksum/ChecksumTable",
@@ -74,7 +74,7 @@ class PlantedSharedReadBugsTest {
                 "true"),
             "internal.integrity.ClusteredReadVerifierTest#aWriteWhileItsPageIsStoredStaysStale",
             "the acknowledged write"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR8: a write that is in flight when checksums start is not reported",
                 "core/array/internal/integrity/ArrayChecksumManager",
@@ -82,7 +82,7 @@ class PlantedSharedReadBugsTest {
                 ""),
             "internal.integrity.SharedChecksumChangesTest#aWriteThatBeganBeforeTheSwitchIsMarked",
             "I13"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR9: a comparison repairs without a window",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
@@ -90,7 +90,7 @@ class PlantedSharedReadBugsTest {
                 "subsystem.verifier().correct(disputed.get(), offset, data);"),
             "internal.integrity.ClusteredReadVerifierTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
             "writes were suspended"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR10: copies that were read before the resync window opened are used for a repair",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
@@ -98,7 +98,7 @@ class PlantedSharedReadBugsTest {
                 "var early = subsystem.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); subsystem.verifier().repair(early, subsystem.verifier().evaluate(early));"),
             "internal.integrity.ClusteredReadVerifierTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",
             "I14"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR11: a node resumes I/O before it enables checksum marks for its writes",
                 "core/array/internal/integrity/ArrayChecksumManager",
@@ -106,7 +106,7 @@ class PlantedSharedReadBugsTest {
                 ""),
             "internal.integrity.SharedChecksumChangesTest#disablingAndEnablingChecksumsAppliesToAllNodes",
             "I13"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR12: a grow copies the checksum marks before I/O is suspended",
                 "core/array/internal/integrity/ArrayChecksumManager",
@@ -114,7 +114,7 @@ class PlantedSharedReadBugsTest {
                 "move.copyPages(); move.beforeResize(members.current());"),
             "internal.integrity.SharedChecksumChangesTest#marksThatAreSetJustBeforeTheHoldAreMoved",
             "I13"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR13: delayed marks are written to the old area",
                 "core/array/internal/integrity/ChecksumStorage",
@@ -122,7 +122,7 @@ class PlantedSharedReadBugsTest {
                 "!closed;"),
             "internal.integrity.SharedChecksumChangesTest#delayedMarksDoNotOverwriteTheNewDataArea",
             "client data"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR14: an outdated hint takes a cluster lock",
                 "core/array/internal/integrity/ClusteredReadVerifier",
@@ -130,7 +130,7 @@ class PlantedSharedReadBugsTest {
                 "MAX_COMPARISONS = 0;"),
             "internal.integrity.ClusteredReadVerifierTest#anOutdatedHintCausesOneComparisonAndNoLock",
             "locks taken"),
-        new Sought(
+        new BugCase(
             PlantedBug.of(
                 "SR15: a reply omits adopted bits",
                 "core/array/internal/integrity/ChecksumLookup",
@@ -142,7 +142,7 @@ class PlantedSharedReadBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void eachBugIsDetectedByItsSchedule(Sought sought) throws Exception {
-    sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
+  void eachBugIsDetectedByItsSchedule(BugCase bugCase) throws Exception {
+    bugCase.bug().assertFoundBy("core.array." + bugCase.test(), bugCase.expectedMessage());
   }
 }

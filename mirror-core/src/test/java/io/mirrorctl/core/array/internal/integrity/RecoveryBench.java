@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.assemble;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.content;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
 import static io.mirrorctl.core.array.ChecksumBench.store;
 import static io.mirrorctl.core.array.ChecksumBench.write;
 import static io.mirrorctl.core.array.CrashBench.copyAll;
@@ -75,11 +75,11 @@ final class RecoveryBench {
   }
 
   /** Completes all background work. */
-  void settle() throws IOException {
+  void finishBackgroundWork() throws IOException {
     copyAll(array);
     array.clearIdleBits();
     store(array);
-    fill(array);
+    computeChecksums(array);
   }
 
   /** Kills the process and assembles the array again, without starting the resync. */
@@ -133,7 +133,7 @@ final class RecoveryBench {
     return array.damage().findings();
   }
 
-  void assertEverywhere(long block, int version) {
+  void assertOnAllDisks(long block, int version) {
     for (int disk = 0; disk < disks.size(); disk++) {
       assertThat(stored(disk, block))
           .as("I15: block %d on disk %d", block, disk)

@@ -57,8 +57,8 @@ class RecoverySourceTest {
     bench.crash();
     copyAll(bench.array);
 
-    bench.assertEverywhere(0, 1);
-    bench.assertEverywhere(1, 0);
+    bench.assertOnAllDisks(0, 1);
+    bench.assertOnAllDisks(1, 0);
     List<OverwrittenCopyArchiver.Copy> saved = new ArrayList<>();
     bench.array.damage().discarded().archiveTo(saved::add);
     assertThat(saved)
@@ -85,7 +85,7 @@ class RecoverySourceTest {
     bench.crash();
     copyAll(bench.array);
 
-    bench.assertEverywhere(0, 1);
+    bench.assertOnAllDisks(0, 1);
   }
 
   @Test
@@ -103,7 +103,7 @@ class RecoverySourceTest {
     bench.crash();
     copyAll(bench.array);
 
-    bench.assertEverywhere(0, 1);
+    bench.assertOnAllDisks(0, 1);
   }
 
   @Test
@@ -114,7 +114,7 @@ class RecoverySourceTest {
     bench.array.checksums().turnOff();
     bench.restart();
     bench.array.checksums().turnOn(Checksums.Verify.CACHED, ChecksumBench.VALUES_PER_PAGE);
-    bench.settle();
+    bench.finishBackgroundWork();
     bench.restart();
     var _ = check(bench.array, new Correction.Mend());
 
@@ -128,7 +128,7 @@ class RecoverySourceTest {
     bench.crash();
     copyAll(bench.array);
 
-    bench.assertEverywhere(0, seen);
+    bench.assertOnAllDisks(0, seen);
   }
 
   /**
@@ -170,7 +170,7 @@ class RecoverySourceTest {
     bench.reAdd(1);
     copyAll(bench.array);
 
-    bench.assertEverywhere(0, 1);
+    bench.assertOnAllDisks(0, 1);
     assertThat(bench.findings().uncertain().ranges()).containsExactly(blocks(0, 1));
   }
 
@@ -235,7 +235,7 @@ class RecoverySourceTest {
     bench.replace(1);
     write(bench.array, 0, 1);
     bench.crash();
-    bench.settle();
+    bench.finishBackgroundWork();
     var _ = check(bench.array, new Correction.Mend());
     assertThat(bench.findings().damaged().ranges())
         .as("damaged sectors")
@@ -249,16 +249,16 @@ class RecoverySourceTest {
   @Test
   void aGrowWithinTheLastChunkRepairsItsOldPartAndEqualizesTheNewPart() throws IOException {
     bench.array.members().growSize(blocks(0, 14).end(), false, false);
-    bench.settle();
+    bench.finishBackgroundWork();
     write(bench.array, 12, 1);
-    bench.settle();
+    bench.finishBackgroundWork();
     bench.corrupt(0, 12, 9);
     bench.array.members().growSize(blocks(0, 16).end(), false, false);
     bench.corrupt(0, 15, 7);
-    bench.settle();
+    bench.finishBackgroundWork();
 
-    bench.assertEverywhere(12, 1);
-    bench.assertEverywhere(15, 7);
+    bench.assertOnAllDisks(12, 1);
+    bench.assertOnAllDisks(15, 7);
     assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 0));
   }
 
@@ -295,13 +295,15 @@ class RecoverySourceTest {
   @Test
   void onlyConfirmedHolesAreReported() throws IOException {
     int half = ChecksumRig.SIZE / 2;
-    for (int liar = 0; liar < 2; liar++) {
+    for (int corruptDisk = 0; corruptDisk < 2; corruptDisk++) {
       List<SimDisk> disks = ChecksumRig.covered(2);
-      disks.get(liar).discard(ArrayRig.dataStart(disks.get(liar)), half, WriteOption.ONLY_DURABLE);
+      disks
+          .get(corruptDisk)
+          .discard(ArrayRig.dataStart(disks.get(corruptDisk)), half, WriteOption.ONLY_DURABLE);
       try (LocalMirror mirror = ArrayRig.assemble(disks)) {
         mirror.device().discard(half, half, WriteOption.NONE);
         assertOnlySecondHalfIsHole(mirror.device(), half);
-        mirror.array().members().fail("disk" + (1 - liar));
+        mirror.array().members().fail("disk" + (1 - corruptDisk));
         assertOnlySecondHalfIsHole(mirror.device(), half);
       }
     }

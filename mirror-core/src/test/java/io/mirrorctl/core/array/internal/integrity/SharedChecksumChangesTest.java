@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.integrity;
 import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.VALUES_PER_PAGE;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneIsCalledWrong;
-import static io.mirrorctl.core.array.ChecksumBench.assertTrueOnDisks;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoChecksumErrors;
+import static io.mirrorctl.core.array.ChecksumBench.assertStoredChecksumsValid;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.content;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
 import static io.mirrorctl.core.array.ChecksumBench.once;
 import static io.mirrorctl.core.array.ChecksumBench.read;
 import static io.mirrorctl.core.array.ChecksumBench.store;
@@ -55,7 +55,7 @@ class SharedChecksumChangesTest {
   /** Sizes in blocks at which the new checksum area does and does not overlap the old one. */
   private static final int OVERLAPPING = BLOCKS + 2;
 
-  private static final int APART = 3 * BLOCKS;
+  private static final int DISJOINT = 3 * BLOCKS;
 
   private final List<SimDisk> disks =
       ChecksumBench.covered(
@@ -88,15 +88,15 @@ class SharedChecksumChangesTest {
       CrashBench.copyAll(node.array());
       store(node.array());
       node.array().clearIdleBits();
-      fill(node.array());
-      assertTrueOnDisks(disks);
+      computeChecksums(node.array());
+      assertStoredChecksumsValid(disks);
     }
     for (TestNode node : cluster.nodes()) {
       write(node.array(), node.array().device().sizeBytes() / BLOCK_BYTES - 1, 10 + node.slot());
       node.array().clearIdleBits();
-      assertTrueOnDisks(disks);
-      fill(node.array());
-      assertNoneIsCalledWrong(node.array());
+      assertStoredChecksumsValid(disks);
+      computeChecksums(node.array());
+      assertNoChecksumErrors(node.array());
     }
     assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
   }
@@ -126,15 +126,15 @@ class SharedChecksumChangesTest {
     CompletableFuture<Void> waiting = start(() -> write(two, 0, 1));
     await().until(() -> two.waits().stream().anyMatch(ArrayWait.Suspended.class::isInstance));
     turnOn();
-    fill(one);
+    computeChecksums(one);
     second.control().suspend(third.slot(), List.of());
     waiting.get();
     two.clearIdleBits();
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
   }
 
   @ParameterizedTest
-  @ValueSource(ints = {OVERLAPPING, APART})
+  @ValueSource(ints = {OVERLAPPING, DISJOINT})
   void growingPreservesTheChecksums(int blocks) throws IOException {
     write(two, 0, 1);
     two.clearIdleBits();
@@ -145,7 +145,7 @@ class SharedChecksumChangesTest {
     var _ = check(third.array(), new Correction.Mend());
     assertThat(disks.getFirst().peek(DATA + BLOCK_BYTES, (BLOCKS - 1) * BLOCK_BYTES))
         .containsOnly(0);
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
   }
 
   @Test
@@ -157,9 +157,9 @@ class SharedChecksumChangesTest {
               write(two, 0, 1);
               two.clearIdleBits();
             });
-    grow(APART);
+    grow(DISJOINT);
     assertThat(written).isTrue();
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
     assertAllNodesMaintainChecksums();
   }
 
@@ -173,7 +173,7 @@ class SharedChecksumChangesTest {
             two.waits().stream()
                 .anyMatch(
                     wait -> wait instanceof ArrayWait.Held(int waiting, _, _) && waiting > 0));
-    grow(APART);
+    grow(DISJOINT);
     int oldMarks = BLOCKS + 1 + second.slot();
     write(one, oldMarks, 7);
     ArrayInternals.of(two).gate().resume();
@@ -217,13 +217,13 @@ class SharedChecksumChangesTest {
               switch (change) {
                 case "on" -> turnOn();
                 case "off" -> one.checksums().turnOff();
-                default -> grow(change.equals("grow") ? APART : OVERLAPPING);
+                default -> grow(change.equals("grow") ? DISJOINT : OVERLAPPING);
               }
             })
         .isInstanceOf(IOException.class);
     assertThat(died).isTrue();
-    assertTrueOnDisks(disks);
-    cluster.bury(first);
+    assertStoredChecksumsValid(disks);
+    cluster.recoverFrom(first);
     var _ = cluster.joinIdle();
 
     boolean enabled = cluster.superblock(0).keepsChecksums();

@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.integrity;
 import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.VALUES_PER_PAGE;
-import static io.mirrorctl.core.array.ChecksumBench.assertNoneIsCalledWrong;
-import static io.mirrorctl.core.array.ChecksumBench.assertTrueOnDisks;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoChecksumErrors;
+import static io.mirrorctl.core.array.ChecksumBench.assertStoredChecksumsValid;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
+import static io.mirrorctl.core.array.ChecksumBench.computeChecksums;
 import static io.mirrorctl.core.array.ChecksumBench.content;
-import static io.mirrorctl.core.array.ChecksumBench.fill;
 import static io.mirrorctl.core.array.ChecksumBench.once;
 import static io.mirrorctl.core.array.ChecksumBench.store;
 import static io.mirrorctl.core.array.ChecksumBench.write;
@@ -65,17 +65,17 @@ class SharedChecksumsTest {
     return operation -> operation.kind() == SimOperation.Kind.READ && operation.offset() == offset;
   }
 
-  private static Predicate<SimOperation> readsBits(TestNode of) {
-    return reads(8192 + 4096L * of.slot());
+  private static Predicate<SimOperation> readsBits(TestNode node) {
+    return reads(8192 + 4096L * node.slot());
   }
 
-  private void hookFirst(SimDisk.Hook hook) {
+  private void hookFirstNode(SimDisk.Hook hook) {
     first.disk(0).hook(hook);
     first.disk(1).hook(hook);
   }
 
   private void assertCovered() {
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
     assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
   }
 
@@ -83,12 +83,12 @@ class SharedChecksumsTest {
   void aLateSweepOfAnEarlierWriterOnlyMarksThePageAgain() throws IOException {
     write(one, 0, 1);
     writeAndSweep(two, 0, 2);
-    fill(two);
+    computeChecksums(two);
     one.clearIdleBits();
-    assertTrueOnDisks(disks);
-    fill(one);
+    assertStoredChecksumsValid(disks);
+    computeChecksums(one);
     assertCovered();
-    assertNoneIsCalledWrong(third.array());
+    assertNoChecksumErrors(third.array());
   }
 
   @Test
@@ -98,9 +98,9 @@ class SharedChecksumsTest {
     var _ = one.scrubbing().fill(AREA.rangeOf(0));
     writeAndSweep(two, 0, 2);
     one.checksums().work().endTurn();
-    assertTrueOnDisks(disks);
-    assertNoneIsCalledWrong(one);
-    fill(two);
+    assertStoredChecksumsValid(disks);
+    assertNoChecksumErrors(one);
+    computeChecksums(two);
     assertCovered();
   }
 
@@ -114,19 +114,19 @@ class SharedChecksumsTest {
     var _ = one.scrubbing().fill(blocks(0, 1));
     one.checksums().work().endTurn();
     writeAndSweep(two, 0, 2);
-    fill(two);
+    computeChecksums(two);
 
-    fill(one);
+    computeChecksums(one);
     assertCovered();
-    assertNoneIsCalledWrong(one);
+    assertNoChecksumErrors(one);
   }
 
   /** C10. */
   @Test
   void aSweepBetweenTheReadsOfASlotHidesNoWrite() throws IOException {
     write(two, 0, 1);
-    AtomicBoolean swept = once(this::hookFirst, readsBits(second), two::clearIdleBits);
-    assertNoneIsCalledWrong(one);
+    AtomicBoolean swept = once(this::hookFirstNode, readsBits(second), two::clearIdleBits);
+    assertNoChecksumErrors(one);
     assertThat(swept).isTrue();
   }
 
@@ -135,18 +135,18 @@ class SharedChecksumsTest {
   void aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite() throws IOException {
     writeAndSweep(third.array(), 0, 1);
     third.die("killed");
-    AtomicBoolean asked =
+    AtomicBoolean bitsWereRead =
         once(
-            this::hookFirst,
+            this::hookFirstNode,
             readsBits(third),
             () -> {
-              if (first.calling.get() == 0) { // Otherwise the first node holds the token.
+              if (first.callsInFlight.get() == 0) { // Otherwise the first node holds the token.
                 second.control().adopt(third.slot());
               }
             });
 
-    assertNoneIsCalledWrong(one);
-    assertThat(asked).isTrue();
+    assertNoChecksumErrors(one);
+    assertThat(bitsWereRead).isTrue();
   }
 
   /** C9. */
@@ -155,11 +155,11 @@ class SharedChecksumsTest {
     writeAndSweep(two, 0, 1);
     write(two, 7, 2);
     cluster.kill(second);
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
     CrashBench.copyAll(one);
     one.clearIdleBits();
-    assertTrueOnDisks(disks);
-    fill(one);
+    assertStoredChecksumsValid(disks);
+    computeChecksums(one);
     assertCovered();
   }
 
@@ -172,7 +172,7 @@ class SharedChecksumsTest {
     disks.get(1).corrupt(DATA + AREA.markBlockOffset(second.slot(), 0), unmarked);
     first.reAdd(1);
     CrashBench.copyAll(one);
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
   }
 
   /** C18: the copy of the node's older marks reaches the member after its newer marks. */
@@ -195,14 +195,14 @@ class SharedChecksumsTest {
     CrashBench.copyAll(two);
     two.clearIdleBits();
     assertThat(ArrayInternals.of(two).bitmap().dirtyChunks()).isZero();
-    assertTrueOnDisks(disks);
+    assertStoredChecksumsValid(disks);
   }
 
   @Test
   void aNodeRepairsWithChecksumsThatAnotherNodeComputed() throws IOException {
-    assertNoneIsCalledWrong(one); // This node has the old page in its cache.
+    assertNoChecksumErrors(one); // This node has the old page in its cache.
     writeAndSweep(two, 0, 1);
-    fill(two);
+    computeChecksums(two);
     disks.getFirst().corrupt(DATA, content(0));
 
     assertThat(check(one, new Correction.Mend()))

@@ -36,8 +36,9 @@ class AccessInterleavingsTest {
   private static final SectorRange NEXT_QUARTER = new SectorRange(4, 8);
 
   /** Two writers, and another node that copies the range that they write. */
-  static final class WritersAndACopy implements Program {
-    private final SuspendedWriteRanges list = new SuspendedWriteRanges(true, Ticker.systemTicker());
+  static final class WritersAndResync implements Program {
+    private final SuspendedWriteRanges suspendedRanges =
+        new SuspendedWriteRanges(true, Ticker.systemTicker());
     private boolean copying;
     private int writing;
 
@@ -48,37 +49,37 @@ class AccessInterleavingsTest {
       threads.start(
           "copy",
           () -> {
-            list.suspend(1, List.of(LEFT));
+            suspendedRanges.suspend(1, List.of(LEFT));
             copying = true;
             assertThat(writing).as("writes in the window when it is there").isZero();
             DeterministicScheduler.point();
             copying = false;
-            list.suspend(1, List.of());
+            suspendedRanges.suspend(1, List.of());
           });
     }
 
     private void write(SectorRange range) throws Exception {
-      while (!list.tryEnter(range)) {
-        list.awaitFree(range);
+      while (!suspendedRanges.tryEnter(range)) {
+        suspendedRanges.awaitFree(range);
       }
       writing++;
       assertThat(copying).as("a write begins in the window").isFalse();
       DeterministicScheduler.point();
       writing--;
-      list.exit(range);
+      suspendedRanges.exit(range);
     }
   }
 
   @Test
   void noNodeWritesIntoAnotherNodesResyncWindow() {
-    assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(3)).isGreaterThan(1000);
+    assertThat(ScheduleExplorer.of(WritersAndResync.class).explore(3)).isGreaterThan(1000);
   }
 
   @Test
   @Tag("nightly")
   void windowsAndRangeLocksStayExclusiveWithMorePreemptions() {
-    assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(6)).isGreaterThan(20_000);
-    assertThat(ScheduleExplorer.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
+    assertThat(ScheduleExplorer.of(WritersAndResync.class).explore(6)).isGreaterThan(20_000);
+    assertThat(ScheduleExplorer.of(RangeLockContention.class).explore(5)).isGreaterThan(50_000);
   }
 
   @Tag("slow")
@@ -89,7 +90,7 @@ class AccessInterleavingsTest {
             SuspendedWriteRanges.class,
             "      inFlight.add(range);",
             "      lock.unlock();\n      lock.lock();\n      inFlight.add(range);");
-    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndACopy.class, t6).explore(3))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndResync.class, t6).explore(3))
         .hasStackTraceContaining("in the window");
   }
 
@@ -97,15 +98,15 @@ class AccessInterleavingsTest {
    * Four threads at a range lock: one holds a range, two wait for it, and one uses a neighboring
    * range and releases the first hold.
    */
-  static final class FourOfARangeLock implements Program {
+  static final class RangeLockContention implements Program {
     private final RangeLock lock = new RangeLock();
     private final List<String> served = new ArrayList<>();
     private boolean secondCameFirst;
-    private int inside;
+    private int holders;
 
     @Override
     public void start(DeterministicScheduler threads) throws Exception {
-      RangeLock.Hold had = lock.acquire(QUARTER);
+      RangeLock.Hold initialHold = lock.acquire(QUARTER);
       threads.start("second", () -> use("second"));
       threads.start(
           "third",
@@ -117,7 +118,7 @@ class AccessInterleavingsTest {
           "beside",
           () -> {
             lock.acquire(RIGHT).close();
-            had.close();
+            initialHold.close();
           });
       threads.atEnd(() -> {
         assertThat(lock.size()).isZero();
@@ -130,16 +131,16 @@ class AccessInterleavingsTest {
     private void use(String name) throws Exception {
       try (RangeLock.Hold _ = lock.acquire(LEFT)) {
         served.add(name);
-        assertThat(++inside).as("at once in one range").isEqualTo(1);
+        assertThat(++holders).as("at once in one range").isEqualTo(1);
         DeterministicScheduler.point();
-        inside--;
+        holders--;
       }
     }
   }
 
   @Test
   void aRangeIsGrantedExclusivelyInRequestOrder() {
-    assertThat(ScheduleExplorer.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
+    assertThat(ScheduleExplorer.of(RangeLockContention.class).explore(2)).isGreaterThan(500);
   }
 
   @Tag("slow")
@@ -151,7 +152,7 @@ class AccessInterleavingsTest {
             "        if (earlier.overlaps(mine)) {\n          mine.ahead++;",
             "        if (earlier.overlaps(mine) && earlier.ahead == 0) {\n"
                 + "          mine.ahead++;");
-    assertThatThrownBy(() -> ScheduleExplorer.of(FourOfARangeLock.class, overtaking).explore(2))
+    assertThatThrownBy(() -> ScheduleExplorer.of(RangeLockContention.class, overtaking).explore(2))
         .hasStackTraceContaining("at once in one range");
   }
 
@@ -159,7 +160,7 @@ class AccessInterleavingsTest {
    * A write that runs while another node fails a member and dies before any superblock records the
    * failure.
    */
-  static final class WriteBesideAnInterruptedChange implements Program {
+  static final class WriteDuringInterruptedChange implements Program {
     private final Set<Member> written = new HashSet<>();
 
     @Override
@@ -173,7 +174,7 @@ class AccessInterleavingsTest {
               ClusterPort.singleNode(),
               false,
               env(_ -> {})); // The write must wait for the other node's change.
-      members.committer().setApplier(new MemberSetManagerTest.Superblocks());
+      members.committer().setApplier(new MemberSetManagerTest.FakeSuperblockWriter());
       var suspended = new SuspendedWriteRanges(true, Ticker.systemTicker());
       var writes =
           new MemberWriteDispatcher(
@@ -215,7 +216,7 @@ class AccessInterleavingsTest {
             MirroredWriteOperation.class,
             "    gate.exit();\n  }\n",
             "    gate.exit();\n    io.mirrorctl.core.schedule.DeterministicScheduler.point();\n  }\n");
-    assertThat(ScheduleExplorer.of(WriteBesideAnInterruptedChange.class, late).explore(2))
+    assertThat(ScheduleExplorer.of(WriteDuringInterruptedChange.class, late).explore(2))
         .isGreaterThan(80);
   }
 }

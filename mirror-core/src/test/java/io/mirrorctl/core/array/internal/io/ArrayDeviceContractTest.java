@@ -17,13 +17,14 @@ import org.junit.jupiter.api.Nested;
 /** Tests that an array fulfills the contract of a block device. */
 class ArrayDeviceContractTest {
 
-  private static WholeArray array(int sector, Set<DeviceFeature> features) throws IOException {
+  private static ArrayClosingDevice array(int sector, Set<DeviceFeature> features)
+      throws IOException {
     List<SimDisk> disks =
         List.of(new SimDisk("disk0", 56L << 20, sector), new SimDisk("disk1", 56L << 20, sector));
     disks.forEach(disk -> disk.features(features));
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     LocalMirror mirror = ArrayRig.assemble(disks);
-    return new WholeArray(mirror, mirror.device());
+    return new ArrayClosingDevice(mirror, mirror.device());
   }
 
   @Nested
@@ -47,15 +48,15 @@ class ArrayDeviceContractTest {
     @Override
     protected BlockDevice open() throws IOException {
       LocalMirror mirror = array(4096, EnumSet.of(DeviceFeature.FAST_ZEROES)).mirror;
-      return new WholeArray(mirror, mirror.array().unalignedDevice());
+      return new ArrayClosingDevice(mirror, mirror.array().unalignedDevice());
     }
   }
 
   /** A device that closes the array when it is closed. */
-  private static final class WholeArray extends ForwardingDevice {
+  private static final class ArrayClosingDevice extends ForwardingDevice {
     private final LocalMirror mirror;
 
-    WholeArray(LocalMirror mirror, BlockDevice device) {
+    ArrayClosingDevice(LocalMirror mirror, BlockDevice device) {
       super(device);
       this.mirror = mirror;
     }

@@ -54,7 +54,7 @@ class AsyncArrayIoPathTest {
    * An offset in a chunk that has never been written. The same holds at the same distance beyond
    * it.
    */
-  private static final long FRESH = 10 * ArrayRig.CHUNK;
+  private static final long UNWRITTEN_OFFSET = 10 * ArrayRig.CHUNK;
 
   private final ExecutorService threads = Executors.newCachedThreadPool();
   private final Batch batch = Batch.withoutFiles();
@@ -110,11 +110,11 @@ class AsyncArrayIoPathTest {
   void disksWithoutAsynchronousIoUseABoundedNumberOfThreads() throws Exception {
     List<SimDisk> plain = ArrayRig.newDisks(2);
     try (LocalMirror other = ArrayRig.assemble(ArrayOptions.DEFAULT, plain)) {
-      var answer = new CountDownLatch(1);
+      var releaseReads = new CountDownLatch(1);
       for (SimDisk disk : plain) {
         disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.READ) {
-            ClusteredArrayRig.awaitUninterruptibly(answer);
+            ClusteredArrayRig.awaitUninterruptibly(releaseReads);
           }
         });
       }
@@ -126,7 +126,7 @@ class AsyncArrayIoPathTest {
           batch.submit();
         }
       } finally {
-        answer.countDown();
+        releaseReads.countDown();
       }
       assertThat(started).isEqualTo(AsyncArrayIoPath.MAX_THREADS);
       for (int i = 0; i < started; i++) {
@@ -178,13 +178,13 @@ class AsyncArrayIoPathTest {
   }
 
   /** Returns the sectors of a disk that hold the array's bitmap bits. */
-  private static SectorRange bits(SimDisk disk) throws IOException {
+  private static SectorRange bitmapSectors(SimDisk disk) throws IOException {
     Superblock own = ArrayRig.superblock(disk);
     return SectorRange.ofLength(own.superOffset() + own.bitmapOffset(), 8);
   }
 
-  private StuckDisk withStuckBits(SimDisk disk) throws IOException {
-    SectorRange bits = bits(disk);
+  private StuckDisk blockBitmapWrites(SimDisk disk) throws IOException {
+    SectorRange bits = bitmapSectors(disk);
     return new StuckDisk(
         disk, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == bits.startBytes());
   }
@@ -192,57 +192,57 @@ class AsyncArrayIoPathTest {
   /** The write does not even go to a member whose bit is already durable. */
   @Test
   void theFirstWriteOfAChunkGoesToNoMemberBeforeItsBit() throws Exception {
-    try (var stuck = withStuckBits(disks.get(1))) {
-      assertThat(startWrite(FRESH, 5)).isTrue();
-      assertThat(startWrite(FRESH + BLOCK, 6)).isTrue();
+    try (var stuck = blockBitmapWrites(disks.get(1))) {
+      assertThat(startWrite(UNWRITTEN_OFFSET, 5)).isTrue();
+      assertThat(startWrite(UNWRITTEN_OFFSET + BLOCK, 6)).isTrue();
       batch.submit();
       Awaitility.await().until(() -> stuck.stuck() == 1);
-      assertThat(startWrite(FRESH, 7)).as("another write has the range").isFalse();
+      assertThat(startWrite(UNWRITTEN_OFFSET, 7)).as("another write has the range").isFalse();
       assertThat(outcomes).isEmpty();
       for (SimDisk disk : disks) {
-        assertThat(disk.peek(dataStart(disk) + FRESH, 2 * BLOCK)).containsOnly(0);
+        assertThat(disk.peek(dataStart(disk) + UNWRITTEN_OFFSET, 2 * BLOCK)).containsOnly(0);
       }
     }
     assertDone(2);
-    assertThat(read(mirror, FRESH, BLOCK)).isEqualTo(bytes(5, BLOCK));
-    assertThat(read(mirror, FRESH + BLOCK, BLOCK)).isEqualTo(bytes(6, BLOCK));
+    assertThat(read(mirror, UNWRITTEN_OFFSET, BLOCK)).isEqualTo(bytes(5, BLOCK));
+    assertThat(read(mirror, UNWRITTEN_OFFSET + BLOCK, BLOCK)).isEqualTo(bytes(6, BLOCK));
     assertEqualData(disks.get(0), disks.get(1));
   }
 
   @Test
   void aMemberThatFailsTheBitmapUpdateOfAFirstWriteIsExcluded() throws Exception {
-    disks.get(1).inject(SimFault.writes(bits(disks.get(1)), IoFailure.MEDIUM));
-    assertThat(startWrite(FRESH, 5)).isTrue();
+    disks.get(1).inject(SimFault.writes(bitmapSectors(disks.get(1)), IoFailure.MEDIUM));
+    assertThat(startWrite(UNWRITTEN_OFFSET, 5)).isTrue();
     batch.submit();
     assertDone(1);
     assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.Faulty.class);
-    assertThat(read(mirror, FRESH, BLOCK)).isEqualTo(bytes(5, BLOCK));
+    assertThat(read(mirror, UNWRITTEN_OFFSET, BLOCK)).isEqualTo(bytes(5, BLOCK));
   }
 
   @Test
   void aFirstWriteWhoseBitFailsOnAllMembersIsTriedOnceMore() throws Exception {
     for (SimDisk disk : disks) {
-      disk.inject(SimFault.writes(bits(disk), IoFailure.MEDIUM).once());
+      disk.inject(SimFault.writes(bitmapSectors(disk), IoFailure.MEDIUM).once());
     }
-    assertThat(startWrite(FRESH, 5)).isTrue();
+    assertThat(startWrite(UNWRITTEN_OFFSET, 5)).isTrue();
     batch.submit();
     assertDone(1);
     assertEqualData(disks.get(0), disks.get(1));
 
     for (SimDisk disk : disks) {
-      disk.inject(SimFault.writes(bits(disk), IoFailure.MEDIUM).times(2));
+      disk.inject(SimFault.writes(bitmapSectors(disk), IoFailure.MEDIUM).times(2));
     }
-    assertThat(startWrite(2 * FRESH, 5)).isTrue();
+    assertThat(startWrite(2 * UNWRITTEN_OFFSET, 5)).isTrue();
     batch.submit();
     assertThat(outcomes.take()).isInstanceOf(Transfer.Failed.class);
-    write(mirror, 2 * FRESH, 6, BLOCK);
+    write(mirror, 2 * UNWRITTEN_OFFSET, 6, BLOCK);
   }
 
   @Test
   void aStopWaitsForAFirstWriteThatHasNoBitYet() throws Exception {
     Future<?> stopped;
-    try (var stuck = withStuckBits(disks.get(1))) {
-      assertThat(startWrite(FRESH, 5)).isTrue();
+    try (var stuck = blockBitmapWrites(disks.get(1))) {
+      assertThat(startWrite(UNWRITTEN_OFFSET, 5)).isTrue();
       batch.submit();
       Awaitility.await().until(() -> stuck.stuck() == 1);
       stopped =
@@ -256,7 +256,7 @@ class AsyncArrayIoPathTest {
     }
     stopped.get();
     SimDisk first = disks.get(0).reopen();
-    assertThat(first.peek(dataStart(first) + FRESH, BLOCK)).isEqualTo(bytes(5, BLOCK));
+    assertThat(first.peek(dataStart(first) + UNWRITTEN_OFFSET, BLOCK)).isEqualTo(bytes(5, BLOCK));
     assertEqualData(first, disks.get(1).reopen());
     assertAllDone();
   }
@@ -264,13 +264,13 @@ class AsyncArrayIoPathTest {
   /** The client may have resent the write on another connection. */
   @Test
   void aFirstWriteWhoseClientHasLeftMeanwhileDoesNotBegin() throws Exception {
-    var left = new AtomicBoolean();
-    try (var stuck = withStuckBits(disks.get(1))) {
+    var clientLeft = new AtomicBoolean();
+    try (var stuck = blockBitmapWrites(disks.get(1))) {
       var write =
           new Transfer.Write(false) {
             @Override
             public boolean mayBegin() {
-              return !left.get();
+              return !clientLeft.get();
             }
 
             @Override
@@ -278,14 +278,14 @@ class AsyncArrayIoPathTest {
               outcomes.add(outcome);
             }
           };
-      assertThat(mirror.device().start(batch, FRESH, filled(5, BLOCK), write)).isTrue();
+      assertThat(mirror.device().start(batch, UNWRITTEN_OFFSET, filled(5, BLOCK), write)).isTrue();
       batch.submit();
       Awaitility.await().until(() -> stuck.stuck() == 1);
-      left.set(true);
+      clientLeft.set(true);
     }
     assertThat(outcomes.take()).isEqualTo(Transfer.Outcome.UNFINISHED);
-    assertThat(read(mirror, FRESH, BLOCK)).containsOnly(0);
-    write(mirror, FRESH, 6, BLOCK);
+    assertThat(read(mirror, UNWRITTEN_OFFSET, BLOCK)).containsOnly(0);
+    write(mirror, UNWRITTEN_OFFSET, 6, BLOCK);
   }
 
   /** The write is acknowledged once the failure of the other member is recorded on disk. */

@@ -56,7 +56,7 @@ class AsyncCompletionTest {
   }
 
   @AfterEach
-  void endThreads() {
+  void shutDownThreads() {
     threads.shutdownNow();
   }
 
@@ -67,7 +67,7 @@ class AsyncCompletionTest {
     return mirror;
   }
 
-  private static void breakListener(LocalMirror mirror) {
+  private static void addThrowingListener(LocalMirror mirror) {
     mirror
         .array()
         .listen(event -> {
@@ -78,7 +78,7 @@ class AsyncCompletionTest {
   @Test
   void aReadCompletesEvenIfAListenerThrows() throws Exception {
     try (LocalMirror mirror = assemble()) {
-      breakListener(mirror);
+      addThrowingListener(mirror);
       for (SimDisk disk : disks) {
         disk.inject(SimFault.reads(onDisk(disk, 0, BLOCK), IoFailure.MEDIUM));
       }
@@ -92,7 +92,7 @@ class AsyncCompletionTest {
   @Test
   void aWriteCompletesEvenIfAListenerThrows() throws Exception {
     try (LocalMirror mirror = assemble()) {
-      breakListener(mirror);
+      addThrowingListener(mirror);
       for (SimDisk disk : disks) {
         disk.inject(SimFault.writes(onDisk(disk, 0, BLOCK), IoFailure.MEDIUM));
       }
@@ -109,8 +109,9 @@ class AsyncCompletionTest {
   @Test
   void aReadIntoABufferThatCannotBeFilledDoesNotBegin() throws Exception {
     try (LocalMirror mirror = assemble()) {
-      ByteBuffer full = ByteBuffer.allocate(BLOCK).asReadOnlyBuffer();
-      assertThat(mirror.device().start(batch, 0, full, Transfer.read(outcomes::add))).isFalse();
+      ByteBuffer readOnlyBuffer = ByteBuffer.allocate(BLOCK).asReadOnlyBuffer();
+      assertThat(mirror.device().start(batch, 0, readOnlyBuffer, Transfer.read(outcomes::add)))
+          .isFalse();
       batch.submit();
     }
     assertThat(outcomes).isEmpty();
@@ -119,16 +120,17 @@ class AsyncCompletionTest {
   /** The first disk is slow to respond to the read, and the driver of the other disk has a bug. */
   @Test
   void aReadCompletesEvenIfItHitsABug() throws Exception {
-    SimDisk late;
+    SimDisk slowDisk;
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       write(mirror, 0, 1, BLOCK);
-      late = ArrayRig.readerOf(mirror, disks, 0);
+      slowDisk = ArrayRig.readerOf(mirror, disks, 0);
     }
     List<BlockDevice> devices = new ArrayList<>();
     boolean[] broken = new boolean[1];
-    SimDisk reader = late.reopen();
+    SimDisk reader = slowDisk.reopen();
     for (SimDisk disk : disks) {
-      devices.add(disk == late ? new AsyncBatchDisk(reader, threads) : broken(disk, broken));
+      devices.add(
+          disk == slowDisk ? new AsyncBatchDisk(reader, threads) : throwingDevice(disk, broken));
     }
     try (LocalMirror mirror = ArrayRig.assemble(devices)) {
       long data = dataStart(reader);
@@ -145,11 +147,11 @@ class AsyncCompletionTest {
     }
   }
 
-  private static BlockDevice broken(SimDisk disk, boolean[] now) {
+  private static BlockDevice throwingDevice(SimDisk disk, boolean[] shouldThrow) {
     return new ForwardingDevice(disk.reopen()) {
       @Override
       public void read(long offset, ByteBuffer into) throws IOException {
-        if (now[0]) {
+        if (shouldThrow[0]) {
           throw new IllegalStateException("planted");
         }
         super.read(offset, into);

@@ -12,7 +12,7 @@ import java.io.IOException;
 import org.junit.jupiter.api.Test;
 
 class BadBlocksTest {
-  private static SectorRange place(int number) {
+  private static SectorRange rangeAt(int number) {
     return SectorRange.ofLength(10_000 + number * 16L, 8);
   }
 
@@ -23,21 +23,21 @@ class BadBlocksTest {
     Superblock own = ArrayRig.superblock(disk);
     var blocks = new BadBlocks(BadBlockLog.EMPTY);
     int added = 0;
-    while (blocks.addIfFits(BadBlockLog.of(place(added)), own)) {
+    while (blocks.addIfFits(BadBlockLog.of(rangeAt(added)), own)) {
       added++;
     }
     assertThat(added).isEqualTo(512);
-    assertThat(blocks.log().overlaps(place(added))).isFalse();
+    assertThat(blocks.log().overlaps(rangeAt(added))).isFalse();
     blocks.recordStored(blocks.storableLog(own));
 
-    blocks.recordWrite(SectorRange.ofLength(place(3).start() + 2, 1));
+    blocks.recordWrite(SectorRange.ofLength(rangeAt(3).start() + 2, 1));
 
-    assertThat(blocks.overlaps(SectorRange.ofLength(place(3).start() + 2, 1))).isFalse();
+    assertThat(blocks.overlaps(SectorRange.ofLength(rangeAt(3).start() + 2, 1))).isFalse();
     BadBlockLog stored = blocks.storableLog(own);
     for (int number = 0; number < added; number++) {
-      assertThat(BadBlockLog.of(place(number)).without(stored).isEmpty()).isTrue();
+      assertThat(BadBlockLog.of(rangeAt(number)).without(stored).isEmpty()).isTrue();
     }
-    blocks.recordWrite(place(7));
+    blocks.recordWrite(rangeAt(7));
     assertThat(blocks.storableLog(own)).isEqualTo(blocks.log());
   }
 }

@@ -68,7 +68,7 @@ class ClientLeaseTest {
 
   /** A modification of the second block, and possibly of other blocks. */
   interface Change {
-    void make(BlockDevice device) throws IOException;
+    void applyTo(BlockDevice device) throws IOException;
   }
 
   static Stream<Change> changes() {
@@ -91,36 +91,36 @@ class ClientLeaseTest {
   @ParameterizedTest
   @MethodSource("changes")
   void anExpiredRequestDoesNotOverwriteNewerData(Change change) throws Exception {
-    var inside = new CountDownLatch(1);
-    var go = new CountDownLatch(1);
+    var writeEntered = new CountDownLatch(1);
+    var releaseWrite = new CountDownLatch(1);
     disks
         .getFirst()
         .setHook(operation -> {
-          if (operation.kind() == SimOperation.Kind.WRITE && inside.getCount() > 0) {
-            inside.countDown();
-            Uninterruptibles.awaitUninterruptibly(go);
+          if (operation.kind() == SimOperation.Kind.WRITE && writeEntered.getCount() > 0) {
+            writeEntered.countDown();
+            Uninterruptibles.awaitUninterruptibly(releaseWrite);
           }
         });
-    CompletableFuture<Void> first = begin(device -> device.write(0, filled(2, 4 * BLOCK)));
-    inside.await();
+    CompletableFuture<Void> first = applyAsync(device -> device.write(0, filled(2, 4 * BLOCK)));
+    writeEntered.await();
     Thread[] late = new Thread[1];
-    CompletableFuture<Void> waits =
-        begin(device -> {
+    CompletableFuture<Void> queuedRequest =
+        applyAsync(device -> {
           late[0] = Thread.currentThread();
           Void _ =
               lease.run(() -> {
-                change.make(device);
+                change.applyTo(device);
                 return null;
               });
         });
     Awaitility.await().until(() -> late[0] != null && late[0].getState() == Thread.State.WAITING);
     valid.set(false);
-    CompletableFuture<Void> newer = begin(device -> device.write(BLOCK, filled(3, BLOCK)));
-    go.countDown();
+    CompletableFuture<Void> newer = applyAsync(device -> device.write(BLOCK, filled(3, BLOCK)));
+    releaseWrite.countDown();
 
     first.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     newer.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
-    assertThatThrownBy(() -> waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
+    assertThatThrownBy(() -> queuedRequest.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .rootCause()
         .isInstanceOf(ClientLivenessCheck.ExpiredException.class);
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(3, BLOCK));
@@ -128,11 +128,11 @@ class ClientLeaseTest {
     assertEqualData(disks.get(0), disks.get(1));
   }
 
-  private CompletableFuture<Void> begin(Change change) {
+  private CompletableFuture<Void> applyAsync(Change change) {
     return CompletableFuture.runAsync(
         () -> {
           try {
-            change.make(mirror.device());
+            change.applyTo(mirror.device());
           } catch (IOException e) {
             throw new IllegalStateException(e);
           }
@@ -145,7 +145,7 @@ class ClientLeaseTest {
   void aRequestWithAValidLeaseIsExecuted(Change change) throws Exception {
     Void _ =
         lease.run(() -> {
-          change.make(mirror.device());
+          change.applyTo(mirror.device());
           return null;
         });
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isNotEqualTo(bytes(1, BLOCK));

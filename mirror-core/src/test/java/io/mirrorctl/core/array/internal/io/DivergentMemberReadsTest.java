@@ -52,7 +52,7 @@ class DivergentMemberReadsTest {
   private final ExecutorService clients = Executors.newCachedThreadPool();
 
   @AfterEach
-  void endClients() {
+  void shutDownClients() {
     clients.shutdownNow();
   }
 
@@ -80,10 +80,10 @@ class DivergentMemberReadsTest {
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
       SimDisk lost = disks.get(0);
-      SimDisk stays = disks.get(1);
-      SectorRange block = onDisk(stays, 0, 4096);
+      SimDisk survivor = disks.get(1);
+      SectorRange block = onDisk(survivor, 0, 4096);
       lost.inject(SimFault.writes(onDisk(lost, 0, 4096), IoFailure.MEDIUM).once());
-      stays.setHook(operation -> {
+      survivor.setHook(operation -> {
         if (operation.changes(BITMAP)) {
           recording.countDown();
           await(go);
@@ -109,7 +109,7 @@ class DivergentMemberReadsTest {
       assertThat(read.get()).isEqualTo(bytes(2, 4096));
       write.get();
       assertThat(state(mirror, lost)).isInstanceOf(MemberState.Faulty.class);
-      assertThat(superblock(stays).roleOf(0)).isNotZero();
+      assertThat(superblock(survivor).roleOf(0)).isNotZero();
     }
   }
 
@@ -142,26 +142,26 @@ class DivergentMemberReadsTest {
     }
   }
 
-  private interface OnRead {
+  private interface ReadAction {
     void run(BlockDevice device, long offset, ByteBuffer into) throws Exception;
   }
 
   /** A device that runs a given action instead of the first read of a range. */
-  private static final class Interposed extends ForwardingDevice {
+  private static final class ReadInterceptingDevice extends ForwardingDevice {
     private final SimDisk disk;
     private final long at;
     private final AtomicBoolean fired = new AtomicBoolean(true);
-    private final CountDownLatch over = new CountDownLatch(1);
-    private volatile OnRead instead;
+    private final CountDownLatch actionDone = new CountDownLatch(1);
+    private volatile ReadAction action;
 
-    Interposed(SimDisk disk) throws IOException {
+    ReadInterceptingDevice(SimDisk disk) throws IOException {
       super(disk);
       this.disk = disk;
       this.at = onDisk(disk, 0, 512).startBytes();
     }
 
-    void arm(OnRead next) {
-      instead = next;
+    void arm(ReadAction next) {
+      action = next;
       fired.set(false);
     }
 
@@ -172,13 +172,13 @@ class DivergentMemberReadsTest {
         return;
       }
       try {
-        instead.run(disk, offset, into);
+        action.run(disk, offset, into);
       } catch (IOException e) {
         throw e;
       } catch (Exception e) {
         throw new AssertionError(e);
       } finally {
-        over.countDown();
+        actionDone.countDown();
       }
     }
   }
@@ -187,26 +187,27 @@ class DivergentMemberReadsTest {
    * Reads until the second disk receives a request; reads of a consistent block alternate between
    * the disks. If the second disk is slow, the first disk may serve the read.
    */
-  private static void readFrom(Interposed second, LocalMirror mirror) throws IOException {
+  private static void readFrom(ReadInterceptingDevice second, LocalMirror mirror)
+      throws IOException {
     for (int i = 0; i < 1000 && !second.fired.get(); i++) {
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(1, 4096));
     }
     assertThat(second.fired).isTrue();
-    await(second.over);
+    await(second.actionDone);
   }
 
-  private static final ArrayOptions IN_TURNS =
+  private static final ArrayOptions BALANCED_READS =
       ArrayOptions.DEFAULT.withReadPolicy(ReadPolicy.BALANCED);
 
   @Test
   void aReadThatAFailedWriteAndItsResyncOvertookIsReadAgain() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    Interposed second = new Interposed(disks.get(1));
-    try (LocalMirror mirror = assemble(IN_TURNS, List.of(disks.get(0), second))) {
+    ReadInterceptingDevice second = new ReadInterceptingDevice(disks.get(1));
+    try (LocalMirror mirror = assemble(BALANCED_READS, List.of(disks.get(0), second))) {
       write(mirror, 0, 1, 4096);
       second.arm((device, offset, into) -> {
         mirror.sync().pause();
-        asAnother(() -> failWrite(mirror, disks, 0));
+        runAsOtherClient(() -> failWrite(mirror, disks, 0));
         device.read(offset, into);
         mirror.sync().resume();
         awaitInSync(mirror);
@@ -219,12 +220,12 @@ class DivergentMemberReadsTest {
   @Test
   void aReadErrorIsNotServedByTheMemberThatTookPartOfAFailedWrite() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    Interposed second = new Interposed(disks.get(1));
-    try (LocalMirror mirror = assemble(IN_TURNS, List.of(disks.get(0), second))) {
+    ReadInterceptingDevice second = new ReadInterceptingDevice(disks.get(1));
+    try (LocalMirror mirror = assemble(BALANCED_READS, List.of(disks.get(0), second))) {
       write(mirror, 0, 1, 4096);
       second.arm((_, _, _) -> {
         mirror.sync().pause();
-        asAnother(() -> failWrite(mirror, disks, 0));
+        runAsOtherClient(() -> failWrite(mirror, disks, 0));
         throw new DeviceException(IoFailure.MEDIUM, "planted");
       });
       readFrom(second, mirror);
@@ -238,7 +239,7 @@ class DivergentMemberReadsTest {
     void run() throws Exception;
   }
 
-  private void asAnother(Work work) throws Exception {
+  private void runAsOtherClient(Work work) throws Exception {
     clients
         .submit(() -> {
           work.run();
@@ -250,16 +251,16 @@ class DivergentMemberReadsTest {
   // ---- bad-block logs
 
   /**
-   * Fills the first 64 KiB of both disks with 1, but records the first 4 KiB of {@code sick} in its
-   * bad-block log.
+   * Fills the first 64 KiB of both disks with 1, but records the first 4 KiB of {@code badDisk} in
+   * its bad-block log.
    */
-  private static void fillAndLogBadBlock(List<SimDisk> disks, SimDisk sick) throws IOException {
+  private static void fillAndLogBadBlock(List<SimDisk> disks, SimDisk badDisk) throws IOException {
     for (SimDisk disk : disks) {
       disk.corrupt(onDisk(disk, 0, 512).startBytes(), bytes(1, 65536));
     }
-    SectorRange bad = onDisk(sick, 0, 4096);
-    sick.corrupt(bad.startBytes(), bytes(0xbb, 4096));
-    logBad(sick, bad);
+    SectorRange bad = onDisk(badDisk, 0, 4096);
+    badDisk.corrupt(bad.startBytes(), bytes(0xbb, 4096));
+    logBad(badDisk, bad);
   }
 
   @Test

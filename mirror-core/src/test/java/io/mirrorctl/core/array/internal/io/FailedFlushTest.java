@@ -49,7 +49,7 @@ class FailedFlushTest {
     });
   }
 
-  private static void nextFlushTellsItAndTheOneAfterIsGood(LocalMirror mirror) throws Exception {
+  private static void assertLossReportedOnce(LocalMirror mirror) throws Exception {
     assertThatThrownBy(mirror::flush)
         .isInstanceOf(DeviceException.class)
         .hasMessageContaining("may be lost");
@@ -82,7 +82,7 @@ class FailedFlushTest {
       assertThatThrownBy(mirror::flush)
           .isInstanceOfSatisfying(
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.CLOSED));
-      nextFlushTellsItAndTheOneAfterIsGood(mirror);
+      assertLossReportedOnce(mirror);
     }
   }
 
@@ -104,7 +104,7 @@ class FailedFlushTest {
                       event instanceof ArrayEvent.SyncFinished finished
                           && finished.outcome().contains("planted")));
       assertThat(state(mirror, disks.get(0))).isInstanceOf(MemberState.InSync.class);
-      nextFlushTellsItAndTheOneAfterIsGood(mirror);
+      assertLossReportedOnce(mirror);
     }
     assertThat(superblock(reopen(disks).get(0)).isClean()).isFalse();
   }
@@ -121,7 +121,7 @@ class FailedFlushTest {
       disks.forEach(FailedFlushTest::failNextFlush);
       assertThatThrownBy(() -> write(mirror, secondPage - chunk, 2, 2 * chunk))
           .hasMessageContaining("planted");
-      nextFlushTellsItAndTheOneAfterIsGood(mirror);
+      assertLossReportedOnce(mirror);
       mirror.array().clearIdleBits();
       assertThat(mirror.array().status().dirtyChunks()).isPositive();
     }
@@ -134,7 +134,7 @@ class FailedFlushTest {
       write(mirror, 0, 1, 4096);
       disks.forEach(FailedFlushTest::failNextFlush);
       assertThatThrownBy(() -> mirror.array().clearIdleBits()).hasMessageContaining("planted");
-      nextFlushTellsItAndTheOneAfterIsGood(mirror);
+      assertLossReportedOnce(mirror);
       mirror.array().clearIdleBits();
       assertThat(mirror.array().status().dirtyChunks()).isEqualTo(1);
     }

@@ -13,13 +13,13 @@ class ReadMemberSelectorTest {
   @Test
   void aSlowReadOfASharedArrayIsNotRedirected() throws Exception {
     try (InProcessTestCluster cluster = new InProcessTestCluster(clustered(2))) {
-      ArrayInternals parts = ArrayInternals.of(cluster.joinIdle().array());
-      MemberSet members = parts.members().current();
-      var choice = parts.readers();
-      ReadMemberSelector.Part read = choice.splitByMember(members, 0, 4096, 1, false).getFirst();
+      ArrayInternals internals = ArrayInternals.of(cluster.joinIdle().array());
+      MemberSet members = internals.members().current();
+      var selector = internals.readers();
+      ReadMemberSelector.Part read = selector.splitByMember(members, 0, 4096, 1, false).getFirst();
 
       assertThat(members.inSync()).hasSize(2);
-      assertThat(choice.hasAlternative(members, read)).as("may be redirected").isFalse();
+      assertThat(selector.hasAlternative(members, read)).as("may be redirected").isFalse();
     }
   }
 }

@@ -60,7 +60,7 @@ class ReadPolicyTest {
   }
 
   @AfterEach
-  void open() {
+  void openGates() {
     gates.forEach(Gate::close);
   }
 
@@ -104,7 +104,7 @@ class ReadPolicyTest {
   }
 
   /** Returns an offset that is read from the second disk while it is not being written. */
-  private long placeOfSecond(LocalMirror mirror) throws IOException {
+  private long offsetServedBySecondDisk(LocalMirror mirror) throws IOException {
     for (long at = 0; at < mirror.sizeBytes(); at += ReadBalancingStrategy.UNIT_BYTES) {
       if (readerOf(mirror, disks, at).equals(disks.get(1))) {
         return at;
@@ -113,15 +113,15 @@ class ReadPolicyTest {
     throw new AssertionError("no unit is read from the second disk");
   }
 
-  private long onDisk(long place) throws IOException {
-    return ArrayRig.superblock(disks.getFirst()).dataOffset() * SectorRange.SECTOR_BYTES + place;
+  private long onDisk(long offset) throws IOException {
+    return ArrayRig.superblock(disks.getFirst()).dataOffset() * SectorRange.SECTOR_BYTES + offset;
   }
 
-  private static CompletableFuture<Void> writing(LocalMirror mirror, long place, int fill) {
+  private static CompletableFuture<Void> writeOnThread(LocalMirror mirror, long offset, int fill) {
     return CompletableFuture.runAsync(
         () -> {
           try {
-            ArrayRig.write(mirror, place, fill, 4096);
+            ArrayRig.write(mirror, offset, fill, 4096);
           } catch (IOException e) {
             throw new java.io.UncheckedIOException(e);
           }
@@ -129,11 +129,11 @@ class ReadPolicyTest {
         THREADS);
   }
 
-  private static CompletableFuture<Byte> reading(LocalMirror mirror, long place) {
+  private static CompletableFuture<Byte> readOnThread(LocalMirror mirror, long offset) {
     return CompletableFuture.supplyAsync(
         () -> {
           try {
-            return read(mirror, place, 4096)[0];
+            return read(mirror, offset, 4096)[0];
           } catch (IOException e) {
             throw new java.io.UncheckedIOException(e);
           }
@@ -141,11 +141,11 @@ class ReadPolicyTest {
         THREADS);
   }
 
-  private static CompletableFuture<Byte> started(LocalMirror mirror, long place) {
+  private static CompletableFuture<Byte> startAsyncRead(LocalMirror mirror, long offset) {
     ByteBuffer into = ByteBuffer.allocate(4096);
     Batch batch = Batch.withoutFiles();
     var end = new CompletableFuture<Transfer.Outcome>();
-    assertThat(mirror.device().start(batch, place, into, Transfer.read(end::complete))).isTrue();
+    assertThat(mirror.device().start(batch, offset, into, Transfer.read(end::complete))).isTrue();
     batch.submit();
     return end.thenApply(outcome -> {
       assertThat(outcome).isEqualTo(Transfer.Outcome.DONE);
@@ -157,38 +157,39 @@ class ReadPolicyTest {
   @EnumSource(names = {"LOCAL", "BALANCED"})
   void aRangeWithAWriteInFlightIsReadFromTheResyncSource(ReadPolicy policy) throws Exception {
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withReadPolicy(policy), disks);
-        AutoCloseable _ = this::open) {
-      long place = policy == ReadPolicy.LOCAL ? placeOfSecond(mirror) : 0;
-      ArrayRig.write(mirror, place, 1, 4096);
-      Gate gate = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(place)));
-      CompletableFuture<Void> write = writing(mirror, place, 2);
+        AutoCloseable _ = this::openGates) {
+      long offset = policy == ReadPolicy.LOCAL ? offsetServedBySecondDisk(mirror) : 0;
+      ArrayRig.write(mirror, offset, 1, 4096);
+      Gate gate = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(offset)));
+      CompletableFuture<Void> write = writeOnThread(mirror, offset, 2);
       gate.awaitHeld();
-      awaitThat(() -> disks.get(1).peek(onDisk(place), 1)[0] == 2);
+      awaitThat(() -> disks.get(1).peek(onDisk(offset), 1)[0] == 2);
       for (int i = 0; i < 4; i++) {
-        assertThat(read(mirror, place, 4096)).containsOnly(1);
+        assertThat(read(mirror, offset, 4096)).containsOnly(1);
       }
       gate.close();
       write.join();
-      assertThat(read(mirror, place, 4096)).containsOnly(2);
+      assertThat(read(mirror, offset, 4096)).containsOnly(2);
     }
   }
 
   @ParameterizedTest(name = "started without a thread: {0}")
   @ValueSource(booleans = {false, true})
-  void aReadIsRepeatedIfAnOverlappingWriteStartsDuringIt(boolean starts) throws Exception {
-    List<AsyncBatchDisk> starting =
+  void aReadIsRepeatedIfAnOverlappingWriteStartsDuringIt(boolean async) throws Exception {
+    List<AsyncBatchDisk> asyncDisks =
         disks.stream().map(disk -> new AsyncBatchDisk(disk, THREADS)).toList();
-    try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT, starting);
-        AutoCloseable _ = this::open) {
-      long place = placeOfSecond(mirror);
-      ArrayRig.write(mirror, place, 1, 4096);
-      Gate second = new Gate(disks.get(1), at(SimOperation.Kind.READ, onDisk(place)));
-      CompletableFuture<Byte> read = starts ? started(mirror, place) : reading(mirror, place);
+    try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT, asyncDisks);
+        AutoCloseable _ = this::openGates) {
+      long offset = offsetServedBySecondDisk(mirror);
+      ArrayRig.write(mirror, offset, 1, 4096);
+      Gate second = new Gate(disks.get(1), at(SimOperation.Kind.READ, onDisk(offset)));
+      CompletableFuture<Byte> read =
+          async ? startAsyncRead(mirror, offset) : readOnThread(mirror, offset);
       second.awaitHeld();
-      Gate first = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(place)));
-      CompletableFuture<Void> write = writing(mirror, place, 2);
+      Gate first = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(offset)));
+      CompletableFuture<Void> write = writeOnThread(mirror, offset, 2);
       first.awaitHeld();
-      awaitThat(() -> disks.get(1).peek(onDisk(place), 1)[0] == 2);
+      awaitThat(() -> disks.get(1).peek(onDisk(offset), 1)[0] == 2);
       second.close();
       assertThat(read.join()).as("the second disk has 2 already").isEqualTo((byte) 1);
       first.close();
@@ -199,17 +200,17 @@ class ReadPolicyTest {
   @Test
   void aClusteredReadGoesToTheSameMemberWhileABlockIsWrittenAndAfterwards() throws Exception {
     try (LocalMirror mirror = assemble(CLUSTERED, disks);
-        AutoCloseable _ = this::open) {
-      long place = placeOfSecond(mirror);
-      ArrayRig.write(mirror, place, 1, 4096);
-      Gate gate = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(place)));
-      CompletableFuture<Void> write = writing(mirror, place, 2);
+        AutoCloseable _ = this::openGates) {
+      long offset = offsetServedBySecondDisk(mirror);
+      ArrayRig.write(mirror, offset, 1, 4096);
+      Gate gate = new Gate(disks.getFirst(), at(SimOperation.Kind.WRITE, onDisk(offset)));
+      CompletableFuture<Void> write = writeOnThread(mirror, offset, 2);
       gate.awaitHeld();
-      awaitThat(() -> disks.get(1).peek(onDisk(place), 1)[0] == 2);
-      assertThat(readerOf(mirror, disks, place)).isEqualTo(disks.get(1));
+      awaitThat(() -> disks.get(1).peek(onDisk(offset), 1)[0] == 2);
+      assertThat(readerOf(mirror, disks, offset)).isEqualTo(disks.get(1));
       gate.close();
       write.join();
-      assertThat(readerOf(mirror, disks, place)).isEqualTo(disks.get(1));
+      assertThat(readerOf(mirror, disks, offset)).isEqualTo(disks.get(1));
     }
   }
 

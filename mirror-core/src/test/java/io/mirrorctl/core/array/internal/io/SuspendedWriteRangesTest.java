@@ -28,7 +28,7 @@ import org.junit.jupiter.api.Timeout;
 class SuspendedWriteRangesTest {
   private static final SectorRange WINDOW = new SectorRange(100, 200);
   private final AtomicLong nanos = new AtomicLong();
-  private final SuspendedWriteRanges list =
+  private final SuspendedWriteRanges suspendedRanges =
       new SuspendedWriteRanges(
           true,
           new Ticker() {
@@ -41,7 +41,7 @@ class SuspendedWriteRangesTest {
   /** T6: a writer checks for windows, sleeps, and then writes into one. */
   @Test
   void noWriteIsInFlightInASuspendedRange() {
-    AtomicInteger inside = new AtomicInteger();
+    AtomicInteger activeWriters = new AtomicInteger();
     AtomicBoolean stop = new AtomicBoolean();
     List<CompletableFuture<Void>> writers = new ArrayList<>();
     for (int writer = 0; writer < 2; writer++) {
@@ -49,23 +49,23 @@ class SuspendedWriteRangesTest {
       writers.add(
           start(() -> {
             while (!stop.get()) {
-              if (list.tryEnter(range)) {
-                inside.incrementAndGet();
+              if (suspendedRanges.tryEnter(range)) {
+                activeWriters.incrementAndGet();
                 LockSupport.parkNanos(1_000); // Long enough for other threads to observe.
-                inside.decrementAndGet();
-                list.exit(range);
+                activeWriters.decrementAndGet();
+                suspendedRanges.exit(range);
               }
               LockSupport.parkNanos(1_000);
             }
           }));
     }
     for (int round = 0; round < 500; round++) {
-      list.suspend(1, List.of(WINDOW));
-      for (int look = 0; look < 5; look++) {
-        assertThat(inside).hasValue(0);
+      suspendedRanges.suspend(1, List.of(WINDOW));
+      for (int probe = 0; probe < 5; probe++) {
+        assertThat(activeWriters).hasValue(0);
         LockSupport.parkNanos(1_000);
       }
-      list.suspend(1, List.of());
+      suspendedRanges.suspend(1, List.of());
       LockSupport.parkNanos(1_000);
     }
     stop.set(true);
@@ -75,28 +75,32 @@ class SuspendedWriteRangesTest {
   /** T2: the end of one node's window opens another's. */
   @Test
   void windowsArePerNodeAndHalfOpen() {
-    list.suspend(1, List.of(WINDOW));
-    list.suspend(2, List.of(new SectorRange(150, 300)));
-    list.suspend(1, List.of());
-    assertThat(list.tryEnter(new SectorRange(199, 201))).as("in slot 2's window").isFalse();
-    assertThat(list.tryEnter(new SectorRange(100, 150))).isTrue();
-    assertThat(list.tryEnter(new SectorRange(300, 301))).isTrue();
-    list.suspend(2, List.of(new SectorRange(400, 500), new SectorRange(600, 700)));
-    assertThat(list.tryEnter(new SectorRange(199, 201))).as("the list is replaced").isTrue();
-    assertThat(list.tryEnter(new SectorRange(450, 451))).isFalse();
-    assertThat(list.tryEnter(new SectorRange(699, 800))).isFalse();
+    suspendedRanges.suspend(1, List.of(WINDOW));
+    suspendedRanges.suspend(2, List.of(new SectorRange(150, 300)));
+    suspendedRanges.suspend(1, List.of());
+    assertThat(suspendedRanges.tryEnter(new SectorRange(199, 201)))
+        .as("in slot 2's window")
+        .isFalse();
+    assertThat(suspendedRanges.tryEnter(new SectorRange(100, 150))).isTrue();
+    assertThat(suspendedRanges.tryEnter(new SectorRange(300, 301))).isTrue();
+    suspendedRanges.suspend(2, List.of(new SectorRange(400, 500), new SectorRange(600, 700)));
+    assertThat(suspendedRanges.tryEnter(new SectorRange(199, 201)))
+        .as("the list is replaced")
+        .isTrue();
+    assertThat(suspendedRanges.tryEnter(new SectorRange(450, 451))).isFalse();
+    assertThat(suspendedRanges.tryEnter(new SectorRange(699, 800))).isFalse();
   }
 
   @Test
   void aWaiterContinuesWhenTheWindowMovesAndFailsWhenTheArrayIsHalted() throws Exception {
-    list.suspend(1, List.of(WINDOW));
-    var first = start(() -> list.awaitFree(WINDOW));
+    suspendedRanges.suspend(1, List.of(WINDOW));
+    var first = start(() -> suspendedRanges.awaitFree(WINDOW));
     assertWaits(first);
-    list.suspend(1, List.of(new SectorRange(200, 300)));
+    suspendedRanges.suspend(1, List.of(new SectorRange(200, 300)));
     finish(first);
-    var second = start(() -> list.awaitFree(new SectorRange(250, 251)));
+    var second = start(() -> suspendedRanges.awaitFree(new SectorRange(250, 251)));
     assertWaits(second);
-    list.fail("the lease is over");
+    suspendedRanges.fail("the lease is over");
     assertThat(second)
         .failsWithin(TestTimeout.AFTER)
         .withThrowableOfType(ExecutionException.class)
@@ -106,17 +110,19 @@ class SuspendedWriteRangesTest {
 
   @Test
   void waitersAreReportedWithTheWaitTimeOfTheFirst() {
-    list.suspend(1, List.of(WINDOW));
-    list.suspend(2, List.of(new SectorRange(500, 600)));
-    assertThat(list.waits()).as("nobody waits").isEmpty();
-    var first = start(() -> list.awaitFree(WINDOW));
-    awaitThat("the first waits", () -> list.waits().size() == 1);
+    suspendedRanges.suspend(1, List.of(WINDOW));
+    suspendedRanges.suspend(2, List.of(new SectorRange(500, 600)));
+    assertThat(suspendedRanges.waits()).as("nobody waits").isEmpty();
+    var first = start(() -> suspendedRanges.awaitFree(WINDOW));
+    awaitThat("the first waits", () -> suspendedRanges.waits().size() == 1);
     nanos.addAndGet(TimeUnit.SECONDS.toNanos(3));
-    var second = start(() -> list.awaitFree(new SectorRange(150, 151)));
-    awaitThat("both wait", () -> list.waits().equals(List.of(new ArrayWait.Suspended(1, 2, 3000))));
-    list.suspend(1, List.of());
+    var second = start(() -> suspendedRanges.awaitFree(new SectorRange(150, 151)));
+    awaitThat(
+        "both wait",
+        () -> suspendedRanges.waits().equals(List.of(new ArrayWait.Suspended(1, 2, 3000))));
+    suspendedRanges.suspend(1, List.of());
     finish(first);
     finish(second);
-    assertThat(list.waits()).isEmpty();
+    assertThat(suspendedRanges.waits()).isEmpty();
   }
 }

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.io;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
-import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ForwardingDevice;
@@ -20,8 +20,8 @@ import org.junit.jupiter.api.Test;
 
 class ThreadExhaustionTest {
   /** A disk whose queue is full, so that the kernel would have had to wait. */
-  private static final class FullQueue extends ForwardingDevice {
-    private FullQueue(SimDisk disk) {
+  private static final class FullQueueDisk extends ForwardingDevice {
+    private FullQueueDisk(SimDisk disk) {
       super(disk);
     }
 
@@ -36,10 +36,10 @@ class ThreadExhaustionTest {
   void aRequestThatWouldBlockInTheKernelWaitsForAThread() throws Exception {
     HostPrerequisites.require(AioEngine.threadBatch().isPresent(), "Linux AIO");
     Env system = Env.system();
-    var asked = new AtomicInteger();
+    var threadRequests = new AtomicInteger();
     Executor io =
         task -> {
-          if (asked.incrementAndGet() <= 3) {
+          if (threadRequests.incrementAndGet() <= 3) {
             throw new OutOfMemoryError("planted: unable to create native thread");
           }
           system.io().execute(task);
@@ -48,12 +48,12 @@ class ThreadExhaustionTest {
     var disk = new SimDisk("disk", 1 << 20);
     disk.write(4096, ArrayRig.filled(7, 4096));
     try (var device =
-        new MemberDevice(
-            new FullQueue(disk), new DiskWatchdog(Duration.ofHours(1), false, env), env)) {
+        new AbandonableDevice(
+            new FullQueueDisk(disk), new DiskWatchdog(Duration.ofHours(1), false, env), env)) {
       ByteBuffer back = ByteBuffer.allocate(4096);
       device.read(4096, back);
       assertThat(back.flip()).isEqualTo(ArrayRig.filled(7, 4096));
-      assertThat(asked.get()).isEqualTo(4);
+      assertThat(threadRequests.get()).isEqualTo(4);
     }
   }
 }

@@ -82,7 +82,7 @@ class VolatileLossTest {
     SimDisk second = disks.get(1).disk().reopen();
     assertEqualData(first, second);
     if (kind == BitmapKind.INTERNAL) {
-      assertThat(copies(second)).isBetween(2L, 4L);
+      assertThat(countCopyWrites(second)).isBetween(2L, 4L);
     }
   }
 
@@ -174,7 +174,7 @@ class VolatileLossTest {
           .setHook(operation -> {
             if (operation.kind() == SimOperation.Kind.FLUSH && !begun.getAndSet(true)) {
               another.set(ClusteredArrayRig.start(mirror::flush));
-              ClusteredArrayRig.end(another.get());
+              ClusteredArrayRig.awaitAnyOutcome(another.get());
             }
           });
       assertThatThrownBy(mirror::flush).hasMessageContaining("may be lost");
@@ -217,19 +217,19 @@ class VolatileLossTest {
   /** The next user of the array reports the loss after the array restarts. */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aStoppedArrayKnowsOfALossThatNoFlushHasReported(boolean told) throws Exception {
+  void aStoppedArrayKnowsOfALossThatNoFlushHasReported(boolean lossReported) throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     LocalMirror mirror = assemble(disks);
     mirror.array().members().fail("disk0");
     write(mirror, 0, 1, 4096);
     disks.get(1).restart();
     write(mirror, 4096, 2, 4096);
-    if (told) {
+    if (lossReported) {
       assertThatThrownBy(mirror::flush).hasMessageContaining("may be lost");
       mirror.flush();
     }
     mirror.close();
-    assertThat(mirror.array().hasKeptAll()).isEqualTo(told);
+    assertThat(mirror.array().hasKeptAll()).isEqualTo(lossReported);
   }
 
   @Test
@@ -254,7 +254,7 @@ class VolatileLossTest {
    * Makes the old member lose writes while its replacement is being rebuilt, so that the old member
    * is marked for a rebuild too.
    */
-  private static void loseWhileReplaced(
+  private static void loseWritesDuringReplacement(
       LocalMirror mirror, List<RestartingDisk> disks, RestartingDisk fresh) throws Exception {
     mirror.sync().pause();
     mirror.array().members().replace("disk0", fresh, false);
@@ -264,7 +264,7 @@ class VolatileLossTest {
     assertThat(state(mirror, 0)).isInstanceOf(MemberState.Recovering.class);
   }
 
-  private static void oneOfThemHasTheRole(
+  private static void assertReplacementTookOver(
       LocalMirror mirror, RestartingDisk second, RestartingDisk fresh) throws Exception {
     awaitInSync(mirror);
     assertThat(state(mirror, 0)).isEqualTo(new MemberState.Faulty("replaced"));
@@ -279,9 +279,9 @@ class VolatileLossTest {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     RestartingDisk fresh = new RestartingDisk(new SimDisk("fresh", ArrayRig.DISK_BYTES));
     try (LocalMirror mirror = assemble(disks)) {
-      loseWhileReplaced(mirror, disks, fresh);
+      loseWritesDuringReplacement(mirror, disks, fresh);
       mirror.sync().resume();
-      oneOfThemHasTheRole(mirror, disks.get(1), fresh);
+      assertReplacementTookOver(mirror, disks.get(1), fresh);
     }
   }
 
@@ -290,18 +290,18 @@ class VolatileLossTest {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     RestartingDisk fresh = new RestartingDisk(new SimDisk("fresh", ArrayRig.DISK_BYTES));
     try (LocalMirror mirror = assemble(disks)) {
-      loseWhileReplaced(mirror, disks, fresh);
+      loseWritesDuringReplacement(mirror, disks, fresh);
     }
     List<RestartingDisk> after =
         Stream.of(disks.get(0), disks.get(1), fresh)
             .map(disk -> new RestartingDisk(disk.disk().reopen()))
             .toList();
     try (LocalMirror mirror = assemble(after)) {
-      oneOfThemHasTheRole(mirror, after.get(1), after.get(2));
+      assertReplacementTookOver(mirror, after.get(1), after.get(2));
     }
   }
 
-  private static long copies(SimDisk disk) {
+  private static long countCopyWrites(SimDisk disk) {
     return disk.log().stream()
         .map(SimOperation.Logged::operation)
         .filter(o -> o.kind() == SimOperation.Kind.WRITE && o.length() >= ArrayRig.CHUNK)
@@ -320,7 +320,7 @@ class VolatileLossTest {
         mirror.sync().speed(new SyncSpeed(1 << 20, 1 << 20));
         disks.get(1).disk().clearLog();
         mirror.array().members().reAdd("disk1");
-        Awaitility.await().until(() -> copies(disks.get(1).disk()) >= 3);
+        Awaitility.await().until(() -> countCopyWrites(disks.get(1).disk()) >= 3);
         disks.get(1).restart();
         write(mirror, 0, 99, 4096);
         mirror.sync().speed(SyncSpeed.DEFAULT);

@@ -44,7 +44,7 @@ class ArraySizeTest {
   private final ExecutorService clients = Executors.newCachedThreadPool();
 
   @AfterEach
-  void endClients() {
+  void shutDownClients() {
     clients.shutdownNow();
   }
 

@@ -61,7 +61,7 @@ class DiskManagementTest {
   private final ExecutorService clients = Executors.newCachedThreadPool();
 
   @AfterEach
-  void endClients() {
+  void shutDownClients() {
     clients.shutdownNow();
   }
 
@@ -116,22 +116,22 @@ class DiskManagementTest {
   void anArrayStartsAutomaticallyWhereverAReAddIsInterrupted() throws Exception {
     List<SimDisk> disks = smallDisks(2);
     createArray(BitmapKind.INTERNAL, disks);
-    List<List<SimDisk>> left = Collections.synchronizedList(new ArrayList<>());
+    List<List<SimDisk>> crashImages = Collections.synchronizedList(new ArrayList<>());
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
       mirror.sync().pause();
       for (SimDisk disk : disks) {
         disk.setHook(operation -> {
           if (operation.kind() == SimOperation.Kind.WRITE) {
-            left.add(copies(disks));
+            crashImages.add(copies(disks));
           }
         });
       }
       mirror.array().members().reAdd("disk1");
       disks.forEach(disk -> disk.setHook(_ -> {}));
     }
-    assertThat(left).hasSizeGreaterThan(3);
-    for (List<SimDisk> copies : left) {
+    assertThat(crashImages).hasSizeGreaterThan(3);
+    for (List<SimDisk> copies : crashImages) {
       assemble(copies).close();
     }
   }
@@ -353,13 +353,13 @@ class DiskManagementTest {
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
       mirror.array().members().remove("disk1");
-      SimDisk back = disks.get(1).reopen();
-      rewrite(back, s -> s.without(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(0));
-      mirror.array().members().reAdd(back);
+      SimDisk returned = disks.get(1).reopen();
+      rewrite(returned, s -> s.without(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(0));
+      mirror.array().members().reAdd(returned);
       awaitInSync(mirror);
       write(mirror, 0, 1, 4096);
       mirror.array().clearIdleBits();
-      assertThat(state(mirror, back)).isInstanceOf(MemberState.InSync.class);
+      assertThat(state(mirror, returned)).isInstanceOf(MemberState.InSync.class);
     }
     SimDisk after = disks.get(1).reopen();
     assertThat(superblock(after).bitmapOffset()).isEqualTo(8);

@@ -5,7 +5,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 
 /** A disk that hides the last 2 MiB of its capacity until {@link #grow} is called. */
 final class GrowingDisk extends ForwardingDevice {
-  private static final long MORE = 2L << 20;
+  private static final long GROWTH_BYTES = 2L << 20;
 
   private final SimDisk disk;
   private volatile boolean grown;
@@ -17,7 +17,7 @@ final class GrowingDisk extends ForwardingDevice {
    * @param small the disk that provides the initial contents
    */
   GrowingDisk(SimDisk small) {
-    this(new SimDisk(small.name(), small.sizeBytes() + MORE), small.sizeBytes());
+    this(new SimDisk(small.name(), small.sizeBytes() + GROWTH_BYTES), small.sizeBytes());
     for (long at = 0; at < small.sizeBytes(); at += 1 << 20) {
       disk.corrupt(at, small.peek(at, 1 << 20));
     }

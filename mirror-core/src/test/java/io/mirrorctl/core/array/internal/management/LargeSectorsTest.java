@@ -186,7 +186,8 @@ class LargeSectorsTest {
       SimDisk other = new SimDisk("other", DISK_BYTES, 4096);
       assertThatThrownBy(() -> mirror.array().members().add(other, false))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("is not a multiple of that, and odd0 is too small for the next multiple")
+          .hasMessageContaining(
+              "is not a multiple of that, and odd0 is too small for the next multiple")
           .hasMessageContaining("mirrorctl grow test --size");
     }
   }

@@ -13,7 +13,7 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.ReAddRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -47,7 +47,7 @@ class ReAddContentsTest {
   /** Returns the chunks below the checkpoint that were copied. */
   private static Set<Long> rebuild(MirrorArray array, long end) throws IOException {
     Set<Long> chunks = new TreeSet<>();
-    FullResyncPass pass = array.sync().begin().orElseThrow();
+    SyncCopyPass pass = array.sync().begin().orElseThrow();
     for (var next = pass.next(0); next.isPresent(); next = pass.next(next.get().end())) {
       if (next.get().start() >= end) {
         pass.checkpoint(end);

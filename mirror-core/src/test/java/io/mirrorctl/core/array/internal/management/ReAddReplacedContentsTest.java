@@ -39,30 +39,31 @@ class ReAddReplacedContentsTest {
   }
 
   /** Replaces the contents of the disk with those of another disk. */
-  private static void exchange(SimDisk disk, byte[] contents) {
+  private static void replaceContents(SimDisk disk, byte[] contents) {
     disk.corrupt(0, contents);
   }
 
-  private static void assertLeftAlone(SimDisk disk, String what, ThrowingCallable reAdd) {
+  private static void assertReAddRefused(
+      SimDisk disk, String expectedMessage, ThrowingCallable reAdd) {
     byte[] before = contents(disk);
     assertThatThrownBy(reAdd)
         .isInstanceOfSatisfying(
             ArrayException.class,
             e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
         .hasMessageContaining(disk.name() + " is not the expected disk")
-        .hasMessageContaining(what);
+        .hasMessageContaining(expectedMessage);
     assertThat(contents(disk)).isEqualTo(before);
   }
 
-  private static void assertLeftAlone(BitmapKind kind, byte[] contents, String what)
+  private static void assertReAddRefused(BitmapKind kind, byte[] contents, String expectedMessage)
       throws IOException {
     List<SimDisk> disks = newDisks(kind, 2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       Members members = mirror.array().members();
       members.fail("disk1");
-      exchange(disks.get(1), contents);
-      assertLeftAlone(disks.get(1), what, () -> members.dryRun().reAdd("disk1"));
-      assertLeftAlone(disks.get(1), what, () -> members.reAdd("disk1"));
+      replaceContents(disks.get(1), contents);
+      assertReAddRefused(disks.get(1), expectedMessage, () -> members.dryRun().reAdd("disk1"));
+      assertReAddRefused(disks.get(1), expectedMessage, () -> members.reAdd("disk1"));
       assertThat(ArrayRig.state(mirror, disks.get(1))).isInstanceOf(MemberState.Faulty.class);
     }
   }
@@ -70,13 +71,13 @@ class ReAddReplacedContentsTest {
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
   void anotherArraysDiskIsLeftAlone(BitmapKind kind) throws Exception {
-    assertLeftAlone(kind, contents(newDisks(kind, 2).get(1)), "a member of md array");
+    assertReAddRefused(kind, contents(newDisks(kind, 2).get(1)), "a member of md array");
   }
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
   void anEmptyDiskIsNotRebuiltWithoutARequest(BitmapKind kind) throws Exception {
-    assertLeftAlone(kind, new byte[(int) ArrayRig.DISK_BYTES], "no data");
+    assertReAddRefused(kind, new byte[(int) ArrayRig.DISK_BYTES], "no data");
   }
 
   @Test
@@ -84,7 +85,7 @@ class ReAddReplacedContentsTest {
     byte[] volume = new byte[(int) ArrayRig.DISK_BYTES];
     byte[] magic = "LUKS\u00ba\u00be".getBytes(StandardCharsets.ISO_8859_1);
     System.arraycopy(magic, 0, volume, 0, magic.length);
-    assertLeftAlone(BitmapKind.INTERNAL, volume, "LUKS");
+    assertReAddRefused(BitmapKind.INTERNAL, volume, "LUKS");
   }
 
   @Test
@@ -92,8 +93,8 @@ class ReAddReplacedContentsTest {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       mirror.array().members().fail("disk1");
-      exchange(disks.get(1), contents(disks.get(0)));
-      assertLeftAlone(
+      replaceContents(disks.get(1), contents(disks.get(0)));
+      assertReAddRefused(
           disks.get(1),
           "the disk that the array also uses as disk0",
           () -> mirror.array().members().reAdd("disk1"));
@@ -104,15 +105,15 @@ class ReAddReplacedContentsTest {
   void aDiskThatWasUsedSeparatelyIsLeftAlone() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
-      SimDisk half = DiskImage.of(disks.get(1)).disk("half", ArrayRig.DISK_BYTES);
+      SimDisk splitCopy = DiskImage.of(disks.get(1)).disk("half", ArrayRig.DISK_BYTES);
       mirror.array().members().fail("disk1");
       for (int start = 0; start < 3; start++) {
-        try (LocalMirror alone = ArrayRig.assemble(FORCE.withRun(true), List.of(half))) {
+        try (LocalMirror alone = ArrayRig.assemble(FORCE.withRun(true), List.of(splitCopy))) {
           write(alone, 0, 7, 4096);
         }
-        half = half.reopen();
+        splitCopy = splitCopy.reopen();
       }
-      exchange(disks.get(1), contents(half));
+      replaceContents(disks.get(1), contents(splitCopy));
       byte[] before = contents(disks.get(1));
       assertThatThrownBy(() -> mirror.array().members().reAdd("disk1"))
           .hasMessageContaining("was used without this array's members");
@@ -129,7 +130,7 @@ class ReAddReplacedContentsTest {
       write(mirror, 0, 1, 4096);
       mirror.array().clearIdleBits(); // This ensures that no bit records the write.
       mirror.array().members().fail("disk1");
-      exchange(disks.get(1), older);
+      replaceContents(disks.get(1), older);
       mirror.array().members().reAdd("disk1");
       awaitInSync(mirror);
       assertThat(ArrayRig.state(mirror, disks.get(1))).isEqualTo(new MemberState.InSync());
@@ -144,9 +145,9 @@ class ReAddReplacedContentsTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.array().members().fail("disk1");
-      exchange(disks.get(1), contents(ArrayRig.newDisks(BitmapKind.CLUSTERED, 2).get(1)));
+      replaceContents(disks.get(1), contents(ArrayRig.newDisks(BitmapKind.CLUSTERED, 2).get(1)));
       for (TestNode node : List.of(one, two)) {
-        assertLeftAlone(disks.get(1), "a member of md array", () -> node.reAdd(1));
+        assertReAddRefused(disks.get(1), "a member of md array", () -> node.reAdd(1));
       }
       assertThat(List.of(one, two))
           .allMatch(

@@ -8,7 +8,7 @@ import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
 import static io.mirrorctl.core.array.ClusteredArrayRig.dieAt;
 import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.ClusteredArrayRig.start;
-import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.assertNotThere;
+import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.assertNotAMember;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.disk;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.members;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.superblock;
@@ -53,17 +53,17 @@ class SharedDiskAdditionTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
-      three.blind = true;
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      three.cannotFindDisks = true;
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       fresh.corrupt(SUPERBLOCK, filled(0x5a));
       long events = cluster.superblock(0).events();
       assertThatThrownBy(() -> one.overwrite(fresh))
           .isInstanceOfSatisfying(
               RefusedByPeerException.class, e -> assertThat(e.slot()).isEqualTo(three.slot()));
-      assertNotThere(cluster, fresh);
+      assertNotAMember(cluster, fresh);
       assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
       assertThat(cluster.superblock(0).events()).isEqualTo(events);
-      three.blind = false;
+      three.cannotFindDisks = false;
       two.overwrite(fresh);
       assertState(cluster, fresh, MemberState.Spare.class);
     }
@@ -75,21 +75,21 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      two.blind = true;
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      var asked = new AtomicInteger();
+      two.cannotFindDisks = true;
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      var refusals = new AtomicInteger();
       one.array()
           .members()
           .add(
-              one.way(fresh),
+              one.openPath(fresh),
               false,
-              unseen -> {
-                assertThat(unseen.slot()).isEqualTo(two.slot());
+              refusal -> {
+                assertThat(refusal.slot()).isEqualTo(two.slot());
                 assertThat(superblock(fresh)).isInstanceOf(SuperblockReadResult.Valid.class);
                 one.array().members().fail("disk1"); // This does not wait for the add.
-                two.blind = asked.incrementAndGet() < 3;
+                two.cannotFindDisks = refusals.incrementAndGet() < 3;
               });
-      assertThat(asked).hasValue(3);
+      assertThat(refusals).hasValue(3);
       awaitInSync(two);
       assertState(cluster, fresh, MemberState.InSync.class);
     }
@@ -119,13 +119,13 @@ class SharedDiskAdditionTest {
       two.write(0, 4, CHUNK);
       two.fail(1);
       two.array().members().remove("disk1");
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       dieAt(cluster, one, step);
       CompletableFuture<Void> adding = start(() -> one.add(fresh));
-      ClusteredArrayRig.end(adding);
+      ClusteredArrayRig.awaitAnyOutcome(adding);
       assertThat(one.isDead()).isTrue();
       cluster.steps((_, _) -> {});
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       // Nodes receive this call when a sender dies with a pending proposal.
       two.control().withdraw();
       three.control().withdraw();
@@ -152,8 +152,8 @@ class SharedDiskAdditionTest {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       List<TestNode> nodes = List.of(cluster.join(), cluster.join());
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      List<CompletableFuture<Void>> adding = atOnce(nodes, node -> node.add(fresh));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      List<CompletableFuture<Void>> adding = runConcurrently(nodes, node -> node.add(fresh));
       assertThat(adding.stream().filter(CompletableFuture::isCompletedExceptionally).count())
           .isEqualTo(1);
       assertState(cluster, fresh, MemberState.Spare.class);
@@ -168,10 +168,10 @@ class SharedDiskAdditionTest {
       List<TestNode> nodes = List.of(cluster.join(), cluster.join());
       List<SimDisk> fresh = new ArrayList<>();
       for (int i = 0; i < 2; i++) {
-        fresh.add(cluster.bring(disk("fresh" + i)));
+        fresh.add(cluster.makeDiscoverable(disk("fresh" + i)));
       }
       List<CompletableFuture<Void>> adding =
-          atOnce(nodes, node -> node.add(fresh.get(nodes.indexOf(node))));
+          runConcurrently(nodes, node -> node.add(fresh.get(nodes.indexOf(node))));
       adding.forEach(ClusteredArrayRig::finish);
       fresh.forEach(disk -> assertState(cluster, disk, MemberState.Spare.class));
       assertThat(ArrayRig.superblock(fresh.get(0)).devNumber())
@@ -179,21 +179,22 @@ class SharedDiskAdditionTest {
     }
   }
 
-  private interface Act {
-    void on(TestNode node) throws Exception;
+  private interface NodeAction {
+    void runOn(TestNode node) throws Exception;
   }
 
-  private static List<CompletableFuture<Void>> atOnce(List<TestNode> nodes, Act act) {
+  private static List<CompletableFuture<Void>> runConcurrently(
+      List<TestNode> nodes, NodeAction action) {
     var barrier = new CyclicBarrier(nodes.size());
     List<CompletableFuture<Void>> begun =
         nodes.stream()
             .map(node ->
                 start(() -> {
                   barrier.await();
-                  act.on(node);
+                  action.runOn(node);
                 }))
             .toList();
-    begun.forEach(ClusteredArrayRig::end);
+    begun.forEach(ClusteredArrayRig::awaitAnyOutcome);
     return begun;
   }
 
@@ -205,10 +206,10 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      fresh = cluster.bring(disk("fresh"));
+      fresh = cluster.makeDiscoverable(disk("fresh"));
       dieAt(cluster, one, "asked 1");
-      ClusteredArrayRig.end(start(() -> one.add(fresh)));
-      cluster.bury(one);
+      ClusteredArrayRig.awaitAnyOutcome(start(() -> one.add(fresh)));
+      cluster.recoverFrom(one);
       two.control().withdraw();
       assertThat(superblock(fresh))
           .isInstanceOfSatisfying(
@@ -228,22 +229,23 @@ class SharedDiskAdditionTest {
       TestNode three = cluster.join();
       one.fail(1);
       one.array().members().remove("disk1");
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      three.blind = true;
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      three.cannotFindDisks = true;
       assertThatThrownBy(() ->
               one.array()
                   .members()
                   .add(
-                      one.way(fresh),
+                      one.openPath(fresh),
                       false,
-                      unseen -> {
+                      refusal -> {
                         // Node two does not receive the Abort.
                         var own = ArrayRig.superblock(fresh);
-                        two.control().attach(own.devNumber(), own.deviceUuid(), two.way(fresh));
-                        throw unseen;
+                        two.control()
+                            .attach(own.devNumber(), own.deviceUuid(), two.openPath(fresh));
+                        throw refusal;
                       }))
           .isInstanceOf(RefusedByPeerException.class);
-      three.blind = false;
+      three.cannotFindDisks = false;
       three.add(fresh);
       awaitInSync(two);
       assertState(cluster, fresh, MemberState.InSync.class);
@@ -258,16 +260,16 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      two.blind = true;
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      two.cannotFindDisks = true;
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       fresh.corrupt(SUPERBLOCK, filled(0x5a));
       assertThatThrownBy(() ->
               one.array()
                   .members()
                   .add(
-                      one.way(fresh),
+                      one.openPath(fresh),
                       true,
-                      unseen -> {
+                      refusal -> {
                         try {
                           TestNode late = cluster.join();
                           assertThat(late.state(fresh.name()))
@@ -277,7 +279,7 @@ class SharedDiskAdditionTest {
                         } catch (Exception e) {
                           throw new AssertionError(e);
                         }
-                        throw unseen;
+                        throw refusal;
                       }))
           .isInstanceOf(RefusedByPeerException.class);
       assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
@@ -299,20 +301,20 @@ class SharedDiskAdditionTest {
       TestNode two = cluster.join();
       TestNode three = cluster.join();
       two.write(0, 4, CHUNK);
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      NodeDisk way = one.way(fresh);
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      NodeDisk path = one.openPath(fresh);
       var written = new AtomicInteger();
-      way.hook(operation -> {
+      path.hook(operation -> {
         if (operation.kind() == SimOperation.Kind.WRITE
             && operation.offset() == SUPERBLOCK
             && written.incrementAndGet() == 2) {
           one.die("killed before the disk was told");
         }
       });
-      ClusteredArrayRig.end(
-          start(() -> one.array().members().add(way, false, TestNode.NO_PATIENCE)));
+      ClusteredArrayRig.awaitAnyOutcome(
+          start(() -> one.array().members().add(path, false, TestNode.FAIL_IMMEDIATELY)));
       assertThat(one.isDead()).isTrue();
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       for (TestNode node : List.of(two, three)) {
         assertThat(node.array().status().members())
             .as("on %s", node)
@@ -330,19 +332,19 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk spare = cluster.bring(disk("spare"));
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.add(spare);
-      two.blind = true;
+      two.cannotFindDisks = true;
       assertThatThrownBy(() ->
               one.array()
                   .members()
                   .replace(
                       "disk0",
-                      one.way(fresh),
+                      one.openPath(fresh),
                       false,
                       _ -> {
-                        two.blind = false;
+                        two.cannotFindDisks = false;
                         one.array().members().fail("disk0");
                         one.array().members().remove("disk0");
                         awaitInSync(one);
@@ -350,7 +352,7 @@ class SharedDiskAdditionTest {
           .isInstanceOf(ArrayException.class)
           .hasMessageContaining("not in the array any more");
       assertState(cluster, spare, MemberState.InSync.class);
-      assertNotThere(cluster, fresh);
+      assertNotAMember(cluster, fresh);
     }
   }
 
@@ -360,14 +362,15 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk coarse = new SimDisk("fresh", ArrayRig.DISK_BYTES, 4096);
-      SimDisk fine = cluster.bring(disk("fresh"));
-      one.add(fine);
+      SimDisk largeSectorDisk = new SimDisk("fresh", ArrayRig.DISK_BYTES, 4096);
+      SimDisk smallSectorDisk = cluster.makeDiscoverable(disk("fresh"));
+      one.add(smallSectorDisk);
       one.array().members().remove("fresh");
-      coarse.corrupt(0, fine.peek(0, 64 << 10));
-      var own = ArrayRig.superblock(coarse);
-      assertThatThrownBy(
-              () -> two.control().attach(own.devNumber(), own.deviceUuid(), two.way(coarse)))
+      largeSectorDisk.corrupt(0, smallSectorDisk.peek(0, 64 << 10));
+      var own = ArrayRig.superblock(largeSectorDisk);
+      assertThatThrownBy(() ->
+              two.control()
+                  .attach(own.devNumber(), own.deviceUuid(), two.openPath(largeSectorDisk)))
           .isInstanceOf(ArrayException.class)
           .hasMessageContaining("sectors of 4096");
     }
@@ -379,12 +382,12 @@ class SharedDiskAdditionTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      two.blind = true;
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      two.cannotFindDisks = true;
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.array()
           .members()
           .add(
-              one.way(fresh),
+              one.openPath(fresh),
               false,
               _ -> {
                 try {
@@ -392,7 +395,7 @@ class SharedDiskAdditionTest {
                 } catch (Exception e) {
                   throw new AssertionError(e);
                 }
-                two.blind = false;
+                two.cannotFindDisks = false;
               });
       assertState(cluster, fresh, MemberState.Spare.class);
       TestNode late = cluster.nodes().getLast();

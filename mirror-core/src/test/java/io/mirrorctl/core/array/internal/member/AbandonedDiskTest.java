@@ -35,23 +35,24 @@ class AbandonedDiskTest {
   private final List<Optional<Throwable>> outcomes = new CopyOnWriteArrayList<>();
 
   /** The behavior of a disk when a transfer is started on it. */
-  private interface Start {
+  private interface StartBehavior {
     boolean run(Batch batch, Transfer transfer);
   }
 
-  private MemberDevice device(Start start) {
-    var starting =
+  private AbandonableDevice device(StartBehavior start) {
+    var asyncDisk =
         new ForwardingDevice(disk) {
           @Override
-          public boolean start(Batch with, long offset, ByteBuffer buffer, Transfer transfer) {
-            return start.run(with, transfer);
+          public boolean start(
+              Batch targetBatch, long offset, ByteBuffer buffer, Transfer transfer) {
+            return start.run(targetBatch, transfer);
           }
         };
     Env env = Env.system();
-    return new MemberDevice(starting, new DiskWatchdog(Duration.ofHours(1), false, env), env);
+    return new AbandonableDevice(asyncDisk, new DiskWatchdog(Duration.ofHours(1), false, env), env);
   }
 
-  private void submitWrite(MemberDevice device) {
+  private void submitWrite(AbandonableDevice device) {
     var bytes = new SharedWriteBuffer(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
     device
         .newWriteRequest(0, bytes, WriteOption.NONE, () -> {})
@@ -59,7 +60,7 @@ class AbandonedDiskTest {
   }
 
   /** Submits the batch and waits until no request is in flight. */
-  private void finish(MemberDevice device) {
+  private void finish(AbandonableDevice device) {
     batch.submit();
     while (device.pendingWritesError().isPresent() || outcomes.isEmpty()) {
       LockSupport.parkNanos(50_000);
@@ -72,14 +73,14 @@ class AbandonedDiskTest {
    */
   @Test
   void aRequestThatIsAbandonedDuringSubmissionCompletesOnce() {
-    var own = new AtomicReference<MemberDevice>();
-    own.set(
+    var deviceRef = new AtomicReference<AbandonableDevice>();
+    deviceRef.set(
         device((_, _) -> {
-          own.get().abandon("planted");
+          deviceRef.get().abandon("planted");
           return false;
         }));
-    submitWrite(own.get());
-    finish(own.get());
+    submitWrite(deviceRef.get());
+    finish(deviceRef.get());
     assertThat(outcomes).hasSize(1).allMatch(Optional::isPresent);
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
@@ -88,7 +89,7 @@ class AbandonedDiskTest {
   void aRequestThatIsAbandonedAtAnyMomentCompletesOnce() throws Exception {
     var together = new CyclicBarrier(2);
     for (int i = 0; i < 5000; i++) {
-      MemberDevice device = device((_, _) -> false);
+      AbandonableDevice device = device((_, _) -> false);
       Thread other =
           Thread.ofVirtual()
               .start(() -> {
@@ -115,7 +116,7 @@ class AbandonedDiskTest {
   /** Otherwise the disk would be considered unresponsive and would be failed. */
   @Test
   void aRequestThatCannotBeStartedRunsOnAThread() {
-    MemberDevice device =
+    AbandonableDevice device =
         device((_, _) -> {
           throw new IllegalStateException("planted");
         });
@@ -129,9 +130,9 @@ class AbandonedDiskTest {
   /** Otherwise the request could reach the disk at any later time. */
   @Test
   void aRequestThatIsNotYetSubmittedIsNotSent() throws Exception {
-    MemberDevice device =
-        device((with, transfer) -> {
-          with.onSubmit(() -> {
+    AbandonableDevice device =
+        device((targetBatch, transfer) -> {
+          targetBatch.onSubmit(() -> {
             if (!transfer.mayBegin()) {
               transfer.ended(Transfer.Outcome.UNFINISHED);
             }

@@ -29,7 +29,7 @@ class BadBlockAwareWriteTest {
    * Returns the bad blocks after a write to a disk on which each failing request takes the given
    * number of seconds.
    */
-  private BadBlockLog refused(BadBlockLog bad, long seconds) {
+  private BadBlockLog badBlocksAfterWrite(BadBlockLog bad, long seconds) {
     var disk = new SimDisk("disk", 16 << 20);
     var superblock = Superblock.builder().size(16_384).build();
     var member =
@@ -64,7 +64,7 @@ class BadBlockAwareWriteTest {
         BadBlockLog.of(
             List.of(new SectorRange(3, 4), new SectorRange(100, 101), new SectorRange(8000, 8030)));
 
-    assertThat(refused(bad, 0)).isEqualTo(bad.alignedTo(8));
+    assertThat(badBlocksAfterWrite(bad, 0)).isEqualTo(bad.alignedTo(8));
     assertThat(written.union(bad.alignedTo(8)).sectors()).isEqualTo(8192);
   }
 
@@ -72,7 +72,7 @@ class BadBlockAwareWriteTest {
   @ParameterizedTest
   @ValueSource(longs = {1, 7, 30})
   void aDiskThatFailsSlowlyIsNotRetriedManyTimes(long seconds) {
-    BadBlockLog refused = refused(BadBlockLog.of(new SectorRange(4000, 8192)), seconds);
+    BadBlockLog refused = badBlocksAfterWrite(BadBlockLog.of(new SectorRange(4000, 8192)), seconds);
 
     assertThat(BadBlockLog.of(WRITE).without(refused.union(written)).ranges()).isEmpty();
     assertThat(refused.intersection(written).sectors()).isLessThan(8);

@@ -48,7 +48,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 /** Tests members that neither respond nor return errors. */
 @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class HungDiskTest {
-  private static final ArrayOptions PATIENT =
+  private static final ArrayOptions LONG_TIMEOUT =
       ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
 
   /**
@@ -61,28 +61,28 @@ class HungDiskTest {
   private final ExecutorService clients = Executors.newCachedThreadPool();
 
   @AfterEach
-  void endClients() {
+  void shutDownClients() {
     clients.shutdownNow();
   }
 
-  private Future<?> writing(LocalMirror mirror, long offset, int fill) {
+  private Future<?> writeAsync(LocalMirror mirror, long offset, int fill) {
     return clients.submit(() -> {
       write(mirror, offset, fill, 4096);
       return null;
     });
   }
 
-  private static void await(StuckDisk disk) {
+  private static void awaitStuck(StuckDisk disk) {
     Awaitility.await().until(() -> disk.stuck() > 0);
   }
 
   @Test
   void failTakesEffectImmediatelyEvenForWritesInFlight() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks);
         StuckDisk stuck = StuckDisk.all(disks.get(1))) {
-      Future<?> write = writing(mirror, 0, 1);
-      await(stuck);
+      Future<?> write = writeAsync(mirror, 0, 1);
+      awaitStuck(stuck);
       mirror.array().members().fail("disk1");
       write.get();
       write(mirror, 4096, 2, 4096);
@@ -96,10 +96,10 @@ class HungDiskTest {
   @Test
   void aResponsiveDiskIsNotFailedWhileTheOtherDiskHangs() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks);
         StuckDisk stuck = StuckDisk.all(disks.get(1))) {
-      Future<?> write = writing(mirror, 0, 1);
-      await(stuck);
+      Future<?> write = writeAsync(mirror, 0, 1);
+      awaitStuck(stuck);
       Awaitility.await()
           .until(() ->
               ArrayInternals.of(mirror.array())
@@ -144,13 +144,13 @@ class HungDiskTest {
   void aDiskThatHangsWhileBecomingTheOnlyMemberDoesNotBecomeTheLast() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.NONE, disks);
-    SimDisk late = disks.get(1);
+    SimDisk hungDisk = disks.get(1);
     long superblock = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks);
         StuckDisk stuck =
             new StuckDisk(
-                late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
-      MemberDevice device =
+                hungDisk, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
+      AbandonableDevice device =
           ArrayInternals.of(mirror.array())
               .members()
               .current()
@@ -163,13 +163,13 @@ class HungDiskTest {
             mirror.array().members().fail("disk0");
             return null;
           });
-      await(stuck);
-      ArrayInternals.of(mirror.array()).silent().onTimeout(device, "no answer");
+      awaitStuck(stuck);
+      ArrayInternals.of(mirror.array()).unresponsivePolicy().onTimeout(device, "no answer");
       assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
-      assertThat(state(mirror, late)).isInstanceOf(MemberState.Faulty.class);
-      stuck.answer();
+      assertThat(state(mirror, hungDisk)).isInstanceOf(MemberState.Faulty.class);
+      stuck.release();
       Awaitility.await()
           .ignoreExceptionsInstanceOf(ArrayException.class)
           .until(() -> {
@@ -177,7 +177,7 @@ class HungDiskTest {
             return true;
           });
       awaitInSync(mirror);
-      assertEqualData(disks.get(0), late);
+      assertEqualData(disks.get(0), hungDisk);
     }
   }
 
@@ -185,14 +185,14 @@ class HungDiskTest {
   @Test
   void aDiskIsNotReAddedBeforeItsOutstandingRequestsComplete() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    SimDisk late = disks.get(1);
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
+    SimDisk hungDisk = disks.get(1);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks)) {
       write(mirror, 0, 9, 4096); // This sets the chunk's bit.
-      long data = ArrayRig.dataStart(late);
+      long data = ArrayRig.dataStart(hungDisk);
       StuckDisk stuck =
-          new StuckDisk(late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() >= data);
-      Future<?> write = writing(mirror, 0, 1);
-      await(stuck);
+          new StuckDisk(hungDisk, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() >= data);
+      Future<?> write = writeAsync(mirror, 0, 1);
+      awaitStuck(stuck);
       mirror.array().members().fail("disk1");
       write.get();
       write(mirror, 0, 2, 4096);
@@ -202,21 +202,21 @@ class HungDiskTest {
       assertThatThrownBy(() -> mirror.array().members().dryRun().reAdd("disk1"))
           .hasMessageContaining("have not returned");
       mirror.array().members().remove("disk1");
-      SimDisk back = Awaitility.await().ignoreExceptions().until(late::reopen, _ -> true);
-      assertThatThrownBy(() -> mirror.array().members().reAdd(back))
+      SimDisk returned = Awaitility.await().ignoreExceptions().until(hungDisk::reopen, _ -> true);
+      assertThatThrownBy(() -> mirror.array().members().reAdd(returned))
           .hasMessageContaining("have not returned");
-      assertThatThrownBy(() -> mirror.array().members().add(back, true))
+      assertThatThrownBy(() -> mirror.array().members().add(returned, true))
           .hasMessageContaining("have not returned");
-      stuck.answer();
+      stuck.release();
       Awaitility.await()
           .ignoreExceptionsInstanceOf(ArrayException.class)
           .until(() -> {
-            mirror.array().members().reAdd(back);
+            mirror.array().members().reAdd(returned);
             return true;
           });
       awaitInSync(mirror);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(2, 4096));
-      assertEqualData(disks.get(0), back);
+      assertEqualData(disks.get(0), returned);
     }
   }
 
@@ -237,14 +237,14 @@ class HungDiskTest {
   /** Clients wait for the member change. */
   @Test
   void aDiskThatHangsWhileItIsAddedIsAbandoned() throws Exception {
-    SimDisk late = new SimDisk("late", 1 << 20);
-    var looks = new AtomicInteger();
+    SimDisk hungDisk = new SimDisk("late", 1 << 20);
+    var probes = new AtomicInteger();
     try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, newDisks(2));
-        StuckDisk stuck = StuckDisk.all(late)) {
-      BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().wrap(late);
+        StuckDisk stuck = StuckDisk.all(hungDisk)) {
+      BlockDevice incoming = ArrayInternals.of(mirror.array()).watchdog().wrap(hungDisk);
       MemberSetManager.Step step =
           set -> {
-            if (looks.incrementAndGet() > 1) { // I/O is not held during the first probe.
+            if (probes.incrementAndGet() > 1) { // I/O is not held during the first probe.
               incoming.read(0, ByteBuffer.allocate(4096));
             }
             return set;
@@ -262,11 +262,11 @@ class HungDiskTest {
     LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, disks);
     mirror.array().members().fail("disk1");
     StuckDisk stuck = StuckDisk.all(disks.get(0));
-    Future<?> write = writing(mirror, 0, 1);
-    await(stuck);
+    Future<?> write = writeAsync(mirror, 0, 1);
+    awaitStuck(stuck);
     assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
         .hasMessageContaining("last in-sync member");
-    stuck.answer();
+    stuck.release();
     write.get();
     assertThat(state(mirror, disks.get(0))).isInstanceOf(MemberState.InSync.class);
     try (StuckDisk again = StuckDisk.all(disks.get(0))) {
@@ -275,29 +275,29 @@ class HungDiskTest {
     }
   }
 
-  private Future<byte[]> reading(LocalMirror mirror, long offset) {
+  private Future<byte[]> readAsync(LocalMirror mirror, long offset) {
     return clients.submit(() -> read(mirror, offset, 512));
   }
 
   @Test
   void readsMoveToAnotherDiskAndNewReadsGoThereDirectlyUntilTheHungDiskResponds() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
-      SimDisk late = ArrayRig.readerOf(mirror, disks, 0);
-      StuckDisk stuck = new StuckDisk(late, o -> o.kind() == SimOperation.Kind.READ);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks)) {
+      SimDisk hungDisk = ArrayRig.readerOf(mirror, disks, 0);
+      StuckDisk stuck = new StuckDisk(hungDisk, o -> o.kind() == SimOperation.Kind.READ);
       for (long at = 0; at < mirror.sizeBytes(); at += 1 << 20) {
         assertThat(read(mirror, at, 512)).isEqualTo(bytes(0, 512));
       }
       assertThat(stuck.stuck()).isEqualTo(1);
-      assertThat(state(mirror, late)).isInstanceOf(MemberState.InSync.class);
-      stuck.answer();
+      assertThat(state(mirror, hungDisk)).isInstanceOf(MemberState.InSync.class);
+      stuck.release();
       Awaitility.await()
           .until(() -> {
-            late.clearLog();
+            hungDisk.clearLog();
             for (long at = 0; at < mirror.sizeBytes(); at += 1 << 20) {
               read(mirror, at, 512);
             }
-            return late.count(SimOperation.Kind.READ) > 0;
+            return hungDisk.count(SimOperation.Kind.READ) > 0;
           });
     }
   }
@@ -310,19 +310,19 @@ class HungDiskTest {
   void aReadIsNotRedirectedWhereAWriteIsInFlight() throws Exception {
     List<SimDisk> disks = newDisks(2);
     long data = ArrayRig.dataStart(disks.get(0));
-    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(LONG_TIMEOUT, disks);
         StuckDisk stuck = new StuckDisk(disks.get(0), o -> o.offset() >= data)) {
-      Future<?> write = writing(mirror, 0, 1);
-      await(stuck);
+      Future<?> write = writeAsync(mirror, 0, 1);
+      awaitStuck(stuck);
       Awaitility.await().until(() -> disks.get(1).peek(data, 1)[0] == 1);
-      Future<byte[]> there = reading(mirror, 0);
+      Future<byte[]> overlappingRead = readAsync(mirror, 0);
       Awaitility.await().until(() -> stuck.stuck() == 2);
       for (long at = 1 << 20; at < mirror.sizeBytes(); at += 1 << 20) {
         assertThat(read(mirror, at, 512)).isEqualTo(bytes(0, 512));
       }
-      assertThat(there.isDone()).isFalse();
+      assertThat(overlappingRead.isDone()).isFalse();
       mirror.array().members().fail("disk0");
-      assertThat(there.get()).isEqualTo(bytes(1, 512));
+      assertThat(overlappingRead.get()).isEqualTo(bytes(1, 512));
       write.get();
     }
   }
@@ -348,11 +348,11 @@ class HungDiskTest {
     ArrayOptions options = ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofSeconds(30));
     try (LocalMirror mirror = LocalMirror.assemble("test", disks, options, env)) {
       StuckDisk stuck = StuckDisk.all(disks.get(1));
-      Future<?> write = writing(mirror, 0, 1);
-      await(stuck);
+      Future<?> write = writeAsync(mirror, 0, 1);
+      awaitStuck(stuck);
       long before = hours.get();
       Awaitility.await().until(() -> hours.get() > before + 10);
-      stuck.answer();
+      stuck.release();
       write.get();
       assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.InSync.class);
     }

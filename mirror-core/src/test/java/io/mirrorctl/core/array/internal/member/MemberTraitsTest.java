@@ -54,9 +54,9 @@ class MemberTraitsTest {
     for (SimDisk disk : disks) {
       disk.corrupt(start + 65536, bytes(7, 8192));
     }
-    SimDisk sick = disks.get(0);
-    sick.corrupt(start + 65536, bytes(0xbb, 8192));
-    logBad(sick, bad);
+    SimDisk badDisk = disks.get(0);
+    badDisk.corrupt(start + 65536, bytes(0xbb, 8192));
+    logBad(badDisk, bad);
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(read(mirror, 65536, 8192)).isEqualTo(bytes(7, 8192));
       byte[] expected = new byte[MIB];
@@ -66,7 +66,7 @@ class MemberTraitsTest {
       write(mirror, 65536, 8, 4096);
       assertThat(read(mirror, 65536, 8192)).startsWith(bytes(8, 4096)).endsWith(bytes(7, 4096));
     }
-    SimDisk after = sick.reopen();
+    SimDisk after = badDisk.reopen();
     assertThat(MemberMetadata.read(after).badBlockLog())
         .isEqualTo(
             new BadBlockLogReadResult.Valid(
@@ -83,16 +83,16 @@ class MemberTraitsTest {
   @Test
   void sectorsAreRemovedFromTheLogOnlyWhenTheirNewContentIsDurable() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    SimDisk sick = disks.get(0);
-    long start = dataStart(sick);
-    logBad(sick, SectorRange.coveringBytes(start, 4096));
-    sick.corrupt(start, bytes(0xbb, 4096));
+    SimDisk badDisk = disks.get(0);
+    long start = dataStart(badDisk);
+    logBad(badDisk, SectorRange.coveringBytes(start, 4096));
+    badDisk.corrupt(start, bytes(0xbb, 4096));
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 5, 4096);
     mirror.array().members().growMembers(3); // This writes the superblocks.
     disks.forEach(disk -> disk.powerCut(new RestartingDisk.AllLost()));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
-    SimDisk after = sick.reopen();
+    SimDisk after = badDisk.reopen();
     boolean stillBad =
         MemberMetadata.read(after).badBlockLog() instanceof BadBlockLogReadResult.Valid valid
             && !valid.log().isEmpty();

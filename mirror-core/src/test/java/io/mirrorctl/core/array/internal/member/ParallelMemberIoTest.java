@@ -33,13 +33,13 @@ class ParallelMemberIoTest {
   }
 
   private static MirrorLeg leg(BlockDevice disk) {
-    MemberDevice device = DiskWatchdog.withoutTimeout().wrap(disk);
+    AbandonableDevice device = DiskWatchdog.withoutTimeout().wrap(disk);
     var member = new Member(device, Superblock.builder().build(), BadBlockLog.EMPTY);
     return new MirrorLeg(member, 0, new MemberState.InSync());
   }
 
   /** Returns a member whose flushes are added to batches. */
-  private static MirrorLeg starting(String name, List<String> served) {
+  private static MirrorLeg asyncFlushLeg(String name, List<String> served) {
     return leg(
         new ForwardingDevice(new SimDisk(name, 4096)) {
           @Override
@@ -138,7 +138,7 @@ class ParallelMemberIoTest {
           }
         };
     List<MirrorLeg> legs =
-        List.of(starting("a", served), starting("b", served), starting("c", served));
+        List.of(asyncFlushLeg("a", served), asyncFlushLeg("b", served), asyncFlushLeg("c", served));
     assertThat(ParallelMemberIo.run(legs, operation, task -> Thread.ofVirtual().start(task)))
         .isEmpty();
     assertThat(served).containsExactlyInAnyOrder("began a", "b", "began c");

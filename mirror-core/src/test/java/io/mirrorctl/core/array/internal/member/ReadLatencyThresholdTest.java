@@ -11,7 +11,7 @@ class ReadLatencyThresholdTest {
   private static final long MILLI = TimeUnit.MILLISECONDS.toNanos(1);
   private final ReadLatencyEstimator times = new ReadLatencyEstimator();
 
-  private void reads(long shortest, long longest) {
+  private void recordReads(long shortest, long longest) {
     var random = new SplittableRandom(1);
     for (int i = 0; i < 20_000; i++) {
       times.addSample(random.nextLong(shortest, longest));
@@ -20,15 +20,15 @@ class ReadLatencyThresholdTest {
 
   @Test
   void theLatenessThresholdFollowsTheUsualLatency() {
-    reads(20 * MILLI, 100 * MILLI);
+    recordReads(20 * MILLI, 100 * MILLI);
     assertThat(times.lateThresholdNanos(0)).isBetween(600 * MILLI, 1000 * MILLI);
   }
 
   @Test
   void aBriefDelayOfAFastDiskIsNotLateAndTheWaitForASlowDiskIsBounded() {
-    reads(MILLI / 100, MILLI);
+    recordReads(MILLI / 100, MILLI);
     assertThat(times.lateThresholdNanos(0)).isBetween(190 * MILLI, 200 * MILLI);
-    reads(1000 * MILLI, 9000 * MILLI);
+    recordReads(1000 * MILLI, 9000 * MILLI);
     assertThat(times.lateThresholdNanos(0)).isBetween(1900 * MILLI, 2000 * MILLI);
   }
 

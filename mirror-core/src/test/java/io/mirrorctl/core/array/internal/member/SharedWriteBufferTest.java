@@ -73,18 +73,18 @@ class SharedWriteBufferTest {
 
   @ParameterizedTest
   @ValueSource(ints = {0, 1})
-  void anAbandonedDiskStillSeesTheDataThatItWasSent(int which) throws Exception {
+  void anAbandonedDiskStillSeesTheDataThatItWasSent(int hungIndex) throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.INTERNAL, disks);
     List<BlockDevice> devices = new ArrayList<>();
     for (SimDisk disk : disks) {
       devices.add(new AsyncBatchDisk(disk, Runnable::run));
     }
-    SimDisk late = disks.get(which);
+    SimDisk late = disks.get(hungIndex);
     var hung = new HungDisk(late);
-    devices.set(which, hung);
-    ArrayOptions patient = ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
-    try (LocalMirror mirror = ArrayRig.assemble(patient, devices)) {
+    devices.set(hungIndex, hung);
+    ArrayOptions longTimeout = ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
+    try (LocalMirror mirror = ArrayRig.assemble(longTimeout, devices)) {
       write(mirror, 0, 1, BLOCK); // The chunk's bit is set from now on.
       hung.hangs = true;
       Batch batch = Batch.withoutFiles();

@@ -46,7 +46,7 @@ class ClusteredUnresponsiveDiskTest {
   void join() throws Exception {
     disks = clustered(2);
     cluster = new InProcessTestCluster(disks);
-    cluster.looks = true;
+    cluster.probesPaths = true;
     one = cluster.join();
     two = cluster.join();
     var reAdd = new ReAddRig();
@@ -68,24 +68,24 @@ class ClusteredUnresponsiveDiskTest {
    * Starts a write on the first node, which the second disk holds until the node has suspected the
    * disk and probes it.
    */
-  private CompletableFuture<Void> writeToASilentDisk(ClusteredArrayRig.Work meanwhile)
+  private CompletableFuture<Void> writeToUnresponsiveDisk(ClusteredArrayRig.Work duringProbe)
       throws Exception {
-    var stop = new ClusteredArrayRig.Stop(disks.get(1), one.disk(1).remote(), 0, CHUNK);
+    var stop = new ClusteredArrayRig.WriteBlocker(disks.get(1), one.disk(1).remote(), 0, CHUNK);
     CompletableFuture<Void> write = start(() -> one.write(0, 1, CHUNK));
     stop.awaitReached();
     cluster.steps((_, step) -> {
       if (step.equals("looks")) {
         cluster.steps((_, _) -> {});
         try {
-          meanwhile.run();
+          duringProbe.run();
         } catch (Exception e) {
           throw new IllegalStateException(e);
         }
-        stop.go();
+        stop.release();
       }
     });
     ArrayInternals.of(one.array())
-        .silent()
+        .unresponsivePolicy()
         .onTimeout(
             ArrayInternals.of(one.array()).members().current().inSync().getLast().member().device(),
             "test");
@@ -112,7 +112,7 @@ class ClusteredUnresponsiveDiskTest {
     long data = ArrayRig.dataStart(disks.get(0));
     var other = new CompletableFuture<Void>();
     finish(
-        writeToASilentDisk(() -> {
+        writeToUnresponsiveDisk(() -> {
           var _ = start(() -> one.write(4L * CHUNK, 2, CHUNK)).thenRun(() -> other.complete(null));
           awaitThat("one disk has it", () -> disks.get(0).peek(data + 4L * CHUNK, 1)[0] == 2);
           assertThat(disks.get(1).peek(data + 4L * CHUNK, 1)[0]).isZero();
@@ -127,18 +127,19 @@ class ClusteredUnresponsiveDiskTest {
   @Test
   void aNodeWithAWriteInFlightContinuesAndTheDiskIsReAddedAfterThatWrite() throws Exception {
     two.write(4L * CHUNK, 1, CHUNK); // This sets the bit.
-    var parked = new ClusteredArrayRig.Stop(disks.get(1), two.disk(1).remote(), 4L * CHUNK, CHUNK);
+    var parked =
+        new ClusteredArrayRig.WriteBlocker(disks.get(1), two.disk(1).remote(), 4L * CHUNK, CHUNK);
     CompletableFuture<Void> other = start(() -> two.write(4L * CHUNK, 2, CHUNK));
     parked.awaitReached();
     try {
-      finish(writeToASilentDisk(() -> {}));
+      finish(writeToUnresponsiveDisk(() -> {}));
       assertThat(two.causeOfDeath()).isNull();
       finish(other);
       two.write(4L * CHUNK, 3, CHUNK);
       awaitThat("a re-add is refused", () -> cluster.refusals() > 0);
       assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
     } finally {
-      parked.go();
+      parked.release();
     }
     assertRebuilt();
     assertThat(one.read(4L * CHUNK, CHUNK)).isEqualTo(filled(3));
@@ -148,8 +149,8 @@ class ClusteredUnresponsiveDiskTest {
   @Test
   void aDiskThatHasLostUnflushedWritesIsAlsoReAdded() throws Exception {
     finish(
-        writeToASilentDisk(
-            () -> cluster.nodes().forEach(node -> node.disk(1).breaks(IoFailure.VOLATILE_LOSS))));
+        writeToUnresponsiveDisk(
+            () -> cluster.nodes().forEach(node -> node.disk(1).failWith(IoFailure.VOLATILE_LOSS))));
     assertRebuilt();
   }
 
@@ -157,23 +158,23 @@ class ClusteredUnresponsiveDiskTest {
   void onlyTheLastDiskGetsExtraTimeAndOnlyWhileNoOtherNodeWaits() throws Exception {
     var last =
         ArrayInternals.of(one.array()).members().current().inSync().getFirst().member().device();
-    finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
-    assertThat(one.disk(1).wasHurried()).isTrue();
+    finish(writeToUnresponsiveDisk(() -> one.disk(1).failWith(IoFailure.GONE)));
+    assertThat(one.disk(1).wasRetryExtensionCancelled()).isTrue();
 
     // This runs after the change that failed the other disk.
     ArrayInternals.of(one.array()).members().change(set -> set);
-    ArrayInternals.of(one.array()).silent().onTimeout(last, "test");
-    assertThat(one.disk(0).wasHurried()).isFalse();
+    ArrayInternals.of(one.array()).unresponsivePolicy().onTimeout(last, "test");
+    assertThat(one.disk(0).wasRetryExtensionCancelled()).isFalse();
 
     one.control().hold(Set.of(), false);
-    ArrayInternals.of(one.array()).silent().onTimeout(last, "test");
+    ArrayInternals.of(one.array()).unresponsivePolicy().onTimeout(last, "test");
     one.control().resume();
-    assertThat(one.disk(0).wasHurried()).isTrue();
+    assertThat(one.disk(0).wasRetryExtensionCancelled()).isTrue();
   }
 
   @Test
   void anUnreachableDiskFails() throws Exception {
-    finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
+    finish(writeToUnresponsiveDisk(() -> one.disk(1).failWith(IoFailure.GONE)));
     assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
   }
 }

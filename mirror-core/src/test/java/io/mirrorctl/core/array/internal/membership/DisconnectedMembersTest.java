@@ -36,20 +36,20 @@ import org.junit.jupiter.api.Timeout;
 class DisconnectedMembersTest {
   private static final Duration LIMIT = ArrayOptions.DISK_TIMEOUT;
 
-  private final AtomicLong later = new AtomicLong();
-  private final Ticks ticks = new Ticks();
-  private final Thread test = Thread.currentThread();
+  private final AtomicLong clockOffsetNanos = new AtomicLong();
+  private final ManualScheduler scheduler = new ManualScheduler();
+  private final Thread testThread = Thread.currentThread();
   private List<SimDisk> disks;
-  private Served first;
-  private Served second;
+  private DisconnectableDisk first;
+  private DisconnectableDisk second;
   private LocalMirror mirror;
   private volatile boolean ticking;
 
   /** An executor that captures the array's periodic task, so that the test can run it. */
-  private static final class Ticks extends ScheduledThreadPoolExecutor {
+  private static final class ManualScheduler extends ScheduledThreadPoolExecutor {
     private Runnable tick = () -> {};
 
-    Ticks() {
+    ManualScheduler() {
       super(1);
     }
 
@@ -61,26 +61,27 @@ class DisconnectedMembersTest {
     }
   }
 
-  private static final class Served extends ForwardingDevice implements VolatileCacheDevice {
-    private volatile boolean away;
+  private static final class DisconnectableDisk extends ForwardingDevice
+      implements VolatileCacheDevice {
+    private volatile boolean disconnected;
 
-    Served(SimDisk disk) {
+    DisconnectableDisk(SimDisk disk) {
       super(disk);
     }
 
     @Override
     public boolean isConnected() {
-      return !away;
+      return !disconnected;
     }
 
     @Override
     public Optional<String> trouble() {
-      return away ? Optional.of("connection refused") : Optional.empty();
+      return disconnected ? Optional.of("connection refused") : Optional.empty();
     }
 
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
-      if (away) {
+      if (disconnected) {
         throw new DeviceException(IoFailure.GONE, "no working connection");
       }
       super.read(offset, into);
@@ -93,23 +94,23 @@ class DisconnectedMembersTest {
   @BeforeEach
   void assemble() throws IOException {
     disks = ArrayRig.newDisks(2);
-    first = new Served(disks.get(0));
-    second = new Served(disks.get(1));
+    first = new DisconnectableDisk(disks.get(0));
+    second = new DisconnectableDisk(disks.get(1));
     Env system = Env.system();
     var ticker =
         new Ticker() {
           @Override
           public long read() {
-            return system.ticker().read() + later.get();
+            return system.ticker().read() + clockOffsetNanos.get();
           }
         };
-    var env = new Env(ticker, system.wallClock(), system.random(), this::execute, ticks);
+    var env = new Env(ticker, system.wallClock(), system.random(), this::execute, scheduler);
     mirror = LocalMirror.assemble("test", List.of(first, second), ArrayOptions.DEFAULT, env);
   }
 
   /** The tick itself runs on the test's thread. */
   private void execute(Runnable task) {
-    if (ticking && Thread.currentThread().equals(test)) {
+    if (ticking && Thread.currentThread().equals(testThread)) {
       ticking = false;
       task.run();
     } else {
@@ -119,22 +120,22 @@ class DisconnectedMembersTest {
 
   @AfterEach
   void close() throws IOException {
-    first.away = false;
-    second.away = false;
+    first.disconnected = false;
+    second.disconnected = false;
     mirror.close();
-    ticks.shutdownNow();
+    scheduler.shutdownNow();
   }
 
   private void tickAfter(Duration time) {
-    later.addAndGet(time.toNanos());
+    clockOffsetNanos.addAndGet(time.toNanos());
     ticking = true;
-    ticks.tick.run();
+    scheduler.tick.run();
     assertThat(ticking).as("the tick has not run").isFalse();
   }
 
-  private void assertBothStay() throws IOException {
-    first.away = false;
-    second.away = false;
+  private void assertBothInSync() throws IOException {
+    first.disconnected = false;
+    second.disconnected = false;
     ArrayRig.write(mirror, 0, 1, 4096); // This waits until any member failure is recorded.
     for (SimDisk disk : disks) {
       assertThat(ArrayRig.state(mirror, disk)).isInstanceOf(MemberState.InSync.class);
@@ -143,7 +144,7 @@ class DisconnectedMembersTest {
 
   @Test
   void aDiskWithoutAConnectionFailsAfterTheDiskTimeout() {
-    first.away = true;
+    first.disconnected = true;
     tickAfter(Duration.ZERO);
     tickAfter(LIMIT);
     Awaitility.await()
@@ -155,32 +156,34 @@ class DisconnectedMembersTest {
 
   @Test
   void noDiskFailsWhileAllAreUnreachable() throws IOException {
-    first.away = true;
-    second.away = true;
+    first.disconnected = true;
+    second.disconnected = true;
     tickAfter(Duration.ZERO);
     tickAfter(LIMIT);
-    assertBothStay();
+    assertBothInSync();
   }
 
   /** A clustered array writes its ownership records even while it is idle. */
   @Test
   void aRequestThatWaitsWhileAllAreUnreachableFailsNoDisk() throws IOException {
-    first.away = true;
-    second.away = true;
+    first.disconnected = true;
+    second.disconnected = true;
     for (MirrorLeg leg : ArrayInternals.of(mirror.array()).members().current().inSync()) {
-      ArrayInternals.of(mirror.array()).silent().onTimeout(leg.member().device(), "test");
+      ArrayInternals.of(mirror.array())
+          .unresponsivePolicy()
+          .onTimeout(leg.member().device(), "test");
     }
-    assertBothStay();
+    assertBothInSync();
   }
 
   @Test
   void noDiskFailsIfTheServersStopAndReturnOneAfterTheOther() throws IOException {
-    first.away = true;
+    first.disconnected = true;
     tickAfter(Duration.ZERO);
-    second.away = true;
+    second.disconnected = true;
     tickAfter(LIMIT);
-    second.away = false;
+    second.disconnected = false;
     tickAfter(LIMIT);
-    assertBothStay();
+    assertBothInSync();
   }
 }

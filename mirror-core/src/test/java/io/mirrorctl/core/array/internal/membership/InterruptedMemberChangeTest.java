@@ -42,7 +42,7 @@ class InterruptedMemberChangeTest {
 
   private static final SectorRange SLOT = SectorRange.coveringBytes(8192, 4096);
 
-  private static InProcessTestCluster shared(List<SimDisk> disks) {
+  private static InProcessTestCluster newCluster(List<SimDisk> disks) {
     return new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
   }
 
@@ -51,19 +51,19 @@ class InterruptedMemberChangeTest {
   }
 
   /** Returns the contents of the disks before each write that the given work performs. */
-  private static List<List<DiskImage>> cuts(List<SimDisk> disks, ClusteredArrayRig.Work work)
-      throws Exception {
-    List<List<DiskImage>> cuts = new ArrayList<>();
+  private static List<List<DiskImage>> captureCrashImages(
+      List<SimDisk> disks, ClusteredArrayRig.Work work) throws Exception {
+    List<List<DiskImage>> crashImages = new ArrayList<>();
     for (SimDisk disk : disks) {
       disk.setHook(operation -> {
         if (operation.kind() == SimOperation.Kind.WRITE) {
-          cuts.add(disks.stream().map(DiskImage::of).toList());
+          crashImages.add(disks.stream().map(DiskImage::of).toList());
         }
       });
     }
     work.run();
     disks.forEach(disk -> disk.setHook(_ -> {}));
-    return cuts;
+    return crashImages;
   }
 
   /** Returns the disks whose images belong to an array. */
@@ -91,22 +91,23 @@ class InterruptedMemberChangeTest {
     array.members().fail("disk1");
     SimDisk added = new SimDisk("added", CrashBench.DISK_BYTES);
     List<SimDisk> all = List.of(disks.get(0), disks.get(1), added);
-    for (List<DiskImage> left : cuts(all, () -> array.members().add(added, false))) {
-      assertInSync(start(disks(left)), 0);
+    for (List<DiskImage> afterCrash :
+        captureCrashImages(all, () -> array.members().add(added, false))) {
+      assertInSync(start(disks(afterCrash)), 0);
     }
   }
 
-  private static void comeBackInVain(
+  private static void assertFailedReAddIsCrashSafe(
       List<SimDisk> disks, SectorRange unwritable, ClusteredArrayRig.Work reAdd) throws Exception {
     disks.get(2).inject(SimFault.writes(unwritable, IoFailure.OTHER));
-    List<List<DiskImage>> cuts =
-        cuts(
+    List<List<DiskImage>> crashImages =
+        captureCrashImages(
             disks,
             () ->
                 assertThatThrownBy(reAdd::run)
                     .hasMessageContaining("superblocks cannot be written"));
-    for (List<DiskImage> left : cuts) {
-      assertInSync(start(disks(left)), 0, 1);
+    for (List<DiskImage> afterCrash : crashImages) {
+      assertInSync(start(disks(afterCrash)), 0, 1);
     }
   }
 
@@ -115,16 +116,16 @@ class InterruptedMemberChangeTest {
     List<SimDisk> disks = CrashBench.create(BitmapKind.INTERNAL, 3);
     MirrorArray array = start(disks);
     array.members().fail("disk2");
-    comeBackInVain(disks, SUPERBLOCK, () -> array.members().reAdd("disk2"));
+    assertFailedReAddIsCrashSafe(disks, SUPERBLOCK, () -> array.members().reAdd("disk2"));
   }
 
   @Test
   void aCrashDuringAFailedClusteredReAddLeavesTheOtherMembersInSync() throws Exception {
     for (SectorRange unwritable : List.of(SUPERBLOCK, SLOT)) {
       List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
-      TestNode node = shared(disks).joinIdle();
+      TestNode node = newCluster(disks).joinIdle();
       node.fail(2);
-      comeBackInVain(disks, unwritable, () -> node.reAdd(2));
+      assertFailedReAddIsCrashSafe(disks, unwritable, () -> node.reAdd(2));
     }
   }
 
@@ -134,17 +135,18 @@ class InterruptedMemberChangeTest {
   @Test
   void aMemberStaysInSyncIfItsFailureDuringARebuildIsInterrupted() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
-    TestNode node = shared(disks).joinIdle();
+    TestNode node = newCluster(disks).joinIdle();
     node.fail(2);
     node.reAdd(2);
-    List<List<DiskImage>> cuts = cuts(disks, () -> node.fail(0));
-    assertThat(cuts).hasSizeGreaterThan(2);
-    for (List<DiskImage> left : cuts) {
-      assertThatThrownBy(() -> start(disks(left).subList(1, 3)))
+    List<List<DiskImage>> crashImages = captureCrashImages(disks, () -> node.fail(0));
+    assertThat(crashImages).hasSizeGreaterThan(2);
+    for (List<DiskImage> afterCrash : crashImages) {
+      assertThatThrownBy(() -> start(disks(afterCrash).subList(1, 3)))
           .hasMessageContaining("1 of 3 members are missing");
-      List<SimDisk> found = disks(left);
-      for (List<DiskImage> leftAgain : cuts(found, () -> assertInSync(start(found), 0, 1))) {
-        assertInSync(start(disks(leftAgain)), 0, 1);
+      List<SimDisk> found = disks(afterCrash);
+      for (List<DiskImage> afterSecondCrash :
+          captureCrashImages(found, () -> assertInSync(start(found), 0, 1))) {
+        assertInSync(start(disks(afterSecondCrash)), 0, 1);
       }
     }
   }
@@ -154,10 +156,10 @@ class InterruptedMemberChangeTest {
   void twoInterruptedStartsFailNoMember() throws Exception {
     for (BitmapKind kind : List.of(BitmapKind.INTERNAL, BitmapKind.CLUSTERED)) {
       List<SimDisk> disks = CrashBench.create(kind, 3);
-      for (List<DiskImage> left : cuts(disks, () -> start(disks))) {
-        List<SimDisk> again = disks(left);
-        for (List<DiskImage> leftAgain : cuts(again, () -> start(again))) {
-          assertThat(start(disks(leftAgain)).status().members())
+      for (List<DiskImage> afterCrash : captureCrashImages(disks, () -> start(disks))) {
+        List<SimDisk> again = disks(afterCrash);
+        for (List<DiskImage> afterSecondCrash : captureCrashImages(again, () -> start(again))) {
+          assertThat(start(disks(afterSecondCrash)).status().members())
               .hasSize(3)
               .noneMatch(member -> member.state() instanceof MemberState.Faulty);
         }
@@ -176,20 +178,20 @@ class InterruptedMemberChangeTest {
     long events = all.events() + 1;
     var next =
         new MemberSet(ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events);
-    Member told = legs.get(1).member();
-    told.superblock(told.superblock().toBuilder().events(events).build());
+    Member updatedMember = legs.get(1).member();
+    updatedMember.superblock(updatedMember.superblock().toBuilder().events(events).build());
     var superblocks =
         new SuperblockWriter(
             BitmapKind.CLUSTERED, SectorSize.of(512, 512), CrashBench.env(Runnable::run));
 
-    List<List<DiskImage>> cuts =
-        cuts(
+    List<List<DiskImage>> crashImages =
+        captureCrashImages(
             disks,
             () -> assertThat(superblocks.write(next, next.withEvents(events + 1), true)).isEmpty());
 
-    assertThat(cuts).hasSize(5);
-    for (List<DiskImage> left : cuts) {
-      for (SimDisk disk : disks(left)) {
+    assertThat(crashImages).hasSize(5);
+    for (List<DiskImage> afterCrash : crashImages) {
+      for (SimDisk disk : disks(afterCrash)) {
         assertThat(superblock(disk).roleOf(0)).isZero();
       }
     }
@@ -198,10 +200,10 @@ class InterruptedMemberChangeTest {
   @Test
   void allMembersStayInSyncIfTwoNodesDieInTurnWhileFailingAMember() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
-    TestNode node = shared(disks).joinIdle();
+    TestNode node = newCluster(disks).joinIdle();
     int unfinished = 0;
-    for (List<DiskImage> left : cuts(disks, () -> node.fail(0))) {
-      List<SimDisk> found = disks(left);
+    for (List<DiskImage> afterCrash : captureCrashImages(disks, () -> node.fail(0))) {
+      List<SimDisk> found = disks(afterCrash);
       if (isLeaving(0, found.get(1)) && isLeaving(0, found.get(2))) {
         unfinished++;
         raiseEvents(found.get(1)); // The second node does this when it completes the change.

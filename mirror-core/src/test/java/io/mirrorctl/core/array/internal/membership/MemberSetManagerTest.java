@@ -37,7 +37,7 @@ public class MemberSetManagerTest {
   private final Member a = member(0);
   private final Member b = member(1);
   private final Member spare = member(2);
-  private final Superblocks superblocks = new Superblocks();
+  private final FakeSuperblockWriter superblocks = new FakeSuperblockWriter();
   private final MemberSetManager members = members(Env.system());
 
   private MemberSetManager members(Env env) {
@@ -84,10 +84,10 @@ public class MemberSetManagerTest {
    * A fake that writes nothing. It fails for selected members and can run an action during the
    * write.
    */
-  public static final class Superblocks implements MemberSetCommitter.ChangeApplier {
+  public static final class FakeSuperblockWriter implements MemberSetCommitter.ChangeApplier {
     private final List<MemberSet> written = new ArrayList<>();
     private final Set<Member> failing = new HashSet<>();
-    private Consumer<MemberSet> meanwhile = _ -> {};
+    private Consumer<MemberSet> duringWrite = _ -> {};
 
     @Override
     public BitmapGeometry bitmapGeometry(long sectors) {
@@ -106,7 +106,7 @@ public class MemberSetManagerTest {
     @Override
     public List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
       written.add(next);
-      meanwhile.accept(next);
+      duringWrite.accept(next);
       return next.legs().stream()
           .filter(leg -> !leg.isFaulty() && failing.contains(leg.member()))
           .map(leg ->
@@ -135,7 +135,7 @@ public class MemberSetManagerTest {
   @Test
   void anErrorDoesNotFailTheMemberThatAPendingChangeLeavesAsTheLast() throws Exception {
     List<Boolean> condemned = new ArrayList<>();
-    superblocks.meanwhile =
+    superblocks.duringWrite =
         _ -> condemned.add(members.markFailing(b, new MemberState.Faulty("an error")));
     members.change(failing(a));
     assertThat(condemned).containsExactly(false);
@@ -213,11 +213,11 @@ public class MemberSetManagerTest {
   @Test
   @Timeout(TestTimeout.SECONDS)
   void aFailureIsRecordedOnceAThreadIsAvailable() throws Exception {
-    AtomicBoolean full = new AtomicBoolean(true);
+    AtomicBoolean threadsExhausted = new AtomicBoolean(true);
     Env system = Env.system();
     Executor io =
         task -> {
-          if (full.get()) {
+          if (threadsExhausted.get()) {
             throw new OutOfMemoryError("planted: unable to create native thread");
           }
           system.io().execute(task);
@@ -229,7 +229,7 @@ public class MemberSetManagerTest {
     assertThatThrownBy(starved::awaitFailuresRecorded)
         .isInstanceOf(IOException.class)
         .hasMessageContaining("cannot start a thread");
-    full.set(false);
+    threadsExhausted.set(false);
     starved.awaitFailuresRecorded();
     assertThat(starved.current().find(a).orElseThrow().isFaulty()).isTrue();
   }

@@ -3,10 +3,10 @@ package io.mirrorctl.core.array.internal.membership;
 import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertState;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitAnyOutcome;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
 import static io.mirrorctl.core.array.ClusteredArrayRig.dieAt;
-import static io.mirrorctl.core.array.ClusteredArrayRig.end;
 import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
 import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -87,9 +87,9 @@ class PendingMemberFailureTest {
           one.die("killed");
         }
       });
-      end(start(() -> one.fail(0)));
+      awaitAnyOutcome(start(() -> one.fail(0)));
       cluster.steps((_, _) -> {});
-      cluster.bury(one);
+      cluster.recoverFrom(one);
       two.write(0, 1, CHUNK);
       assertState(cluster, second, MemberState.Faulty.class);
       assertThat(ArrayRig.superblock(disks.get(0)).roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
@@ -115,13 +115,13 @@ class PendingMemberFailureTest {
       TestNode two = cluster.join();
       TestNode three = cluster.join();
       dieAt(cluster, one, "committed");
-      end(start(() -> one.fail(0)));
+      awaitAnyOutcome(start(() -> one.fail(0)));
       cluster.steps((_, _) -> {});
       var _ = two.control().agree(Set.of());
       second.inject(SimFault.everything(IoFailure.OTHER));
       two.die("killed");
-      cluster.bury(one);
-      cluster.bury(two);
+      cluster.recoverFrom(one);
+      cluster.recoverFrom(two);
       three.write(0, 1, CHUNK);
       assertState(cluster, second, MemberState.Faulty.class);
 
@@ -141,14 +141,14 @@ class PendingMemberFailureTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       dieAt(cluster, one, "held itself");
-      end(start(() -> one.fail(0)));
+      awaitAnyOutcome(start(() -> one.fail(0)));
       cluster.steps((_, _) -> {});
       var _ = two.control().hold(Set.of(), false);
       var _ = two.control().agree(Set.of(1));
       two.control().resume();
       assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
       assertThat(two.state(0)).isInstanceOf(MemberState.InSync.class);
-      cluster.bury(one);
+      cluster.recoverFrom(one);
     }
   }
 
@@ -166,7 +166,7 @@ class PendingMemberFailureTest {
           one.die("killed");
         }
       });
-      end(start(() -> one.fail(0)));
+      awaitAnyOutcome(start(() -> one.fail(0)));
     }
     second.heal();
     List<SimDisk> others = disks.subList(0, 2);
@@ -196,7 +196,7 @@ class PendingMemberFailureTest {
       TestNode three = cluster.join();
       TestNode four = cluster.join();
       dieAt(cluster, one, "committed");
-      end(start(() -> one.fail(1)));
+      awaitAnyOutcome(start(() -> one.fail(1)));
       cluster.steps((_, _) -> {});
       for (int attempt = 0; attempt < 5; attempt++) { // Each attempt stands for a node that died.
         var _ = two.control().agree(Set.of());
@@ -204,8 +204,8 @@ class PendingMemberFailureTest {
       two.die("killed");
       first.inject(SimFault.everything(IoFailure.OTHER));
       four.disk(0).hook(_ -> first.heal());
-      cluster.bury(one);
-      cluster.bury(two);
+      cluster.recoverFrom(one);
+      cluster.recoverFrom(two);
       assertThat(four.state(0)).isInstanceOf(MemberState.Faulty.class);
       three.write(0, 1, CHUNK);
       assertThat(four.read(0, CHUNK)).containsOnly(1);
@@ -219,15 +219,15 @@ class PendingMemberFailureTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      List<SimOperation> asked = new CopyOnWriteArrayList<>();
+      List<SimOperation> requests = new CopyOnWriteArrayList<>();
       cluster.steps((_, at) -> {
         if (at.equals("committed")) {
-          two.disk(0).hook(asked::add);
+          two.disk(0).hook(requests::add);
         }
       });
       one.fail(0);
       assertThat(two.state(0)).isInstanceOf(MemberState.Faulty.class);
-      assertThat(asked).isEmpty();
+      assertThat(requests).isEmpty();
     }
   }
 
@@ -288,7 +288,7 @@ class PendingMemberFailureTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       dieAt(cluster, one, "committed");
-      end(start(() -> one.fail(0)));
+      awaitAnyOutcome(start(() -> one.fail(0)));
     }
     Superblock left = ArrayRig.superblock(disks.get(1));
     assertThat(left.isLeaving(0)).isTrue();

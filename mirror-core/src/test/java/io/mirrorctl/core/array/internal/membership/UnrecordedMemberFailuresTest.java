@@ -19,8 +19,8 @@ import org.junit.jupiter.api.Test;
 
 class UnrecordedMemberFailuresTest {
   private static final MemberState FAULTY = new MemberState.Faulty("an error");
-  private static final BadBlockLog SOME = BadBlockLog.of(new SectorRange(0, 8));
-  private static final BadBlockLog MORE = BadBlockLog.of(new SectorRange(64, 72));
+  private static final BadBlockLog FIRST_BAD_BLOCKS = BadBlockLog.of(new SectorRange(0, 8));
+  private static final BadBlockLog LATER_BAD_BLOCKS = BadBlockLog.of(new SectorRange(64, 72));
 
   private final Member a = member(0);
   private final Member b = member(1);
@@ -32,7 +32,7 @@ class UnrecordedMemberFailuresTest {
           2,
           1000,
           10);
-  private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
+  private final UnrecordedMemberFailures failures = new UnrecordedMemberFailures();
 
   private static Member member(int number) {
     return new Member(
@@ -41,36 +41,37 @@ class UnrecordedMemberFailuresTest {
         BadBlockLog.EMPTY);
   }
 
-  private static Verdict bad(BadBlockLog sectors) {
+  private static Verdict badBlockVerdict(BadBlockLog sectors) {
     return new Verdict(FAULTY, sectors, false, Verdict.PathSuspicion.NONE);
   }
 
   @Test
   void faultsFoundWhileAChangeRecordsEarlierOnesAreKept() {
-    condemned.add(a, bad(SOME));
-    FailureBatch recorded = condemned.snapshot();
-    condemned.add(a, bad(MORE));
-    condemned.remove(recorded);
-    assertThat(condemned.snapshot().verdicts()).containsOnlyKeys(a);
-    assertThat(condemned.snapshot().verdicts().get(a).badSectors()).isEqualTo(SOME.union(MORE));
+    failures.add(a, badBlockVerdict(FIRST_BAD_BLOCKS));
+    FailureBatch recorded = failures.snapshot();
+    failures.add(a, badBlockVerdict(LATER_BAD_BLOCKS));
+    failures.remove(recorded);
+    assertThat(failures.snapshot().verdicts()).containsOnlyKeys(a);
+    assertThat(failures.snapshot().verdicts().get(a).badSectors())
+        .isEqualTo(FIRST_BAD_BLOCKS.union(LATER_BAD_BLOCKS));
   }
 
   @Test
   void aMemberWithoutALogFailsForItsBadBlocksUnlessItIsTheLast() {
-    condemned.add(a, bad(SOME));
-    assertThat(condemned.isOutOfUse(a)).isFalse();
-    condemned.failMembersWithFullLog(both);
-    assertThat(condemned.isOutOfUse(a)).isTrue();
-    condemned.add(b, bad(SOME));
-    condemned.failMembersWithFullLog(both);
-    assertThat(condemned.isOutOfUse(b)).isFalse();
+    failures.add(a, badBlockVerdict(FIRST_BAD_BLOCKS));
+    assertThat(failures.isOutOfUse(a)).isFalse();
+    failures.failMembersWithFullLog(both);
+    assertThat(failures.isOutOfUse(a)).isTrue();
+    failures.add(b, badBlockVerdict(FIRST_BAD_BLOCKS));
+    failures.failMembersWithFullLog(both);
+    assertThat(failures.isOutOfUse(b)).isFalse();
   }
 
   @Test
   void theLastMemberIsNotFailedBecauseAnotherNodeFailsIt() {
-    condemned.addFromPeer(both, Set.of(0, 1));
-    assertThat(condemned.isOutOfUse(a)).isTrue();
-    assertThat(condemned.isOutOfUse(b)).isFalse();
+    failures.addFromPeer(both, Set.of(0, 1));
+    assertThat(failures.isOutOfUse(a)).isTrue();
+    assertThat(failures.isOutOfUse(b)).isFalse();
   }
 
   /**
@@ -79,25 +80,24 @@ class UnrecordedMemberFailuresTest {
    */
   @Test
   void aSuspectedFailureBecomesFinalWhenAnotherNodeFailsTheMember() {
-    condemned.add(
-        a, new Verdict(FAULTY, BadBlockLog.EMPTY, false, Verdict.PathSuspicion.UNCHECKED));
-    condemned.addFromPeer(both, Set.of(0));
-    assertThat(condemned.numbers(Verdict::isFinal)).containsExactly(0);
+    failures.add(a, new Verdict(FAULTY, BadBlockLog.EMPTY, false, Verdict.PathSuspicion.UNCHECKED));
+    failures.addFromPeer(both, Set.of(0));
+    assertThat(failures.numbers(Verdict::isFinal)).containsExactly(0);
   }
 
   @Test
   void anotherNodesSetRecordsOnlyTheFailuresThatItLists() {
-    condemned.add(a, Verdict.of(new MemberState.Recovering(0, true, false)));
-    condemned.removeRecorded(both); // That node has not seen the failure.
-    assertThat(condemned.isOutOfUse(a)).isTrue();
-    condemned.removeRecorded(both.with(a, leg -> leg.with(FAULTY)));
-    assertThat(condemned.isEmpty()).isTrue();
+    failures.add(a, Verdict.of(new MemberState.Recovering(0, true, false)));
+    failures.removeRecorded(both); // That node has not seen the failure.
+    assertThat(failures.isOutOfUse(a)).isTrue();
+    failures.removeRecorded(both.with(a, leg -> leg.with(FAULTY)));
+    assertThat(failures.isEmpty()).isTrue();
   }
 
   @Test
   void allMembersStayInUseIfAllHaveFailed() {
-    condemned.add(a, Verdict.of(FAULTY));
-    condemned.removeRecorded(both.with(b, leg -> leg.with(FAULTY)));
-    assertThat(condemned.isEmpty()).isTrue();
+    failures.add(a, Verdict.of(FAULTY));
+    failures.removeRecorded(both.with(b, leg -> leg.with(FAULTY)));
+    assertThat(failures.isEmpty()).isTrue();
   }
 }

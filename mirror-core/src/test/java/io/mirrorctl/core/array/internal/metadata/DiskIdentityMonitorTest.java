@@ -34,7 +34,7 @@ import org.junit.jupiter.api.Timeout;
 class DiskIdentityMonitorTest {
   private SimDisk local;
   private SimDisk remote;
-  private SimDisk beforeTheStart;
+  private SimDisk initialSnapshot;
   private RestartingDisk server;
   private LocalMirror mirror;
   private List<ArrayEvent> events;
@@ -44,7 +44,7 @@ class DiskIdentityMonitorTest {
     List<SimDisk> disks = newDisks(2);
     local = disks.get(0);
     remote = disks.get(1);
-    beforeTheStart = copy(remote);
+    initialSnapshot = copy(remote);
     server = new RestartingDisk(remote);
     mirror = assemble(List.of(local, server));
     events = ArrayRig.record(mirror);
@@ -64,8 +64,8 @@ class DiskIdentityMonitorTest {
     return ArrayRig.state(mirror, remote);
   }
 
-  private void takesTheRightDiskBack() throws Exception {
-    server.serves(remote);
+  private void assertOriginalCanBeReAdded() throws Exception {
+    server.restartWith(remote);
     assertThat(mirror.array().waits()).noneMatch(ArrayWait.OtherDisk.class::isInstance);
     mirror.array().members().reAdd("disk1");
     awaitInSync(mirror);
@@ -75,7 +75,7 @@ class DiskIdentityMonitorTest {
   }
 
   private void assertNotUsed(SimDisk other, String found) throws Exception {
-    server.serves(other);
+    server.restartWith(other);
     assertThat(mirror.array().waits())
         .anyMatch(wait ->
             wait instanceof ArrayWait.OtherDisk(String disk, String what, long _)
@@ -89,7 +89,7 @@ class DiskIdentityMonitorTest {
         .filteredOn(ArrayEvent.OtherDisk.class::isInstance)
         .singleElement()
         .matches(event -> ((ArrayEvent.OtherDisk) event).found().contains(found));
-    takesTheRightDiskBack();
+    assertOriginalCanBeReAdded();
   }
 
   @Test
@@ -109,7 +109,7 @@ class DiskIdentityMonitorTest {
 
   @Test
   void anOlderStateOfTheDiskIsNotWritten() throws Exception {
-    assertNotUsed(beforeTheStart, "an older state of itself");
+    assertNotUsed(initialSnapshot, "an older state of itself");
   }
 
   @Test
@@ -132,7 +132,7 @@ class DiskIdentityMonitorTest {
   void aDiskThatWasMovedToAnotherServerStaysInUse() throws Exception {
     mirror.flush();
     SimDisk moved = copy(remote);
-    server.serves(moved);
+    server.restartWith(moved);
     write(mirror, 1 << 20, 2, 4096);
     assertThat(state()).isEqualTo(new MemberState.InSync());
     mirror.flush();
@@ -143,7 +143,7 @@ class DiskIdentityMonitorTest {
   void aBadSectorDoesNotMakeADiskForeign() throws Exception {
     long sector = Superblock.SUPER_OFFSET;
     remote.inject(SimFault.reads(SectorRange.ofLength(sector, 8), IoFailure.MEDIUM));
-    server.serves(remote);
+    server.restartWith(remote);
     write(mirror, 1 << 20, 2, 4096);
     assertThat(state()).isEqualTo(new MemberState.InSync());
   }
@@ -151,22 +151,22 @@ class DiskIdentityMonitorTest {
   @Test
   void aFailedDiskMayComeBackInAnOlderState() throws Exception {
     mirror.array().members().fail("disk1");
-    server.serves(beforeTheStart);
+    server.restartWith(initialSnapshot);
     mirror.array().members().reAdd("disk1");
     awaitInSync(mirror);
     mirror.flush();
-    assertEqualData(local, beforeTheStart);
+    assertEqualData(local, initialSnapshot);
   }
 
   @Test
   void aNewDiskIsAlsoVerified() throws Exception {
     SimDisk third = new SimDisk("disk2", ArrayRig.DISK_BYTES);
-    var its = new RestartingDisk(third);
+    var thirdServer = new RestartingDisk(third);
     mirror.array().members().growMembers(3);
-    mirror.array().members().add(its, false);
+    mirror.array().members().add(thirdServer, false);
     awaitInSync(mirror);
     SimDisk other = copy(newDisks(2).get(1));
-    its.serves(other);
+    thirdServer.restartWith(other);
     write(mirror, 1 << 20, 2, 4096);
     assertThat(ArrayRig.state(mirror, third)).isInstanceOf(MemberState.Faulty.class);
     assertThat(other.log()).allMatch(logged -> logged.operation().kind() == SimOperation.Kind.READ);

@@ -48,7 +48,7 @@ class ReplacedMemberFileTest {
 
   @TempDir private Path directory;
 
-  private final AtomicLong later = new AtomicLong();
+  private final AtomicLong clockOffsetNanos = new AtomicLong();
   private Path first;
   private Path second;
   private LocalMirror mirror;
@@ -58,7 +58,7 @@ class ReplacedMemberFileTest {
   void start() throws IOException {
     first = directory.resolve("a");
     second = directory.resolve("b");
-    make("any:test", first, second);
+    createArray("any:test", first, second);
     mirror = LocalMirror.assemble("test", open(first, second), ArrayOptions.DEFAULT, env());
     events = ArrayRig.record(mirror);
     write(mirror, 0, 1, LENGTH);
@@ -70,7 +70,7 @@ class ReplacedMemberFileTest {
     mirror.close();
   }
 
-  private static void make(String name, Path... files) throws IOException {
+  private static void createArray(String name, Path... files) throws IOException {
     new NewFiles(List.of(files), FILE_BYTES, ArrayRig.CHUNK)
         .make(name, BitmapKind.INTERNAL, "", 1, Env.system());
   }
@@ -89,7 +89,7 @@ class ReplacedMemberFileTest {
         new Ticker() {
           @Override
           public long read() {
-            return system.ticker().read() + later.get();
+            return system.ticker().read() + clockOffsetNanos.get();
           }
         },
         system.wallClock(),
@@ -101,11 +101,11 @@ class ReplacedMemberFileTest {
   /**
    * Leaves the array unused for long enough that the next write is the first after an idle period.
    */
-  private void stayIdle() throws IOException {
+  private void simulateIdlePeriod() throws IOException {
     for (int pass = 0; pass < 4; pass++) {
       ArrayInternals.of(mirror.array()).bitmap().sweep();
     }
-    later.addAndGet(TimeUnit.MINUTES.toNanos(1));
+    clockOffsetNanos.addAndGet(TimeUnit.MINUTES.toNanos(1));
   }
 
   /** Overwrites a file in place, as {@code cp} does. */
@@ -127,7 +127,7 @@ class ReplacedMemberFileTest {
 
   private void assertFirstIsNotWritten(Path other, String found) throws IOException {
     byte[] content = Files.readAllBytes(other);
-    stayIdle();
+    simulateIdlePeriod();
     copyOver(other, first);
     write(mirror, 0, 2, LENGTH);
     assertThat(stateOfFirst())
@@ -145,7 +145,7 @@ class ReplacedMemberFileTest {
   @Test
   void anotherArraysDiskIsNotWritten() throws IOException {
     Path other = directory.resolve("other");
-    make("any:web", other, directory.resolve("its mirror"));
+    createArray("any:web", other, directory.resolve("its mirror"));
     assertFirstIsNotWritten(other, "web");
   }
 
@@ -188,7 +188,7 @@ class ReplacedMemberFileTest {
 
   @Test
   void aTruncatedFileIsDetectedWhileTheArrayIsIdle() throws IOException {
-    stayIdle();
+    simulateIdlePeriod();
     try (var file = new RandomAccessFile(first.toFile(), "rw")) {
       file.setLength(0);
     }
@@ -205,7 +205,7 @@ class ReplacedMemberFileTest {
     try (var file = new RandomAccessFile(empty.toFile(), "rw")) {
       file.setLength(FILE_BYTES);
     }
-    stayIdle();
+    simulateIdlePeriod();
     copyOver(empty, first);
     assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH)).hasMessageContaining("another disk");
     assertThatThrownBy(() -> read(mirror, 0, LENGTH))

@@ -57,7 +57,7 @@ class SnapshotRollbackTest {
    * Returns the disks with the first one restored from the snapshot. The first disk serves reads
    * wherever the members may differ.
    */
-  private static List<SimDisk> withFirst(List<SimDisk> disks, SimDisk.Snapshot snapshot)
+  private static List<SimDisk> restoreFirstDisk(List<SimDisk> disks, SimDisk.Snapshot snapshot)
       throws IOException {
     disks.getFirst().close();
     disks.getFirst().restore(snapshot);
@@ -66,7 +66,7 @@ class SnapshotRollbackTest {
     return next;
   }
 
-  private static void assertFilledAgain(List<SimDisk> disks) throws IOException {
+  private static void assertFirstDiskRebuilt(List<SimDisk> disks) throws IOException {
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(mirror.array().notices()).anyMatch(note -> note.contains("an older state"));
       assertThat(read(mirror, 0, 512)).isEqualTo(bytes(2, 512));
@@ -89,7 +89,7 @@ class SnapshotRollbackTest {
     write(mirror, 0, 2, 512);
     mirror.flush();
     ArrayInternals.of(mirror.array()).bitmap().sweep();
-    assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
+    assertFirstDiskRebuilt(restoreFirstDisk(crash(mirror, disks), snapshot));
   }
 
   @ParameterizedTest
@@ -102,7 +102,7 @@ class SnapshotRollbackTest {
     ArrayInternals.of(mirror.array()).bitmap().sweep();
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     write(mirror, 0, 2, 512);
-    assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
+    assertFirstDiskRebuilt(restoreFirstDisk(crash(mirror, disks), snapshot));
   }
 
   @ParameterizedTest
@@ -114,7 +114,7 @@ class SnapshotRollbackTest {
     write(mirror, 0, 2, 512);
     mirror.array().clearIdleBits();
     assertThat(mirror.array().status().dirtyChunks()).isZero();
-    assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
+    assertFirstDiskRebuilt(restoreFirstDisk(crash(mirror, disks), snapshot));
   }
 
   @ParameterizedTest
@@ -126,7 +126,7 @@ class SnapshotRollbackTest {
       snapshot = disks.getFirst().snapshot();
       write(mirror, 0, 2, 512);
     }
-    assertFilledAgain(withFirst(reopen(disks), snapshot));
+    assertFirstDiskRebuilt(restoreFirstDisk(reopen(disks), snapshot));
   }
 
   @ParameterizedTest
@@ -136,7 +136,7 @@ class SnapshotRollbackTest {
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 2, 512);
-    assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
+    assertFirstDiskRebuilt(restoreFirstDisk(crash(mirror, disks), snapshot));
   }
 
   @ParameterizedTest
@@ -151,10 +151,10 @@ class SnapshotRollbackTest {
       mirror.array().members().remove("disk0");
       disks.getFirst().close();
       disks.getFirst().restore(snapshot);
-      SimDisk back = disks.getFirst().reopen();
-      mirror.array().members().reAdd(back);
+      SimDisk restored = disks.getFirst().reopen();
+      mirror.array().members().reAdd(restored);
       awaitInSync(mirror);
-      assertEqualData(back, disks.getLast());
+      assertEqualData(restored, disks.getLast());
     }
   }
 
@@ -170,13 +170,14 @@ class SnapshotRollbackTest {
       mirror.array().members().remove("disk0");
       disks.getFirst().close();
       disks.getFirst().restore(snapshot);
-      SimDisk back = disks.getFirst().reopen();
-      failBehindSlots(back);
-      assertThatThrownBy(() -> mirror.array().members().reAdd(back)).hasMessageContaining("cable");
-      back.setHook(_ -> {});
-      mirror.array().members().reAdd(back);
+      SimDisk restored = disks.getFirst().reopen();
+      failSuperblockAfterBitmap(restored);
+      assertThatThrownBy(() -> mirror.array().members().reAdd(restored))
+          .hasMessageContaining("cable");
+      restored.setHook(_ -> {});
+      mirror.array().members().reAdd(restored);
       awaitInSync(mirror);
-      assertEqualData(back, disks.getLast());
+      assertEqualData(restored, disks.getLast());
     }
   }
 
@@ -184,13 +185,13 @@ class SnapshotRollbackTest {
    * Injects a fault so that the disk's bitmap can be written, but the subsequent superblock write
    * fails.
    */
-  private static void failBehindSlots(SimDisk disk) {
-    var slots = new AtomicBoolean();
+  private static void failSuperblockAfterBitmap(SimDisk disk) {
+    var bitmapWritten = new AtomicBoolean();
     disk.setHook(operation -> {
       boolean isWrite = operation.kind() == SimOperation.Kind.WRITE;
       if (isWrite && operation.touches(new SectorRange(16, 17))) {
-        slots.set(true);
-      } else if (isWrite && slots.get() && operation.touches(new SectorRange(8, 9))) {
+        bitmapWritten.set(true);
+      } else if (isWrite && bitmapWritten.get() && operation.touches(new SectorRange(8, 9))) {
         throw new DeviceException(IoFailure.OTHER, "the cable was pulled");
       }
     });

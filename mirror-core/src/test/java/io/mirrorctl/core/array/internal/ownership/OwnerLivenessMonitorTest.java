@@ -23,67 +23,68 @@ class OwnerLivenessMonitorTest {
       ArrayOwnerIdentity.ofCluster(new UUID(3, 2), "c", "n1", 1);
 
   private long now = 5;
-  private final OwnerLivenessMonitor watch = new OwnerLivenessMonitor(ARRAY, OWN, () -> now);
+  private final OwnerLivenessMonitor monitor = new OwnerLivenessMonitor(ARRAY, OWN, () -> now);
 
-  private static OwnershipClaimReadResult held(UUID array, ArrayOwnerIdentity owner, long counter) {
+  private static OwnershipClaimReadResult heldClaim(
+      UUID array, ArrayOwnerIdentity owner, long counter) {
     return new OwnershipClaimReadResult.Valid(
         new OwnershipRecord(array, 0, owner, State.HELD, 1, 2000, counter, 0));
   }
 
-  private OwnerLivenessMonitor.ClaimState look(OwnershipClaimReadResult read) {
-    return watch.observe(MEMBER, now, List.of(read)).getFirst();
+  private OwnerLivenessMonitor.ClaimState poll(OwnershipClaimReadResult read) {
+    return monitor.observe(MEMBER, now, List.of(read)).getFirst();
   }
 
   @Test
   void aBlockThatChangesBelongsToALiveNode() {
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 1500;
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 1000;
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   @Test
   void aBlockThatIsUnchangedForThreeOfItsIntervalsIsSilent() {
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     for (int seconds = 0; seconds < 7; seconds++) {
       now += 1000;
-      assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+      assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     }
     now += 1;
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(SILENT);
-    assertThat(look(held(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVE);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(SILENT);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVE);
   }
 
   /** The disk may have been just as slow to respond to the owner. */
   @Test
   void anOwnerWhoseBlockWasSlowToReadMayBeAlive() {
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
-    long asked = now;
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    long readStartedAt = now;
     now += 60_000;
-    assertThat(watch.observe(MEMBER, asked, List.of(held(ARRAY, OTHER, 1))))
+    assertThat(monitor.observe(MEMBER, readStartedAt, List.of(heldClaim(ARRAY, OTHER, 1))))
         .containsExactly(UNKNOWN);
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   /** The storage stalled for both hosts and resumes this host's I/O first. */
   @Test
   void anOwnerThatWasNotPolledForALongTimeMayBeAlive() {
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 60_000;
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 2000;
-    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
-    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVE);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(poll(heldClaim(ARRAY, OTHER, 2))).isEqualTo(LIVE);
   }
 
   @Test
   void claimsOfTheSameEnsembleAreAccepted() {
     ArrayOwnerIdentity neighbour = ArrayOwnerIdentity.ofCluster(OWN.ensemble(), "c", "n2", 7);
-    assertThat(look(held(ARRAY, neighbour, 1))).isEqualTo(NONE);
-    assertThat(look(held(ARRAY, neighbour, 2))).isEqualTo(NONE);
-    assertThat(watch.isHeldByOwnEnsemble(held(ARRAY, neighbour, 1))).isTrue();
-    assertThat(watch.isHeldByOwnEnsemble(held(ARRAY, OTHER, 1))).isFalse();
+    assertThat(poll(heldClaim(ARRAY, neighbour, 1))).isEqualTo(NONE);
+    assertThat(poll(heldClaim(ARRAY, neighbour, 2))).isEqualTo(NONE);
+    assertThat(monitor.isHeldByOwnEnsemble(heldClaim(ARRAY, neighbour, 1))).isTrue();
+    assertThat(monitor.isHeldByOwnEnsemble(heldClaim(ARRAY, OTHER, 1))).isFalse();
   }
 
   @Test
@@ -91,30 +92,31 @@ class OwnerLivenessMonitorTest {
     var released =
         new OwnershipClaimReadResult.Valid(
             new OwnershipRecord(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
-    assertThat(look(released)).isEqualTo(NONE);
-    assertThat(watch.isForeign(released)).as("but they show who was here last").isTrue();
-    assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NONE);
-    assertThat(look(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NONE);
-    assertThat(look(new OwnershipClaimReadResult.Absent())).isEqualTo(NONE);
+    assertThat(poll(released)).isEqualTo(NONE);
+    assertThat(monitor.isForeign(released)).as("but they show who was here last").isTrue();
+    assertThat(poll(heldClaim(new UUID(9, 9), OTHER, 1))).isEqualTo(NONE);
+    assertThat(poll(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NONE);
+    assertThat(poll(new OwnershipClaimReadResult.Absent())).isEqualTo(NONE);
   }
 
   @Test
   void aClaimWrittenByALaterReleaseIsForeign() {
-    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 77))).isEqualTo(UNKNOWN);
-    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVE);
-    for (int looks = 0; looks < 3; looks++) {
+    assertThat(poll(new OwnershipClaimReadResult.Unsupported(2, 77))).isEqualTo(UNKNOWN);
+    assertThat(poll(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVE);
+    for (int polls = 0; polls < 3; polls++) {
       now += 10_000;
-      assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(UNKNOWN);
+      assertThat(poll(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(UNKNOWN);
     }
     now += 1001;
-    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(SILENT);
+    assertThat(poll(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(SILENT);
   }
 
   @Test
   void slotsAndMembersAreDistinguished() {
-    List<OwnershipClaimReadResult> both = List.of(held(ARRAY, OTHER, 1), held(ARRAY, OTHER, 2));
-    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
-    assertThat(watch.observe(new UUID(2, 2), now, both)).containsExactly(UNKNOWN, UNKNOWN);
-    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    List<OwnershipClaimReadResult> both =
+        List.of(heldClaim(ARRAY, OTHER, 1), heldClaim(ARRAY, OTHER, 2));
+    assertThat(monitor.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(monitor.observe(new UUID(2, 2), now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(monitor.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
   }
 }

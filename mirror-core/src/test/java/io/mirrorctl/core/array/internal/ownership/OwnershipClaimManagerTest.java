@@ -55,33 +55,33 @@ class OwnershipClaimManagerTest {
 
   /** A host's paths to the disks. */
   private static final class Host {
-    private final List<NodeDisk> ways = new ArrayList<>();
+    private final List<NodeDisk> paths = new ArrayList<>();
     private final List<ArrayEvent> events = new CopyOnWriteArrayList<>();
     private final AtomicInteger changes = new AtomicInteger();
 
     Host(List<SimDisk> disks) {
       var inFlight = new AtomicInteger();
-      disks.forEach(disk -> ways.add(new NodeDisk(disk, new TestLease(), inFlight)));
+      disks.forEach(disk -> paths.add(new NodeDisk(disk, new TestLease(), inFlight)));
       resume();
     }
 
     LocalMirror assemble(String name) throws IOException {
-      LocalMirror mirror = LocalMirror.assemble("test", ways, FORCE.claimedBy(name), Env.system());
+      LocalMirror mirror = LocalMirror.assemble("test", paths, FORCE.claimedBy(name), Env.system());
       mirror.array().listen(events::add);
       return mirror;
     }
 
     /** Pauses the host, so that it performs no I/O until {@link #resume} is called. */
     void pause() {
-      ways.forEach(way ->
-          way.hook(_ -> {
+      paths.forEach(path ->
+          path.hook(_ -> {
             throw new DeviceException(IoFailure.OTHER, "paused");
           }));
     }
 
     void resume() {
-      ways.forEach(way ->
-          way.hook(operation -> {
+      paths.forEach(path ->
+          path.hook(operation -> {
             if (operation.kind() != SimOperation.Kind.READ) {
               changes.incrementAndGet();
             }
@@ -233,7 +233,7 @@ class OwnershipClaimManagerTest {
   void aMemberIsNotFailedBecauseItsClaimCannotBeWritten() throws IOException {
     var host = new Host(disks);
     OwnershipClaimArea area = area(disks.get(1));
-    host.ways
+    host.paths
         .get(1)
         .hook(operation -> {
           if (operation.changes(area.range())) {

@@ -50,7 +50,7 @@ public class SharedDisksTest {
     return new SimDisk(name, ArrayRig.DISK_BYTES);
   }
 
-  public static void assertNotThere(InProcessTestCluster cluster, SimDisk disk) {
+  public static void assertNotAMember(InProcessTestCluster cluster, SimDisk disk) {
     for (TestNode node : cluster.nodes()) {
       assertThat(node.array().status().members())
           .as("on %s", node)
@@ -71,15 +71,15 @@ public class SharedDisksTest {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode writer = cluster.join();
-      NodeDisk way = cluster.join().disk(1);
+      NodeDisk path = cluster.join().disk(1);
       writer.write(0, 1, CHUNK);
       SimDisk snapshot = DiskImage.of(disks.get(1)).disk("snapshot", ArrayRig.DISK_BYTES);
-      way.meets(snapshot);
+      path.simulateReconnect(snapshot);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
-      assertThatThrownBy(() -> way.meets(snapshot))
+      assertThatThrownBy(() -> path.simulateReconnect(snapshot))
           .hasMessageContaining("an older state of itself");
-      way.meets(disks.get(1));
+      path.simulateReconnect(disks.get(1));
     }
   }
 
@@ -91,19 +91,21 @@ public class SharedDisksTest {
       TestNode other = cluster.join();
       writer.write(0, 1, CHUNK);
       SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
-      other.disk(1).leadsTo(copy);
+      other.disk(1).redirectTo(copy);
       MirrorLeg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
-      ArrayInternals.of(other.array()).expected().check(leg, DiskIdentityMonitor.CheckLevel.FULL);
+      ArrayInternals.of(other.array())
+          .identityMonitor()
+          .check(leg, DiskIdentityMonitor.CheckLevel.FULL);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
       // The writer may be losing its path.
       ArrayInternals.of(other.array())
-          .expected()
+          .identityMonitor()
           .check(leg, DiskIdentityMonitor.CheckLevel.FULL_WITH_GRACE);
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
               ArrayInternals.of(other.array())
-                  .expected()
+                  .identityMonitor()
                   .check(leg, DiskIdentityMonitor.CheckLevel.FULL))
           .hasMessageContaining("older state");
       awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
@@ -121,8 +123,8 @@ public class SharedDisksTest {
       two.write(3L * CHUNK, 2, CHUNK);
       one.fail(0);
       one.array().members().remove("disk0");
-      assertNotThere(cluster, disks.get(0));
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      assertNotAMember(cluster, disks.get(0));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       two.add(fresh);
       for (int chunk = 5; chunk < 30; chunk++) {
         (chunk % 2 == 0 ? one : two).write((long) chunk * CHUNK, chunk, CHUNK);
@@ -141,7 +143,7 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.add(fresh);
       assertState(cluster, fresh, MemberState.Spare.class);
       two.write(0, 9, CHUNK);
@@ -164,7 +166,7 @@ public class SharedDisksTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.fail(1);
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
 
       one.add(fresh);
 
@@ -180,9 +182,9 @@ public class SharedDisksTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.add(fresh);
-      three.disk(2).breaks(IoFailure.MEDIUM);
+      three.disk(2).failWith(IoFailure.MEDIUM);
       one.fail(1);
       assertState(cluster, fresh, MemberState.Spare.class);
       cluster.kill(three);
@@ -230,11 +232,12 @@ public class SharedDisksTest {
       two.write(2L * CHUNK, 2, CHUNK);
       one.fail(1);
       // These reads check the disk's contents and its owner.
-      int looked = 10 + InProcessTestCluster.SLOTS;
+      int probeReads = 10 + InProcessTestCluster.SLOTS;
       var reads = new AtomicInteger();
       two.disk(1)
           .hook(operation -> {
-            if (operation.kind() == SimOperation.Kind.READ && reads.getAndIncrement() == looked) {
+            if (operation.kind() == SimOperation.Kind.READ
+                && reads.getAndIncrement() == probeReads) {
               finish(start(() -> one.reAdd(1)));
               awaitInSync(one);
             }
@@ -265,7 +268,7 @@ public class SharedDisksTest {
               copied.addAndGet((int) operation.length());
             }
           });
-      two.array().members().reAdd(two.way(disks.get(1)), TestNode.NO_PATIENCE);
+      two.array().members().reAdd(two.openPath(disks.get(1)), TestNode.FAIL_IMMEDIATELY);
       awaitInSync(one);
       awaitInSync(two);
       assertState(cluster, disks.get(1), MemberState.InSync.class);
@@ -283,11 +286,11 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      SimDisk other = cluster.bring(disk("other"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      SimDisk other = cluster.makeDiscoverable(disk("other"));
       one.add(fresh);
       two.array().members().remove(fresh.name());
-      assertNotThere(cluster, fresh);
+      assertNotAMember(cluster, fresh);
       two.add(other);
       assertState(cluster, other, MemberState.Spare.class);
       one.fail(0);
@@ -304,7 +307,7 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
       one.add(spare);
       two.array().members().remove(spare.name());
       TestNode three = cluster.join();
@@ -313,7 +316,7 @@ public class SharedDisksTest {
       assertThat(three.array().status().degraded()).isTrue();
       TestNode four = cluster.join();
       assertThat(four.state(spare.name())).isInstanceOf(MemberState.Faulty.class);
-      one.array().members().add(one.way(spare), true, TestNode.NO_PATIENCE);
+      one.array().members().add(one.openPath(spare), true, TestNode.FAIL_IMMEDIATELY);
       awaitInSync(one);
       awaitInSync(four);
       assertState(cluster, spare, MemberState.InSync.class);
@@ -340,8 +343,8 @@ public class SharedDisksTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
-      SimDisk fresh = cluster.bring(disk("fresh"));
-      two.array().members().replace("disk0", two.way(fresh), false, TestNode.NO_PATIENCE);
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
+      two.array().members().replace("disk0", two.openPath(fresh), false, TestNode.FAIL_IMMEDIATELY);
       two.write((long) CHUNK, 2, CHUNK);
       awaitThat(
           "the new one has taken over",
@@ -360,7 +363,7 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.add(fresh);
       two.array().members().growMembers(3);
       awaitInSync(one);
@@ -380,11 +383,11 @@ public class SharedDisksTest {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
-      SimDisk spare = cluster.bring(disk("spare"));
-      SimDisk other = cluster.bring(disk("other"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
+      SimDisk other = cluster.makeDiscoverable(disk("other"));
       one.add(spare);
       one.array().members().remove(spare.name());
-      one.array().members().replace("disk1", one.way(other), false, TestNode.NO_PATIENCE);
+      one.array().members().replace("disk1", one.openPath(other), false, TestNode.FAIL_IMMEDIATELY);
       awaitThat("replaced", () -> one.state(other.name()) instanceof MemberState.InSync);
       one.array().members().remove("disk1");
       int number = ArrayRig.superblock(other).devNumber(); // Linux would have assigned this number.
@@ -403,7 +406,7 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
       one.add(spare);
       one.fail(1);
       one.array().members().remove("disk1");
@@ -413,7 +416,7 @@ public class SharedDisksTest {
       assertThat(cluster.slot(0, one.slot()).dirtyRanges()).isEmpty();
       cluster.kill(one);
       two.array().members().fail(spare.name());
-      two.array().members().reAdd(two.way(disks.get(1)), TestNode.NO_PATIENCE);
+      two.array().members().reAdd(two.openPath(disks.get(1)), TestNode.FAIL_IMMEDIATELY);
       awaitInSync(two);
       assertEqual(disks);
     }
@@ -425,19 +428,19 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       SimDisk spare = disk("spare");
-      cluster.bring(spare);
+      cluster.makeDiscoverable(spare);
       one.add(spare);
       cluster.hide(spare);
       TestNode two = cluster.join();
-      two.blind = true;
+      two.cannotFindDisks = true;
       one.fail(0);
       one.array().members().remove("disk0");
       two.fail(1);
       assertThat(one.state("disk1")).isInstanceOf(MemberState.Faulty.class);
       two.write(0, 5, CHUNK);
       assertThat(one.state(spare.name())).isInstanceOf(MemberState.Spare.class);
-      two.blind = false;
-      cluster.bring(spare);
+      two.cannotFindDisks = false;
+      cluster.makeDiscoverable(spare);
       one.array().members().growMembers(3); // After this change, all nodes search for spares.
       awaitThat(
           "filled",
@@ -461,26 +464,26 @@ public class SharedDisksTest {
       one.write(0, 1, CHUNK);
       one.fail(0);
       one.array().members().remove("disk0");
-      SimDisk first = cluster.bring(disk("first"));
-      SimDisk second = cluster.bring(disk("second"));
+      SimDisk first = cluster.makeDiscoverable(disk("first"));
+      SimDisk second = cluster.makeDiscoverable(disk("second"));
       var data = dataArea(disks.get(1));
-      var filling = new CountDownLatch(1);
-      var goOn = new CountDownLatch(1);
+      var rebuildStarted = new CountDownLatch(1);
+      var resumeRebuild = new CountDownLatch(1);
       first.setHook(operation -> {
         if (operation.changes(data)) {
-          filling.countDown();
-          ClusteredArrayRig.awaitUninterruptibly(goOn);
+          rebuildStarted.countDown();
+          ClusteredArrayRig.awaitUninterruptibly(resumeRebuild);
         }
       });
       one.add(first);
-      filling.await();
+      rebuildStarted.await();
       CompletableFuture<Void> adding =
           start(() -> {
             two.add(second);
             two.array().members().growMembers(3);
           });
       ClusteredArrayRig.assertWaits(adding); // The add waits only for the write that is in flight.
-      goOn.countDown();
+      resumeRebuild.countDown();
       ClusteredArrayRig.finish(adding);
       awaitInSync(one);
       awaitInSync(two);
@@ -503,9 +506,9 @@ public class SharedDisksTest {
       one.fail(0);
       one.array().members().remove("disk0");
       one.write(5L * CHUNK, 3, CHUNK);
-      one.deaf = true;
+      one.ignoresMessages = true;
       one.array().close();
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       two.add(fresh);
       awaitThat("it receives", () -> two.state(fresh.name()).receives());
       var slot = CandidateDisk.read(fresh).metadata().readSlot(fresh, one.slot());
@@ -519,11 +522,11 @@ public class SharedDisksTest {
     List<SimDisk> disks = clustered(2);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
-      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
       one.add(spare);
       cluster.hide(spare);
       TestNode two = cluster.joinIdle();
-      two.blind = true;
+      two.cannotFindDisks = true;
       // The spare does not get this role, because the other node does not find the spare.
       one.fail(0);
       cluster.leave(two);
@@ -540,10 +543,10 @@ public class SharedDisksTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
-      two.disk(1).breaks(IoFailure.GONE);
+      two.disk(1).failWith(IoFailure.GONE);
       one.fail(1);
       one.array().members().remove("disk1");
-      assertNotThere(cluster, disks.get(1));
+      assertNotAMember(cluster, disks.get(1));
       two.write(0, 1, CHUNK);
       assertThat(cluster.superblock(0).roleOf(1)).isEqualTo(Superblock.ROLE_SPARE);
     }
@@ -561,17 +564,17 @@ public class SharedDisksTest {
       one.write(0, 1, CHUNK);
       one.fail(1);
       one.array().members().remove("disk1");
-      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
       one.add(fresh);
       awaitInSync(one);
       assertThat(ArrayRig.superblock(fresh).devNumber())
           .isEqualTo(ArrayRig.superblock(disks.get(1)).devNumber());
       TestNode two = cluster.join(); // This node has disk1 among its disks.
       two.write((long) CHUNK, 2, CHUNK);
-      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
       two.add(spare);
       assertState(cluster, fresh, MemberState.InSync.class);
-      assertNotThere(cluster, disks.get(1));
+      assertNotAMember(cluster, disks.get(1));
       assertThat(cluster.superblock(0).roleOf(ArrayRig.superblock(fresh).devNumber())).isEqualTo(1);
       assertEqual(List.of(disks.get(0), fresh));
     }

@@ -39,12 +39,12 @@ class SharedResizeTest {
   private static final int SMALL_CHUNKS = 40;
   private static final long SMALL = SMALL_CHUNKS * CHUNK_SECTORS - 8;
 
-  private static void size(TestNode node, long sectors) throws IOException {
+  private static void resize(TestNode node, long sectors) throws IOException {
     node.array().members().growSize(sectors, true, false);
   }
 
   /** Writes different data to each disk beyond the end of the array. */
-  private static void scribble(List<SimDisk> disks) throws IOException {
+  private static void divergeBeyondEnd(List<SimDisk> disks) throws IOException {
     for (int disk = 0; disk < disks.size(); disk++) {
       long end = ArrayRig.dataStart(disks.get(disk)) + SMALL * SectorRange.SECTOR_BYTES;
       for (int chunk = 0; chunk < 20; chunk++) {
@@ -81,13 +81,13 @@ class SharedResizeTest {
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
       one.write(2L * CHUNK, 3, CHUNK);
-      size(one, SMALL);
+      resize(one, SMALL);
       assertSize(cluster, SMALL);
       assertSlotsCover(cluster, SMALL);
       assertThatThrownBy(() -> two.write((long) SMALL_CHUNKS * CHUNK, 1, CHUNK))
           .hasMessageContaining("not inside the array");
-      scribble(disks);
-      size(two, full);
+      divergeBeyondEnd(disks);
+      resize(two, full);
       assertSize(cluster, full);
       assertSlotsCover(cluster, full);
       one.write(50L * CHUNK, 7, CHUNK);
@@ -109,7 +109,7 @@ class SharedResizeTest {
       TestNode one = cluster.join();
       TestNode _ = cluster.join();
       long full = one.array().status().sizeSectors();
-      size(one, SMALL);
+      resize(one, SMALL);
       one.array().members().growSize(full, false, true);
       assertSize(cluster, full);
       assertThat(ArrayInternals.of(one.array()).bitmap().neededChunks()).isZero();
@@ -124,10 +124,10 @@ class SharedResizeTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
-      size(one, SMALL);
+      resize(one, SMALL);
       long events = cluster.superblock(0).events();
-      two.disk(1).shows(ArrayRig.DISK_BYTES - CHUNK);
-      assertThatThrownBy(() -> size(one, full))
+      two.disk(1).setSizeBytes(ArrayRig.DISK_BYTES - CHUNK);
+      assertThatThrownBy(() -> resize(one, full))
           .isInstanceOfSatisfying(
               RefusedByPeerException.class,
               e -> {
@@ -137,8 +137,8 @@ class SharedResizeTest {
       assertSize(cluster, SMALL);
       assertSlotsCover(cluster, SMALL);
       assertThat(cluster.superblock(0).events()).isEqualTo(events);
-      two.disk(1).shows(ArrayRig.DISK_BYTES);
-      size(one, full);
+      two.disk(1).setSizeBytes(ArrayRig.DISK_BYTES);
+      resize(one, full);
       assertSize(cluster, full);
     }
   }
@@ -151,18 +151,18 @@ class SharedResizeTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
-      size(one, SMALL);
-      scribble(disks);
+      resize(one, SMALL);
+      divergeBeyondEnd(disks);
       one.sync().pause();
       one.fail(1);
       one.write(5L * CHUNK, 8, CHUNK);
       two.write(20L * CHUNK, 9, CHUNK);
-      var stop = new ClusteredArrayRig.Stop(disks.get(1), two.disk(1), 20L * CHUNK, CHUNK);
+      var stop = new ClusteredArrayRig.WriteBlocker(disks.get(1), two.disk(1), 20L * CHUNK, CHUNK);
       two.reAdd(1);
       stop.awaitReached();
-      CompletableFuture<Void> change = start(() -> size(one, full));
+      CompletableFuture<Void> change = start(() -> resize(one, full));
       assertWaits(change);
-      stop.go();
+      stop.release();
       finish(change);
       one.sync().resume();
       assertSize(cluster, full);
@@ -184,15 +184,15 @@ class SharedResizeTest {
       long full = one.array().status().sizeSectors();
       one.write(0, 1, CHUNK);
       if (grows) {
-        size(one, SMALL);
-        scribble(disks);
+        resize(one, SMALL);
+        divergeBeyondEnd(disks);
       }
       dieAtOperation(operations, one);
-      CompletableFuture<Void> change = start(() -> size(one, grows ? full : SMALL));
-      ClusteredArrayRig.end(change);
+      CompletableFuture<Void> change = start(() -> resize(one, grows ? full : SMALL));
+      ClusteredArrayRig.awaitAnyOutcome(change);
       died = one.isDead();
       if (died) {
-        cluster.bury(one);
+        cluster.recoverFrom(one);
         // Nodes receive this call when a sender dies with a pending proposal.
         two.control().withdraw();
       } else {
@@ -228,17 +228,17 @@ class SharedResizeTest {
       long full = one.array().status().sizeSectors();
       two.write(0, 1, CHUNK);
       if (grows) {
-        size(one, SMALL);
-        scribble(disks);
+        resize(one, SMALL);
+        divergeBeyondEnd(disks);
       }
       dieAtOperation(operations, one, two);
-      CompletableFuture<Void> change = start(() -> size(one, grows ? full : SMALL));
-      ClusteredArrayRig.end(change);
+      CompletableFuture<Void> change = start(() -> resize(one, grows ? full : SMALL));
+      ClusteredArrayRig.awaitAnyOutcome(change);
       died = one.isDead();
       one.die("the end");
       two.die("the end");
-      cluster.bury(one);
-      cluster.bury(two);
+      cluster.recoverFrom(one);
+      cluster.recoverFrom(two);
       InProcessTestCluster next = new InProcessTestCluster(disks);
       TestNode three = next.join();
       long size = three.array().status().sizeSectors();

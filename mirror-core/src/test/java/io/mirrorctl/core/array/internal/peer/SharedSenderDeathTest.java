@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.peer;
 import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
 import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitAnyOutcome;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
 import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
 import static io.mirrorctl.core.array.ClusteredArrayRig.begin;
 import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
 import static io.mirrorctl.core.array.ClusteredArrayRig.copyAll;
-import static io.mirrorctl.core.array.ClusteredArrayRig.end;
 import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
 import static io.mirrorctl.core.array.ClusteredArrayRig.start;
@@ -24,7 +24,7 @@ import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
@@ -84,7 +84,7 @@ class SharedSenderDeathTest {
               "settled 2",
               "resumed 1",
               "resumed 2")) {
-        if (senderDies(change, step)) {
+        if (runWithSenderDeath(change, step)) {
           reached.add(step);
         }
       }
@@ -95,12 +95,12 @@ class SharedSenderDeathTest {
     }
   }
 
-  private static boolean senderDies(Change change, String step) throws Exception {
+  private static boolean runWithSenderDeath(Change change, String step) throws Exception {
     List<SimDisk> disks = change == Change.SPARE ? ArrayRig.disks(3) : clustered(3);
     if (change == Change.SPARE) {
       ArrayRig.createArray(BitmapKind.CLUSTERED, disks.subList(0, 2), disks.get(2));
     }
-    InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
+    InProcessTestCluster cluster = InProcessTestCluster.withAsyncDisks(disks);
     TestNode one = cluster.joinIdle();
     TestNode two = cluster.joinIdle();
     TestNode three = cluster.joinIdle();
@@ -122,14 +122,14 @@ class SharedSenderDeathTest {
           case RE_ADD -> () -> one.reAdd(2);
           case ACTIVATE ->
               () -> {
-                FullResyncPass pass = begin(one).orElseThrow();
+                SyncCopyPass pass = begin(one).orElseThrow();
                 copyAll(one, pass);
                 pass.finish();
               };
           case LOSS, LOSS_FOR_ALL -> () -> one.write(70L * CHUNK, 7, CHUNK);
         };
     if (change == Change.LOSS) {
-      one.disk(2).breaks(IoFailure.GONE);
+      one.disk(2).failWith(IoFailure.GONE);
     }
     if (change == Change.LOSS_FOR_ALL) {
       disks.get(2).inject(SimFault.everything(IoFailure.GONE));
@@ -144,7 +144,7 @@ class SharedSenderDeathTest {
       dieAtSuperblock(one, disks.size(), step.charAt(step.length() - 1) - '0');
     }
     if (step.startsWith("only disk")) {
-      dieUnlessDisk(cluster, one, step.charAt(step.length() - 1) - '0', before);
+      dieAfterUpdatingOnly(cluster, one, step.charAt(step.length() - 1) - '0', before);
     }
     AtomicInteger acknowledged = new AtomicInteger();
     CompletableFuture<Void> begun = new CompletableFuture<>();
@@ -161,9 +161,9 @@ class SharedSenderDeathTest {
     if (change != Change.LOSS_FOR_ALL) { // Otherwise the writing node would be the sender.
       begun.complete(null);
     }
-    end(start(work));
-    AtomicBoolean over = new AtomicBoolean();
-    var burial = start(() -> handleDeathIfItOccurs(cluster, one, over));
+    awaitAnyOutcome(start(work));
+    AtomicBoolean finished = new AtomicBoolean();
+    var deathHandler = start(() -> handleDeathIfItOccurs(cluster, one, finished));
     begun.complete(null);
     finish(writer);
     assertThat(two.isDead()).as("%s at %s: %s", change, step, two).isFalse();
@@ -172,18 +172,18 @@ class SharedSenderDeathTest {
     awaitThat(
         "%s at %s: spares have taken the roles that are vacant".formatted(change, step),
         () ->
-            isFilled(two)
-                && isFilled(three)
+            hasNoAssignableSpare(two)
+                && hasNoAssignableSpare(three)
                 && two.array().status().events() == three.array().status().events());
     cluster.steps((_, _) -> {});
-    over.set(true);
-    finish(burial);
+    finished.set(true);
+    finish(deathHandler);
     boolean died = one.isDead();
     assertAgreement(change + " at " + step, cluster, two, three);
     if (died && !step.equals("nothing")) {
       assertThat(cluster.superblock(0).events()).isGreaterThan(before);
     }
-    boolean _ = one.disk(2).heals();
+    boolean _ = one.disk(2).heal();
     disks.get(2).heal();
     two.startSync();
     three.startSync();
@@ -222,17 +222,17 @@ class SharedSenderDeathTest {
    * automatically assigns a vacant role to the spare.
    */
   private static void handleDeathIfItOccurs(
-      InProcessTestCluster cluster, TestNode node, AtomicBoolean over)
+      InProcessTestCluster cluster, TestNode node, AtomicBoolean finished)
       throws IOException, InterruptedException {
-    while (!node.isDead() && !over.get()) {
+    while (!node.isDead() && !finished.get()) {
       Thread.sleep(1);
     }
     if (node.isDead()) {
-      cluster.bury(node);
+      cluster.recoverFrom(node);
     }
   }
 
-  private static boolean isFilled(TestNode node) {
+  private static boolean hasNoAssignableSpare(TestNode node) {
     ArrayStatus status = node.array().status();
     long receiving = status.members().stream().filter(m -> m.state().receives()).count();
     return receiving >= status.raidDisks()
@@ -260,7 +260,7 @@ class SharedSenderDeathTest {
   }
 
   /** Makes the node die so that only the given disk receives its superblock. */
-  private static void dieUnlessDisk(
+  private static void dieAfterUpdatingOnly(
       InProcessTestCluster cluster, TestNode node, int only, long before) throws IOException {
     for (int disk = 0; disk < 3; disk++) {
       if (disk != only) {

@@ -49,31 +49,31 @@ class ClusteredResyncTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      CompletableFuture<Void> inside;
+      CompletableFuture<Void> writeInWindow;
       try (ClusterPort.Permit permit = one.beginResync()) {
         permit.announce(
             List.of(ClusterPort.Window.of(SectorRange.coveringBytes(10L * CHUNK, 512))));
-        inside = start(() -> two.write(10L * CHUNK, 1, 512));
+        writeInWindow = start(() -> two.write(10L * CHUNK, 1, 512));
         // The resync window is wider.
-        var beside = start(() -> two.write(10L * CHUNK + 512, 1, 512));
+        var adjacentWrite = start(() -> two.write(10L * CHUNK + 512, 1, 512));
         two.write(20L * CHUNK, 2, CHUNK);
         one.write(21L * CHUNK, 3, CHUNK);
         assertThat(two.read(10L * CHUNK, CHUNK)).isEqualTo(new byte[CHUNK]);
-        assertWaits(inside);
-        assertThat(beside).isNotDone();
+        assertWaits(writeInWindow);
+        assertThat(adjacentWrite).isNotDone();
         permit.announce(
             List.of(ClusterPort.Window.of(SectorRange.coveringBytes(50L * CHUNK, CHUNK))));
-        finish(beside);
-        finish(inside);
-        inside = start(() -> two.write(50L * CHUNK, 4, 512));
-        assertWaits(inside);
+        finish(adjacentWrite);
+        finish(writeInWindow);
+        writeInWindow = start(() -> two.write(50L * CHUNK, 4, 512));
+        assertWaits(writeInWindow);
         TestNode late = cluster.joinIdle();
         var joiner = start(() -> late.write(50L * CHUNK + 512, 5, 512));
         assertWaits(joiner);
         permit.announce(List.of());
         finish(joiner);
       }
-      finish(inside);
+      finish(writeInWindow);
       assertThat(one.read(50L * CHUNK, 1024)).startsWith(4).endsWith(5);
     }
   }
@@ -84,7 +84,8 @@ class ClusteredResyncTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      ClusteredArrayRig.Stop stop = new ClusteredArrayRig.Stop(disks.get(1), two.disk(1), 0, CHUNK);
+      ClusteredArrayRig.WriteBlocker stop =
+          new ClusteredArrayRig.WriteBlocker(disks.get(1), two.disk(1), 0, CHUNK);
       var write = start(() -> two.write(0, 1, CHUNK));
       stop.awaitReached();
       try (ClusterPort.Permit permit = one.beginResync()) {
@@ -93,7 +94,7 @@ class ClusteredResyncTest {
                 permit.announce(
                     List.of(ClusterPort.Window.of(SectorRange.coveringBytes(0, CHUNK)))));
         assertWaits(opened);
-        stop.go();
+        stop.release();
         finish(opened);
         finish(write);
         permit.announce(List.of());
@@ -112,7 +113,7 @@ class ClusteredResyncTest {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       NodeLock.Ticket token = cluster.token().acquire(one);
-      two.disk(1).breaks(IoFailure.GONE);
+      two.disk(1).failWith(IoFailure.GONE);
       var parked = start(() -> two.write(0, 1, CHUNK));
       awaitThat("the write is parked", () -> cluster.token().waiting() == 1);
       assertWaits(parked);
@@ -141,7 +142,7 @@ class ClusteredResyncTest {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       NodeLock.Ticket token = cluster.token().acquire(one);
-      two.disk(1).breaks(IoFailure.GONE);
+      two.disk(1).failWith(IoFailure.GONE);
       var parked = start(() -> two.write(0, 1, CHUNK));
       awaitThat("the write is parked", () -> cluster.token().waiting() == 1);
       long dataStart = ArrayRig.dataStart(disks.get(0));
@@ -238,7 +239,7 @@ class ClusteredResyncTest {
       one.write(0, 1, 100 * CHUNK);
       one.sync().speed(new SyncSpeed(1, 1));
       one.reAdd(1);
-      awaitThat("it has begun", () -> isCopied(disks));
+      awaitThat("it has begun", () -> isFirstChunkCopied(disks));
       finish(start(() -> two.write(0, 2, CHUNK)));
       one.sync().pause();
       finish(start(() -> two.write(0, 3, 100 * CHUNK)));
@@ -293,7 +294,7 @@ class ClusteredResyncTest {
     }
   }
 
-  private static boolean isCopied(List<SimDisk> disks) {
+  private static boolean isFirstChunkCopied(List<SimDisk> disks) {
     try {
       return Arrays.equals(
           disks.get(0).peek(ArrayRig.dataStart(disks.get(0)), CHUNK),
@@ -368,18 +369,18 @@ class ClusteredResyncTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      ArrayInternals parts = ArrayInternals.of(one.array());
+      ArrayInternals internals = ArrayInternals.of(one.array());
       int reader =
-          parts
+          internals
               .readers()
-              .splitByMember(parts.members().current(), 0, 4096, 1, false)
+              .splitByMember(internals.members().current(), 0, 4096, 1, false)
               .getFirst()
               .leg()
               .role();
       SimDisk disk = disks.get(reader);
       disk.inject(
           SimFault.reads(ArrayRig.onDisk(disk, 0, 4096), IoFailure.MEDIUM).healedByRewrite());
-      var repair = new ClusteredArrayRig.Stop(disk, one.disk(reader).remote(), 0, 4096);
+      var repair = new ClusteredArrayRig.WriteBlocker(disk, one.disk(reader).remote(), 0, 4096);
       var read = start(() -> one.read(0, 4096));
       repair.awaitReached();
 
@@ -387,7 +388,7 @@ class ClusteredResyncTest {
       awaitThat(
           "the write has finished or waits",
           () -> write.isDone() || !ArrayInternals.of(two.array()).suspended().waits().isEmpty());
-      repair.go();
+      repair.release();
       finish(read);
       finish(write);
 

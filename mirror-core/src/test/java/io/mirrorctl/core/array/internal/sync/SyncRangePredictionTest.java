@@ -26,19 +26,19 @@ class SyncRangePredictionTest {
 
   @Test
   void aPassPredictsExactlyWhatItWillCopy() throws Exception {
-    for (int life = 0; life < 60; life++) {
-      boolean filling = random.nextBoolean();
+    for (int run = 0; run < 60; run++) {
+      boolean rebuilding = random.nextBoolean();
       int chunk = 4096 << (4 * random.nextInt(3));
       List<SimDisk> disks = ArrayRig.smallDisks(3);
       create(disks, chunk);
       try (MirrorArray array =
           MirrorArray.assemble(
               "test", disks, ArrayOptions.DEFAULT, ClusterPort.singleNode(), Env.system())) {
-        if (filling) {
+        if (rebuilding) {
           rebuildPartially(array, disks);
         }
-        needSome(array);
-        compare(array);
+        markRandomRangesNeeded(array);
+        assertPredictionMatches(array);
       }
     }
   }
@@ -65,7 +65,7 @@ class SyncRangePredictionTest {
   /** Lets a spare take a role and rebuilds it partially. */
   private void rebuildPartially(MirrorArray array, List<SimDisk> disks) throws IOException {
     array.members().fail(disks.get(1).name());
-    FullResyncPass pass = array.sync().begin().orElseThrow();
+    SyncCopyPass pass = array.sync().begin().orElseThrow();
     long end = 0;
     Optional<SectorRange> next = pass.next(0);
     for (int n = random.nextInt(4); n > 0 && next.isPresent(); n--) {
@@ -79,7 +79,7 @@ class SyncRangePredictionTest {
     pass.abort();
   }
 
-  private void needSome(MirrorArray array) throws IOException {
+  private void markRandomRangesNeeded(MirrorArray array) throws IOException {
     long size = ArrayInternals.of(array).members().current().sizeSectors();
     for (int n = random.nextInt(12); n > 0; n--) {
       long start = random.nextLong(size);
@@ -89,19 +89,19 @@ class SyncRangePredictionTest {
     }
   }
 
-  private void compare(MirrorArray array) throws IOException {
-    Optional<FullResyncPass> begun = array.sync().begin();
+  private void assertPredictionMatches(MirrorArray array) throws IOException {
+    Optional<SyncCopyPass> begun = array.sync().begin();
     if (begun.isEmpty()) {
       return;
     }
-    FullResyncPass pass = begun.get();
-    BitSet expected = ahead(pass, 0);
+    SyncCopyPass pass = begun.get();
+    BitSet expected = predictedSectors(pass, 0);
     BitSet copied = new BitSet();
     Optional<SectorRange> next = pass.next(0);
     while (next.isPresent()) {
       SectorRange range = next.get();
       copied.set((int) range.start(), (int) range.end());
-      assertThat(ahead(pass, range.start()))
+      assertThat(predictedSectors(pass, range.start()))
           .as("seed %d: at %s", seed, range)
           .isEqualTo(from(expected, range.start()));
       SectorRange first = pass.lookAhead(range.start(), 1).orElseThrow();
@@ -109,7 +109,7 @@ class SyncRangePredictionTest {
       next = pass.next(range.end());
     }
     assertThat(copied).as("seed %d", seed).isEqualTo(expected);
-    assertThat(ahead(pass, ArrayInternals.of(array).members().current().sizeSectors()))
+    assertThat(predictedSectors(pass, ArrayInternals.of(array).members().current().sizeSectors()))
         .isEqualTo(new BitSet());
     pass.abort();
   }
@@ -120,16 +120,16 @@ class SyncRangePredictionTest {
     return rest;
   }
 
-  private BitSet ahead(FullResyncPass pass, long from) {
-    BitSet ahead = new BitSet();
+  private BitSet predictedSectors(SyncCopyPass pass, long from) {
+    BitSet predicted = new BitSet();
     long at = from;
     Optional<SectorRange> next = pass.lookAhead(at, 1 + random.nextInt(3000));
     while (next.isPresent()) {
       assertThat(next.get().start()).as("seed %d", seed).isGreaterThanOrEqualTo(at);
-      ahead.set((int) next.get().start(), (int) next.get().end());
+      predicted.set((int) next.get().start(), (int) next.get().end());
       at = next.get().end();
       next = pass.lookAhead(at, 1 + random.nextInt(3000));
     }
-    return ahead;
+    return predicted;
   }
 }

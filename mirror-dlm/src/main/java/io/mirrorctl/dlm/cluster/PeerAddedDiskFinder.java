@@ -10,7 +10,7 @@ import java.util.UUID;
  * is repeated after a delay.
  */
 @FunctionalInterface
-public interface DiskFinder {
+public interface PeerAddedDiskFinder {
 
   /**
    * A disk that is about to become a member. The disk already has the array's superblock.
@@ -48,7 +48,7 @@ public interface DiskFinder {
    * Returns a finder that never finds a disk. With this finder, a disk can be added to an array
    * only if no other node is using the array.
    */
-  static DiskFinder none() {
+  static PeerAddedDiskFinder none() {
     return _ -> new NotFound();
   }
 }

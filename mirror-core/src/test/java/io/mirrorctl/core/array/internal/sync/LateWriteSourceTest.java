@@ -11,10 +11,10 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.LateWriteImpact;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
-import io.mirrorctl.core.array.internal.assembly.PostLeaseWriteAnalyzer;
+import io.mirrorctl.core.array.internal.assembly.LateWriteAnalyzer;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncThread;
@@ -30,27 +30,27 @@ import org.junit.jupiter.api.Test;
  * Tests which member is the copy source for blocks that received late writes. Without late writes,
  * the source is the first member.
  */
-class PostLeaseWriteSourceTest {
+class LateWriteSourceTest {
   private static final int BLOCK = 4096;
 
   private List<SimDisk> disks;
 
   /** Fills each block with 1 on the first disk and with 2 on the second disk. */
   @BeforeEach
-  void differ() throws IOException {
+  void createDivergentDisks() throws IOException {
     disks = newDisks(2);
     for (int i = 0; i < 2; i++) {
       disks.get(i).corrupt(dataStart(disks.get(i)), bytes(i + 1, 4 * BLOCK));
     }
   }
 
-  private PostLeaseWriteRange late(int disk, int block) throws IOException {
-    return new PostLeaseWriteRange(
+  private LateWriteRange late(int disk, int block) throws IOException {
+    return new LateWriteRange(
         disks.get(disk).name(), onDisk(disks.get(disk), (long) block * BLOCK, BLOCK));
   }
 
   /** Returns the contents of the first blocks once the members are in sync. */
-  private String copied(MirrorArray array, SyncThread sync) throws IOException {
+  private String contentsAfterResync(MirrorArray array, SyncThread sync) throws IOException {
     ArrayInternals.of(array).bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
     ArrayInternals.of(array).syncGate().wake();
     await().until(sync::isIdle);
@@ -63,7 +63,7 @@ class PostLeaseWriteSourceTest {
     return blocks.toString();
   }
 
-  private static ClusterPort port(PostLeaseWriteImpact effects) {
+  private static ClusterPort port(LateWriteImpact effects) {
     ClusterPort alone = ClusterPort.singleNode();
     return (ClusterPort)
         Proxy.newProxyInstance(
@@ -75,27 +75,27 @@ class PostLeaseWriteSourceTest {
                     : method.invoke(alone, args));
   }
 
-  private String copied(boolean takenOver) throws IOException {
-    List<PostLeaseWriteRange> late = List.of(late(0, 0), late(1, 1), late(0, 2), late(1, 2));
-    ClusterPort port = port(PostLeaseWriteAnalyzer.analyze(late, disks, takenOver));
+  private String contentsAfterResync(boolean takenOver) throws IOException {
+    List<LateWriteRange> late = List.of(late(0, 0), late(1, 1), late(0, 2), late(1, 2));
+    ClusterPort port = port(LateWriteAnalyzer.analyze(late, disks, takenOver));
     try (MirrorArray array =
             MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, port, Env.system());
         var sync = new SyncThread(array, port, Env.system())) {
       sync.start();
-      String first = copied(array, sync);
+      String first = contentsAfterResync(array, sync);
       disks.get(1).corrupt(dataStart(disks.get(1)), bytes(3, 4 * BLOCK));
-      assertThat(copied(array, sync)).as("copied once more").isEqualTo(first);
+      assertThat(contentsAfterResync(array, sync)).as("copied once more").isEqualTo(first);
       return first;
     }
   }
 
   @Test
   void aMemberWithoutALateWriteIsCopiedOnce() throws Exception {
-    assertThat(copied(true)).isEqualTo("2111");
+    assertThat(contentsAfterResync(true)).isEqualTo("2111");
   }
 
   @Test
   void dataThatNoNodeHasTakenOverIsCopiedFromTheMemberThatServesReads() throws Exception {
-    assertThat(copied(false)).isEqualTo("1111");
+    assertThat(contentsAfterResync(false)).isEqualTo("1111");
   }
 }

@@ -33,7 +33,7 @@ import jdk.net.ExtendedSocketOptions;
  * the node may connect. A running node holds a {@link LockFile} on the socket, so that a second
  * node cannot use the same path.
  */
-public final class ControlSocket implements Closeable {
+public final class ControlSocketFile implements Closeable {
   private static final int BACKLOG = 64;
 
   /** The socket of the node that systemd runs. */
@@ -46,7 +46,7 @@ public final class ControlSocket implements Closeable {
   private final LockFile lock;
   private final ListeningSocket listener;
 
-  private ControlSocket(Path path, LockFile lock, ServerSocketChannel channel) {
+  private ControlSocketFile(Path path, LockFile lock, ServerSocketChannel channel) {
     this.path = path;
     this.lock = lock;
     this.listener = ListeningSocket.of(channel, new Endpoint.Unix(path));
@@ -109,7 +109,7 @@ public final class ControlSocket implements Closeable {
   /**
    * Locks the path and binds the socket for this process. Fails while another node uses the path.
    */
-  public static ControlSocket open(Path path) throws IOException {
+  public static ControlSocketFile open(Path path) throws IOException {
     checkLength(path);
     Optional<LockFile> acquired;
     try {
@@ -133,7 +133,7 @@ public final class ControlSocket implements Closeable {
     LockFile lock = acquired.orElseThrow(() -> inUse(path));
     try {
       removeStale(path);
-      return new ControlSocket(path, lock, bind(path));
+      return new ControlSocketFile(path, lock, bind(path));
     } catch (IOException | RuntimeException e) {
       lock.close();
       throw e;

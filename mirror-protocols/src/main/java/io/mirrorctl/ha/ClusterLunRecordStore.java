@@ -17,7 +17,7 @@ import java.util.UUID;
  * The store for a LUN record that is kept in the cluster. Threading: may be used by one thread at a
  * time.
  */
-final class ClusterLunStore implements LunRecordStore {
+final class ClusterLunRecordStore implements LunRecordStore {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final int MAX_POLLS = 50;
 
@@ -31,7 +31,7 @@ final class ClusterLunStore implements LunRecordStore {
   static final class RecordLostException extends IOException {
     private static final long serialVersionUID = 1L;
 
-    private RecordLostException(ClusterLunStore record) {
+    private RecordLostException(ClusterLunRecordStore record) {
       super(record + " is lost");
     }
   }
@@ -39,7 +39,7 @@ final class ClusterLunStore implements LunRecordStore {
   /** The version of the record in the store. */
   private OptionalInt storedVersion = OptionalInt.empty();
 
-  ClusterLunStore(IscsiHeadGroupMembership headGroup, UUID array) {
+  ClusterLunRecordStore(IscsiHeadGroupMembership headGroup, UUID array) {
     this.headGroup = headGroup;
     this.array = array;
   }

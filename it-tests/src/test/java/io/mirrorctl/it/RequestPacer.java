@@ -9,20 +9,20 @@ import java.util.concurrent.TimeUnit;
  * first few hundred requests, so that a fault coincides with many requests. They then grow, to
  * leave CPU time for the work that the test is waiting for.
  */
-final class SyncRateLimiter {
+final class RequestPacer {
   private static final int QUICK_REQUESTS = 300;
 
-  private final Duration quick;
-  private final Duration slow;
+  private final Duration shortDelay;
+  private final Duration longDelay;
   private int quickLeft = QUICK_REQUESTS;
 
-  SyncRateLimiter(Duration quick, Duration slow) {
-    this.quick = quick;
-    this.slow = slow;
+  RequestPacer(Duration shortDelay, Duration longDelay) {
+    this.shortDelay = shortDelay;
+    this.longDelay = longDelay;
   }
 
   /** Ends the current pauses and shortens the next ones, in preparation for a fault. */
-  synchronized void hurry() {
+  synchronized void speedUp() {
     if (quickLeft <= 0) {
       notifyAll();
     }
@@ -30,9 +30,9 @@ final class SyncRateLimiter {
   }
 
   /** Pauses the calling client. Must be called after each request. */
-  synchronized void rest() throws InterruptedIOException {
+  synchronized void pause() throws InterruptedIOException {
     try {
-      TimeUnit.NANOSECONDS.timedWait(this, (quickLeft-- > 0 ? quick : slow).toNanos());
+      TimeUnit.NANOSECONDS.timedWait(this, (quickLeft-- > 0 ? shortDelay : longDelay).toNanos());
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException();

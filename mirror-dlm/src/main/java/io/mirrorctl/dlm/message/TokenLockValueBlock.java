@@ -15,7 +15,7 @@ import java.nio.ByteOrder;
  * @param interrupted whether a holder died and no node has resolved that holder's incomplete work
  *     yet
  */
-record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
+record TokenLockValueBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;
   private static final int FLAGS_OFFSET = 1;
   private static final int SEQUENCE_OFFSET = 4;
@@ -34,17 +34,17 @@ record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
    *
    * @throws IllegalArgumentException if another version wrote the block
    */
-  static BroadcastTokenValueBlock decode(ValueBlock block) {
+  static TokenLockValueBlock decode(ValueBlock block) {
     if (block.content().equals(ValueBlock.ZERO.content())) {
-      return new BroadcastTokenValueBlock(0, !block.valid());
+      return new TokenLockValueBlock(0, !block.valid());
     }
     ByteBuffer b = block.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
-    var read = new BroadcastTokenValueBlock(b.getInt(SEQUENCE_OFFSET), b.get(FLAGS_OFFSET) == 1);
+    var read = new TokenLockValueBlock(b.getInt(SEQUENCE_OFFSET), b.get(FLAGS_OFFSET) == 1);
     if (!read.encode().equals(block.content())) {
       throw new IllegalArgumentException(
           "the value block of the broadcast token lock does not have format version %d: %s"
               .formatted(VERSION, block.content()));
     }
-    return new BroadcastTokenValueBlock(read.sequence(), read.interrupted() || !block.valid());
+    return new TokenLockValueBlock(read.sequence(), read.interrupted() || !block.valid());
   }
 }

@@ -17,12 +17,12 @@ import java.util.Set;
  *
  * <p>Threading: confined to one thread.
  */
-final class DiskProbe implements BlockDevice {
+final class ReadOnlyExportView implements BlockDevice {
   private final String name;
   private final NegotiatedExport export;
   private final NbdClientConnection connection;
 
-  DiskProbe(String name, NegotiatedExport export, NbdClientConnection connection) {
+  ReadOnlyExportView(String name, NegotiatedExport export, NbdClientConnection connection) {
     this.name = name;
     this.export = export;
     this.connection = connection;

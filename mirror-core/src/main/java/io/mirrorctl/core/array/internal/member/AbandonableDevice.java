@@ -44,11 +44,11 @@ import org.jspecify.annotations.Nullable;
  * responds. An abandoned disk receives no new requests. A hung disk therefore ties up at most one
  * thread for each request that was in flight when it was abandoned.
  */
-public final class MemberDevice extends DelegatingBlockDevice {
+public final class AbandonableDevice extends DelegatingBlockDevice {
   /** The failure cause that is reported for a disk whose server is shutting down. */
   public static final String SERVER_STOPPING = "its disk server announced a shutdown";
 
-  private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
+  private static final System.Logger LOG = System.getLogger(AbandonableDevice.class.getName());
 
   /** The time within which a working disk completes its requests. */
   private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -79,7 +79,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   /** Whether the disk's server has announced its shutdown but still accepts requests. */
   private volatile boolean stopping;
 
-  public MemberDevice(BlockDevice device, DiskWatchdog watchdog, Env env) {
+  public AbandonableDevice(BlockDevice device, DiskWatchdog watchdog, Env env) {
     super(device);
     this.watchdog = watchdog;
     this.env = env;
@@ -330,7 +330,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
           @Override
           public Vote onShutdownAnnounced() {
             stopping = true;
-            return watchdog.onShutdownAnnounced(MemberDevice.this);
+            return watchdog.onShutdownAnnounced(AbandonableDevice.this);
           }
 
           @Override

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.SectorRange;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -35,30 +35,30 @@ import java.util.UUID;
  *
  * <p>Threading: safe to call from any thread.
  */
-public final class PostLeaseWriteRegistry {
+public final class LateWriteRegistry {
   private static final int MAX_RANGES = 1000;
 
-  private final Map<UUID, List<PostLeaseWriteRange>> byArray = new HashMap<>();
+  private final Map<UUID, List<LateWriteRange>> byArray = new HashMap<>();
 
   synchronized void add(UUID array, String disk, SectorRange sectors) {
-    List<PostLeaseWriteRange> late = byArray.computeIfAbsent(array, _ -> new ArrayList<>());
-    var range = new PostLeaseWriteRange(disk, sectors);
+    List<LateWriteRange> late = byArray.computeIfAbsent(array, _ -> new ArrayList<>());
+    var range = new LateWriteRange(disk, sectors);
     if (late.size() == MAX_RANGES) { // There are too many ranges to track individually.
       late.clear();
-      late.add(PostLeaseWriteRange.EVERYTHING);
+      late.add(LateWriteRange.EVERYTHING);
     }
-    if (!late.contains(PostLeaseWriteRange.EVERYTHING) && !late.contains(range)) {
+    if (!late.contains(LateWriteRange.EVERYTHING) && !late.contains(range)) {
       late.add(range);
     }
   }
 
-  synchronized List<PostLeaseWriteRange> rangesOf(UUID array) {
+  synchronized List<LateWriteRange> rangesOf(UUID array) {
     return List.copyOf(byArray.getOrDefault(array, List.of()));
   }
 
   /** Removes the ranges that have been repaired. */
-  synchronized void removeRepaired(UUID array, List<PostLeaseWriteRange> repaired) {
-    List<PostLeaseWriteRange> late = byArray.get(array);
+  synchronized void removeRepaired(UUID array, List<LateWriteRange> repaired) {
+    List<LateWriteRange> late = byArray.get(array);
     if (late != null) {
       late.removeAll(repaired);
     }

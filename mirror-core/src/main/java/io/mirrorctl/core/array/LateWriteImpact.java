@@ -15,5 +15,5 @@ import java.util.UUID;
  * @param takenOver whether another node has taken over from the writing node. After a takeover, the
  *     late writes may have overwritten newer data
  */
-public record PostLeaseWriteImpact(
+public record LateWriteImpact(
     ImmutableListMultimap<UUID, SectorRange> data, boolean metadata, boolean takenOver) {}

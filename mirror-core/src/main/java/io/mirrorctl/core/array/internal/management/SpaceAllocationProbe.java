@@ -12,13 +12,13 @@ import java.util.OptionalLong;
  * A test write for a disk that ran out of space. The write shows whether the disk can allocate
  * storage again, but leaves the disk's contents unchanged.
  */
-final class DiskSpaceProbe {
+final class SpaceAllocationProbe {
   private static final int BYTES = 1 << 20;
   private static final int ALIGNMENT = 4096;
   private static final int MAX_QUERIES = 1024;
   private static final long QUERY_BYTES = 1L << 30;
 
-  private DiskSpaceProbe() {}
+  private SpaceAllocationProbe() {}
 
   /**
    * Tests whether the disk can allocate space. This method reads the first hole (unallocated range)

@@ -8,8 +8,8 @@ import io.mirrorctl.core.block.SectorRange;
  * @param disk the name of the disk on the writing node
  * @param sectors the sectors of the disk
  */
-public record PostLeaseWriteRange(String disk, SectorRange sectors) {
+public record LateWriteRange(String disk, SectorRange sectors) {
   /** All sectors of all disks. */
-  public static final PostLeaseWriteRange EVERYTHING =
-      new PostLeaseWriteRange("", new SectorRange(0, Long.MAX_VALUE / SectorRange.SECTOR_BYTES));
+  public static final LateWriteRange EVERYTHING =
+      new LateWriteRange("", new SectorRange(0, Long.MAX_VALUE / SectorRange.SECTOR_BYTES));
 }

@@ -12,11 +12,12 @@ import java.util.concurrent.CompletableFuture;
  * The arrays that are attached as block devices on this host. A node or disk server uses this class
  * just before stopping.
  */
-public final class LocalAttachments {
-  private static final System.Logger LOG = System.getLogger(LocalAttachments.class.getName());
+public final class AttachmentWritebackWaiter {
+  private static final System.Logger LOG =
+      System.getLogger(AttachmentWritebackWaiter.class.getName());
   private static final Duration HEARTBEAT_TIMEOUT = Duration.ofSeconds(30);
 
-  private LocalAttachments() {}
+  private AttachmentWritebackWaiter() {}
 
   /**
    * Waits until every attachment on this host has written back its cached data or has stalled. This
@@ -27,7 +28,7 @@ public final class LocalAttachments {
   public static void awaitWriteback(Env env) {
     List<String> names;
     try {
-      names = AttachedArray.names();
+      names = AttachmentStateRecord.names();
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "only root can list the attachments of this host", e);
       return;
@@ -39,9 +40,9 @@ public final class LocalAttachments {
   }
 
   private static void awaitWriteback(String name, Env env) {
-    Path socket = AttachedArray.directory(name).resolve(WritebackRequestSocket.NAME);
+    Path socket = AttachmentStateRecord.directory(name).resolve(WritebackRequestSocket.NAME);
     try {
-      if (AttachedArray.find(name).isEmpty()) {
+      if (AttachmentStateRecord.find(name).isEmpty()) {
         return;
       }
       LOG.log(Level.INFO, "{0}: waiting for the attachment to write back its data", name);

@@ -40,7 +40,7 @@ import java.util.stream.Stream;
  * @param reported the state that the process recorded last
  * @param since the time at which the reported state began
  */
-public record AttachedArray(
+public record AttachmentStateRecord(
     String name,
     String process,
     BlockDeviceBackend via,
@@ -87,8 +87,8 @@ public record AttachedArray(
   }
 
   /** Returns all arrays that are attached on this host, sorted by name. */
-  public static List<AttachedArray> all() throws IOException {
-    List<AttachedArray> all = new ArrayList<>();
+  public static List<AttachmentStateRecord> all() throws IOException {
+    List<AttachmentStateRecord> all = new ArrayList<>();
     for (String name : names()) {
       find(name).ifPresent(all::add);
     }
@@ -106,7 +106,7 @@ public record AttachedArray(
   }
 
   /** Returns the array with the given name, if it is attached. */
-  public static Optional<AttachedArray> find(String name) throws IOException {
+  public static Optional<AttachmentStateRecord> find(String name) throws IOException {
     Path file = directory(name).resolve(STATE_FILE);
     if (!Files.exists(file)) {
       return Optional.empty();
@@ -116,7 +116,7 @@ public record AttachedArray(
       state.load(reader);
     }
     return Optional.of(
-        new AttachedArray(
+        new AttachmentStateRecord(
                 name,
                 state.getProperty("process"),
                 BlockDeviceBackend.valueOf(state.getProperty("via")),
@@ -152,9 +152,9 @@ public record AttachedArray(
    * Returns a copy of this record, without the block device if another program has disconnected
    * that device. After a disconnect, the kernel may have given the same device to a different user.
    */
-  AttachedArray withoutLostDevice() {
+  AttachmentStateRecord withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
-    return new AttachedArray(name, process, via, owned, node, reason, reported, since);
+    return new AttachmentStateRecord(name, process, via, owned, node, reason, reported, since);
   }
 
   void save() throws IOException {
@@ -399,7 +399,7 @@ public record AttachedArray(
       throws IOException, InterruptedException {
     String lastReported = "";
     while (!Await.completesWithin(process.onExit(), EXIT_TIMEOUT)) {
-      Optional<Path> used = find(name).flatMap(AttachedArray::device);
+      Optional<Path> used = find(name).flatMap(AttachmentStateRecord::device);
       String obstacle =
           used.isPresent() ? OpenFileProcessFinder.busyReason(used.get()).orElse("") : "";
       if (!obstacle.isEmpty() && !obstacle.equals(lastReported)) {
@@ -425,7 +425,10 @@ public record AttachedArray(
       if (supervisor.isPresent()) {
         awaitNode(
             name,
-            () -> find(name).filter(now -> !now.reported.isServing()).map(AttachedArray::status),
+            () ->
+                find(name)
+                    .filter(now -> !now.reported.isServing())
+                    .map(AttachmentStateRecord::status),
             env);
       }
       unmount(env);
@@ -442,7 +445,7 @@ public record AttachedArray(
     Optional<LockFile> lock = tryLock(name);
     if (lock.isPresent()) { // If another process holds the lock, the array is being attached again.
       try (var _ = lock.get()) {
-        Optional<AttachedArray> leftover = find(name);
+        Optional<AttachmentStateRecord> leftover = find(name);
         if (leftover
             .isPresent()) { // The attachment's process was killed, either just now or earlier.
           if (force) {

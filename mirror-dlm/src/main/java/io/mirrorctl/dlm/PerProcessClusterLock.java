@@ -15,7 +15,7 @@ import org.jspecify.annotations.Nullable;
  * The single cluster-wide lock that a process holds on one name, on behalf of all its threads. Only
  * one operation may be in progress at a time.
  */
-final class ProcessSharedClusterLock {
+final class PerProcessClusterLock {
   private final Lockspace lockspace;
   private final String resource;
   private final Loop loop;
@@ -24,7 +24,7 @@ final class ProcessSharedClusterLock {
   /** Whether the lock's record has an entry for this process. */
   private volatile boolean registered;
 
-  ProcessSharedClusterLock(Lockspace lockspace, String resource, Loop loop) {
+  PerProcessClusterLock(Lockspace lockspace, String resource, Loop loop) {
     this.lockspace = lockspace;
     this.resource = resource;
     this.loop = loop;

@@ -12,10 +12,10 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
-class AttachedArrayTest {
+class AttachmentStateRecordTest {
   private long seconds;
 
-  private void detachDuringOutage(long away) throws Exception {
+  private void detachDuringOutage(long outageSeconds) throws Exception {
     Env real = Env.system();
     var ticker =
         new Ticker() {
@@ -24,11 +24,11 @@ class AttachedArrayTest {
             return TimeUnit.SECONDS.toNanos(seconds);
           }
         };
-    AttachedArray.awaitNode(
+    AttachmentStateRecord.awaitNode(
         "vol",
         () -> {
           seconds += 6;
-          return seconds < away
+          return seconds < outageSeconds
               ? Optional.of(
                   new AttachmentStatus(
                       "vol",

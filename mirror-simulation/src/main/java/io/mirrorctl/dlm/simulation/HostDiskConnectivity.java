@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Set;
 
 /** The state of the paths from one simulated host to the disks. */
-final class HostConnectivity {
+final class HostDiskConnectivity {
   private final Set<String> cut = new HashSet<>();
   private final Set<String> disconnected = new HashSet<>();
   private final Set<String> busyDisks = new HashSet<>();

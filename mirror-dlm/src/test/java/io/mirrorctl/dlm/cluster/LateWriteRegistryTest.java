@@ -8,7 +8,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -27,7 +27,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /**
  * Tests writes that reach a member after their node was declared dead, and the recovery from them.
  */
-class PostLeaseWriteRegistryTest {
+class LateWriteRegistryTest {
   private static final long DATA = 1 << 20;
   private static final long SUPERBLOCK = 4096;
 
@@ -245,12 +245,12 @@ class PostLeaseWriteRegistryTest {
 
   @Test
   void tooManyLateWritesAreMergedIntoTheWholeArray() {
-    var late = new PostLeaseWriteRegistry();
+    var late = new LateWriteRegistry();
     UUID array = new UUID(1, 2);
     for (int i = 0; i < 5000; i++) {
       late.add(array, "a", SectorRange.ofLength(8L * i, 8));
     }
-    assertThat(late.rangesOf(array)).containsExactly(PostLeaseWriteRange.EVERYTHING);
+    assertThat(late.rangesOf(array)).containsExactly(LateWriteRange.EVERYTHING);
     late.removeRepaired(array, late.rangesOf(array));
     assertThat(late.rangesOf(array)).isEmpty();
     assertThat(late.rangesOf(new UUID(3, 4))).isEmpty();

@@ -14,10 +14,10 @@ import java.util.Optional;
 /**
  * A store that keeps a unit's record in a file. The format is defined in docs/reference/formats.md.
  */
-public final class FileLunStore implements LunRecordStore {
+public final class FileLunRecordStore implements LunRecordStore {
   private final Path file;
 
-  public FileLunStore(Path file) {
+  public FileLunRecordStore(Path file) {
     this.file = file;
   }
 

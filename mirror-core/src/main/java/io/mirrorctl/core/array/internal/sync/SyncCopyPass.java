@@ -30,7 +30,7 @@ import java.util.OptionalLong;
  *
  * <p>Threading: one thread.
  */
-public final class FullResyncPass {
+public final class SyncCopyPass {
   private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
   private final ResyncThreadCoordinator syncCoordinator;
@@ -75,7 +75,7 @@ public final class FullResyncPass {
    * @param initialLosses the count of member losses, read before the set of members
    * @param initialDeaths the count of node deaths, read before the set of members
    */
-  public FullResyncPass(
+  public SyncCopyPass(
       MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
       ResyncThreadCoordinator syncCoordinator,

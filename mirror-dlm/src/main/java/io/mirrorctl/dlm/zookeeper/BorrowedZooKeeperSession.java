@@ -30,7 +30,7 @@ import org.apache.zookeeper.proto.CreateRequest;
  * <p>Two stores must not use the same ephemeral path, because closing a store deletes every
  * ephemeral znode that it tried to create.
  */
-final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
+final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   private static final Executor RETRY_EXECUTOR =
       CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
   private static final VoidCallback IGNORED = (_, _, _) -> {};
@@ -41,7 +41,7 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
    */
   private record ServerWatch(long session, String znode) {}
 
-  private static final SetMultimap<ServerWatch, ExternalZooKeeperSession> WATCH_USERS =
+  private static final SetMultimap<ServerWatch, BorrowedZooKeeperSession> WATCH_USERS =
       HashMultimap.create();
 
   private final ZooKeeper session;
@@ -53,7 +53,7 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   private volatile Consumer<WatchedEvent> listener = _ -> {};
   private boolean closing;
 
-  ExternalZooKeeperSession(ZooKeeper session, String servers) {
+  BorrowedZooKeeperSession(ZooKeeper session, String servers) {
     this.session = session;
     this.sessionId = session.getSessionId();
     this.servers = servers;

@@ -15,7 +15,7 @@ import java.util.List;
  * The SCSI commands that report a disk's health. The unit always reports no defects, no logs and a
  * successful self-test, because the node monitors the member disks itself.
  */
-final class ScsiDiagnostics {
+final class DiagnosticCommands {
   static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
           ScsiCommandDefinition.of(
@@ -24,20 +24,20 @@ final class ScsiDiagnostics {
               "READ DEFECT DATA(10)",
               "37 00 1f 00000000 ffff 00",
               READ,
-              ScsiDiagnostics::readDefectData10),
+              DiagnosticCommands::readDefectData10),
           ScsiCommandDefinition.of(
-                  "LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::logSense)
+                  "LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, DiagnosticCommands::logSense)
               .acceptedIn(AccessState.STANDBY),
           ScsiCommandDefinition.of(
               "READ DEFECT DATA(12)",
               "b7 1f ffffffff ffffffff 00 00",
               READ,
-              ScsiDiagnostics::readDefectData12));
+              DiagnosticCommands::readDefectData12));
 
   private static final int ALL_SUBPAGES = 0xff;
   private static final int HAS_SUBPAGE = 0x40;
 
-  private ScsiDiagnostics() {}
+  private DiagnosticCommands() {}
 
   private static ScsiResult readDefectData10(ScsiTask task) {
     ByteBuffer empty = ByteBuffer.allocate(4).put(1, (byte) task.cdb().u8(2));

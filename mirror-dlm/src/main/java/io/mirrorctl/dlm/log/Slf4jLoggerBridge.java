@@ -12,16 +12,16 @@ import org.slf4j.LoggerFactory;
  * lock manager expect its messages in SLF4J, next to ZooKeeper's messages. This class avoids
  * SLF4J's platform bridge, which would also redirect the rest of the program's logging.
  */
-public final class DlmLogger implements System.Logger {
+public final class Slf4jLoggerBridge implements System.Logger {
   private final org.slf4j.Logger target;
 
-  private DlmLogger(org.slf4j.Logger target) {
+  private Slf4jLoggerBridge(org.slf4j.Logger target) {
     this.target = target;
   }
 
   /** Returns the logger that is named after a class. */
   public static System.Logger of(Class<?> owner) {
-    return new DlmLogger(LoggerFactory.getLogger(owner));
+    return new Slf4jLoggerBridge(LoggerFactory.getLogger(owner));
   }
 
   @Override

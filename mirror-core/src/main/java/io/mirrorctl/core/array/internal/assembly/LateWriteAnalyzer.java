@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.assembly;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.ImmutableListMultimap;
-import io.mirrorctl.core.array.PostLeaseWriteImpact;
-import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.LateWriteImpact;
+import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -18,15 +18,15 @@ import java.util.UUID;
  * An analysis of which data and metadata of an array may have been overwritten by late writes. A
  * late write is a write that completed after its node's lease had expired.
  */
-public final class PostLeaseWriteAnalyzer {
-  private PostLeaseWriteAnalyzer() {}
+public final class LateWriteAnalyzer {
+  private LateWriteAnalyzer() {}
 
   /**
    * Reads the disks before they are assembled, and returns the data and metadata that the late
    * writes may have damaged.
    */
-  public static PostLeaseWriteImpact analyze(
-      List<PostLeaseWriteRange> lateWrites, List<? extends BlockDevice> devices, boolean takenOver)
+  public static LateWriteImpact analyze(
+      List<LateWriteRange> lateWrites, List<? extends BlockDevice> devices, boolean takenOver)
       throws IOException {
     var data = ImmutableListMultimap.<UUID, SectorRange>builder();
     boolean metadata = false;
@@ -35,7 +35,7 @@ public final class PostLeaseWriteAnalyzer {
       List<SectorRange> affected =
           lateWrites.stream()
               .filter(range -> range.disk().equals(device.name()) || !known.contains(range.disk()))
-              .map(PostLeaseWriteRange::sectors)
+              .map(LateWriteRange::sectors)
               .toList();
       if (affected.isEmpty()) {
         continue;
@@ -53,7 +53,7 @@ public final class PostLeaseWriteAnalyzer {
         }
       }
     }
-    return new PostLeaseWriteImpact(data.build(), metadata, takenOver);
+    return new LateWriteImpact(data.build(), metadata, takenOver);
   }
 
   private static SectorRange dataOf(Superblock superblock) {
