@@ -26,8 +26,7 @@ import org.jspecify.annotations.Nullable;
  * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
  * <p>A new worker must not serve requests until the previous worker has exited. A reload starts the
- * new worker before it stops the old one. If the new worker, which runs the currently installed
- * version, fails to start, the old worker keeps serving the device.
+ * new worker before it stops the old one. The new worker runs the currently installed version. If it fails to start, the old worker keeps serving the device.
  *
  * <p>Threading: any thread.
  */
@@ -40,7 +39,7 @@ final class AttachWorkerSupervisor implements Closeable {
   /** A worker that has run for this long is restarted without a delay. */
   private static final long STABLE_MILLIS = 2_000;
 
-  /** The owner of the block device. */
+  /** Callbacks to the code that manages the block device. */
   interface Device {
     /** Reports the size that the device should have. */
     void resize(long bytes);

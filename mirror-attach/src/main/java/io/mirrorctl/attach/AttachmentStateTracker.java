@@ -15,7 +15,7 @@ import java.util.function.Consumer;
 final class AttachmentStateTracker {
   private static final System.Logger LOG = System.getLogger(AttachmentStateTracker.class.getName());
 
-  /** The number of different reasons that are logged during one outage. */
+  /** The limit on distinct error messages in the log during one outage. */
   private static final int MAX_LOGGED = 20;
 
   /**

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The arrays that are attached as block devices on this host. A node or disk server uses this class
+ * Waits for the attached block devices on this host to write back their cached data. A node or disk server uses this class
  * just before stopping.
  */
 public final class AttachmentWritebackWaiter {

@@ -118,8 +118,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean detachAnnounced;
 
   /**
-   * Whether the detach has waited longer than {@link #DEVICE_BUSY_TIMEOUT} because programs are
-   * still using the device.
+   * Whether programs that still use the device have delayed the detach for longer than {@link #DEVICE_BUSY_TIMEOUT}.
    */
   private volatile boolean blockedByUsers;
 
@@ -393,16 +392,14 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called, so that a node or disk server that is
-   * shutting down waits until the array is detached.
+   * Announces that {@link #close} is about to be called. If a node or disk server is shutting down, it then waits until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
   }
 
   /**
-   * Returns a progress check for a writeback that starts now. The check reports whether the
-   * writeback is still making progress.
+   * Returns a function that reports whether the writeback of cached data is still making progress. Call this method when the writeback starts.
    */
   public BooleanSupplier newProgressCheck() {
     var progress = new WritebackStallDetector(env.millis());
@@ -455,8 +452,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Grows the device after the array has grown. The device never shrinks, because a file system
-   * would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond
+   * Grows the device after the array has grown. The device never shrinks, because that would silently truncate its file system. If the array has shrunk, the file system gets I/O errors beyond
    * the new end instead.
    */
   private void grow(long newBytes) {

@@ -32,8 +32,7 @@ public final class Main {
   }
 
   /**
-   * Returns whether this command's process may serve a device to which the kernel writes back dirty
-   * pages.
+   * Returns whether the kernel may depend on this process to write back dirty pages.
    */
   static boolean servesWriteback(List<String> args) {
     return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {

@@ -24,8 +24,7 @@ import java.util.List;
  */
 record DiskInspectionResult(List<Path> members, List<String> problems, boolean allBlank) {
   /**
-   * The number of leading bytes that must be zero on a blank disk. If the disk is a member with an
-   * erased superblock, its bitmap lies within these leading bytes.
+   * The number of leading bytes that must be zero on a blank disk. This range reaches the bitmap, so a member with an erased superblock is not mistaken for a blank disk.
    */
   private static final int BLANK_BYTES = 1 << 20;
 

@@ -34,8 +34,7 @@ final class FlushCoordinator {
   private final Env env;
 
   /**
-   * The flush requests that must wait for the next flush, because they arrived after the current
-   * flush had started.
+   * The flush requests that arrived after the current flush started. They must wait for the next one.
    */
   private final List<Waiter> nextWaiters = new ArrayList<>();
 
@@ -135,8 +134,7 @@ final class FlushCoordinator {
   }
 
   /**
-   * Returns the request timeout. The timeout is extended during periods in which the disks flush
-   * slowly.
+   * Returns the request timeout. It grows when the disks are slow to flush.
    */
   Duration timeout() {
     return timeout;

@@ -76,8 +76,7 @@ final class KernelRequest {
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of connections that were lost after this request had been in flight on them for
-   * several seconds.
+   * How many times this request has hung for several seconds and then lost its connection.
    */
   int stalls;
 

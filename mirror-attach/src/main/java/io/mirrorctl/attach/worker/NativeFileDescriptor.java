@@ -79,7 +79,7 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
   }
 
   /**
-   * Borrows the descriptor of a socket. The JVM must have been started with {@link
+   * Returns the descriptor of a socket without taking ownership of it. The JVM must have been started with {@link
    * Worker#JAVA_OPTIONS}.
    */
   static NativeFileDescriptor of(SocketChannel socket) {

@@ -228,7 +228,7 @@ final class RequestForwarder {
   }
 
   /**
-   * Advances a read past the bytes that can be taken from earlier writes in the request log.
+   * Fills a read from earlier writes in the request log, and advances past the filled bytes.
    * Returns the end offset of the next range that must be read from the node.
    */
   private long skipLoggedData(KernelRequest read) {
@@ -350,9 +350,7 @@ final class RequestForwarder {
   }
 
   /**
-   * Records that a connection was lost with this request in flight. Returns whether this request
-   * appears to be the reason why connections keep failing. For example, a request for a bad sector
-   * can repeatedly cause the connection to fail.
+   * Records that a connection was lost with this request in flight. Returns whether the request seems to cause the repeated connection failures, as a read of a bad sector can.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;
@@ -373,7 +371,7 @@ final class RequestForwarder {
   }
 
   /**
-   * Reports the device's size, which is the largest size that the array has had, to the kernel.
+   * Reports the device's size to the kernel. This is the largest size that the array has had.
    * This method must be called before the block device is resized.
    */
   void announceSize() throws IOException {

@@ -270,8 +270,7 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the options from this command line that the systemd service needs in order to attach
-   * the array in the same way.
+   * Returns the options to pass to the systemd service, so that it attaches the array as this command would.
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();

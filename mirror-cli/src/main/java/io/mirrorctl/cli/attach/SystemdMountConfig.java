@@ -31,7 +31,7 @@ import java.util.regex.Pattern;
 record SystemdMountConfig(HostSystem host, String array) {
   private static final String UNIT_DIRECTORY = "/etc/systemd/system/";
 
-  /** The files to install, by path, and the mount point. */
+  /** A planned installation: the contents of each file, keyed by path, and the mount point. */
   record Plan(Map<String, String> files, Optional<Path> directory) {}
 
   private String service() {

@@ -33,7 +33,7 @@ final class CompletionScript {
   private static final ImmutableSet<String> NEW_DISK_COMMANDS =
       ImmutableSet.of("add", "assemble", "confirm");
 
-  /** The command whose array argument names an array that is not running yet. */
+  /** The command that takes the name of a stopped array. */
   private static final String NEW_ARRAY_COMMAND = "assemble";
 
   private final CommandLine root;

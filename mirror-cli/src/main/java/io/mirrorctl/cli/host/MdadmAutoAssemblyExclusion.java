@@ -18,7 +18,7 @@ public final class MdadmAutoAssemblyExclusion {
 
   /**
    * Adds an array to mdadm's ignore list if the array starts at boot and {@code setup} manages the
-   * host. If either condition is not met, this method changes nothing and returns advice.
+   * host. Otherwise, this method changes nothing and returns advice.
    *
    * @return a note for the operator
    */

@@ -144,9 +144,7 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The
-   * copy exists if the operator saved the file for {@code --join} at the very path where setup
-   * installs it.
+   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The operator may have saved the {@code --join} file at the same path that setup writes to.
    */
   private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -176,8 +174,7 @@ final class Installer {
   }
 
   /**
-   * Checks that a file that the operator has edited already contains the change that setup would
-   * make. The check compares values instead of lines, because the operator may have extended a list
+   * Checks that a manually edited file already contains the change that setup would make. The check compares values instead of lines, because the operator may have extended a list
    * such as {@code allow}.
    */
   private static void checkEditsIncludeChange(

@@ -88,8 +88,7 @@ public interface ArrayControl {
   void probe(int number) throws IOException;
 
   /**
-   * Returns whether a member failed on this node only because it timed out, and has since completed
-   * all its requests. The call may take several seconds.
+   * Returns whether a member has recovered from a timeout on this node. The timeout must be the only reason for its failure, and all its requests must have completed. The call may take several seconds.
    */
   boolean isBack(int number);
 
@@ -109,7 +108,7 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that one of this node's abandoned writes could still modify.
+   * Returns the numbers of the members that this node has stopped waiting for, although writes to them are still in flight.
    * Only members that still receive writes are included, because other nodes may rely on their
    * data.
    */
@@ -158,7 +157,7 @@ public interface ArrayControl {
   record Held(Set<Integer> failing, boolean missed) {}
 
   /**
-   * Applies a membership or size change that has become durable. This node reads the superblocks,
+   * Applies a change of the array's disks or size, once that change is durable. This node reads the superblocks,
    * adopts their state, and makes its own bitmap slot durable on any new members.
    *
    * @param events the event count in the superblocks
@@ -167,13 +166,12 @@ public interface ArrayControl {
   void settle(long events) throws IOException;
 
   /**
-   * Ends the I/O pause begun by {@link #hold}, after the membership change has been applied on all
-   * nodes. I/O resumes unless {@link #quiesce} has stopped it.
+   * Ends the I/O pause begun by {@link #hold}, after all nodes have applied the change of member disks. I/O resumes unless {@link #quiesce} has stopped it.
    */
   void resume();
 
   /**
-   * Recovers after a node has died in the middle of a membership change. This method reads all
+   * Recovers after a node has died while changing the array's member disks. This method reads all
    * superblocks and selects the most recent state. That state is then written durably to all
    * members, with a higher event count. Call this method only when I/O is paused on all nodes,
    * between {@link #hold} and {@link #resume}.
@@ -185,8 +183,7 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
   /**
-   * Finishes an interrupted membership change by recording in the superblocks which members are
-   * excluded, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link #agree}.
+   * Finishes an interrupted change of member disks. It records the excluded disks in the superblocks, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link #agree}.
    */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
@@ -201,8 +198,7 @@ public interface ArrayControl {
    * Takes over the bitmap slot of a dead node, which can no longer write. This method copies the
    * dead node's bits durably into this node's own slot, and then clears them in the dead node's
    * slot. The corresponding chunks are marked as needing a resync. This method may be called
-   * concurrently with the other methods. If a membership change is in progress, this method waits
-   * for it to end.
+   * concurrently with the other methods. It waits for any change of member disks to finish.
    */
   void adopt(int slot) throws IOException;
 
@@ -225,8 +221,7 @@ public interface ArrayControl {
   void expect();
 
   /**
-   * Rewrites this node's bitmap slot durably on all members. The rewrite is needed because a late
-   * write may have overwritten the members' metadata. No node changes the set of members during the
+   * Rewrites this node's bitmap slot durably on all members. Their metadata may have been overwritten by a delayed write from a node that was declared dead. No node changes the set of members during the
    * call.
    *
    * @param superblockWriterSlot the slot of the node that must also rewrite the superblocks,

@@ -142,7 +142,7 @@ public final class ArrayCreation {
           Optional.of(reads));
     }
 
-    /** Returns the number of roles, which is the number of members plus the vacant roles. */
+    /** Returns the configured number of members, including missing ones. */
     public int raidDisks() {
       return members.size() + vacant.size();
     }

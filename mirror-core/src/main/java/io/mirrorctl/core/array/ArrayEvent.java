@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.SectorRange;
  */
 public sealed interface ArrayEvent {
 
-  /** A member is no longer used. */
+  /** A member disk was marked faulty and is no longer used. */
   record MemberFailed(String disk, String cause) implements ArrayEvent {}
 
   /** A disk joined the array, either as a spare or with a role. */

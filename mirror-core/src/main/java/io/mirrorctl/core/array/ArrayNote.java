@@ -55,7 +55,7 @@ public final class ArrayNote {
   private final ReentrantLock writeLock = new ReentrantLock();
 
   /**
-   * Whether this node has used the array's note (a short text that is stored on the members). The
+   * Whether this node has read or written the note on the member disks. The
    * note causes no disk I/O until it is first used.
    */
   private volatile boolean used;
@@ -92,8 +92,7 @@ public final class ArrayNote {
   }
 
   /**
-   * Unseals an existing note after assembly, by removing the event count that the last clean stop
-   * recorded in it. This keeps the note valid even if this node crashes later. A note that is
+   * Removes the event count that the last clean stop stored in the note. Call this method after assembly. Otherwise, the outdated count would make the note look stale after a crash. A note that is
    * already stale remains so until it is replaced.
    */
   public void maintain() throws IOException {

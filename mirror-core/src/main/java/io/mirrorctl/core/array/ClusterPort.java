@@ -53,8 +53,7 @@ public interface ClusterPort {
   long deaths();
 
   /**
-   * Returns whether an error on one node makes the cluster probe the member before failing it on
-   * all nodes. The probe detects whether only this node has lost its path to the member. The member
+   * Returns whether the cluster probes a member disk before failing it on all nodes. An error on one node may only mean that this node has lost its path to the disk. The member
    * is listed in {@link SetChange#suspects} until its failure is {@link SetChange#confirm
    * confirmed}.
    */
@@ -63,9 +62,7 @@ public interface ClusterPort {
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. When all in-sync members fail a
-   * request, the array marks none of them faulty. A failure on all members may mean that this node
-   * has lost its paths to the disks. This method returns immediately.
+   * Reports that a client request failed on every in-sync member. The array marks none of them faulty. The cause may be that this node has lost its paths to the disks. This method returns immediately.
    */
   default void allFailed() {}
 
@@ -104,8 +101,7 @@ public interface ClusterPort {
   void transact(SetChange change) throws IOException;
 
   /**
-   * Checks that at least one available disk may be up to date, before the first node starts the
-   * array. This method is called before anything is written to the disks.
+   * Prevents the first node from starting the array if all available disks are known to be stale. This method is called before anything is written to the disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
@@ -122,7 +118,7 @@ public interface ClusterPort {
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
   /**
-   * Runs an action with exclusive access to the array's membership. During the action, other nodes
+   * Runs an action under the array's cluster-wide lock. During the action, other nodes
    * cannot join, leave or change the set of members.
    */
   void exclusively(Work work) throws IOException;
@@ -212,8 +208,7 @@ public interface ClusterPort {
   }
 
   /**
-   * Acquires the exclusive right to copy data (the resync permit) for a short repair that a client
-   * request is waiting for. This method works like {@link #beginResync}. For as long as the repair
+   * Acquires the exclusive right to copy data, for a short repair on behalf of a waiting client request. This method works like {@link #beginResync}. For as long as the repair
    * waits, {@link Permit#isWanted} returns true on the node that holds the permit.
    */
   Permit beginRepair() throws IOException, InterruptedException;
@@ -236,8 +231,7 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the possible effects of this node's late writes. These are writes from before the node
-   * rejoined, which may have reached a disk after it was declared dead. This method is called
+   * Returns what this node's delayed writes may have damaged. Writes issued before the node rejoined may have reached a disk after the node was declared dead. This method is called
    * during assembly.
    */
   default Optional<LateWriteImpact> late() {
@@ -296,8 +290,7 @@ public interface ClusterPort {
     /**
      * Returns the numbers of the suspect members, which failed on this node but may work on other
      * nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
-     * enabled. Before the change is made, the cluster decides for each suspect whether the disk has
-     * failed or only this node's path to it.
+     * enabled. Before the change, the cluster decides whether each fault is in the disk itself or only in this node's path.
      */
     Set<Integer> suspects();
 
@@ -355,8 +348,7 @@ public interface ClusterPort {
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that a write on another node has failed on some member since the member set last
-     * changed. The other node may be marking the affected member as faulty, or may have returned
+     * Reports that another node has had a write error on a member disk since the last change of members. The other node may be marking the affected member as faulty, or may have returned
      * the error to its client. After this call, the change in progress must not mark any member as
      * in sync, because that member might lack the failed write. This method is called between
      * {@link #hold} and {@link #commit}.
@@ -375,8 +367,7 @@ public interface ClusterPort {
     /**
      * Records in the superblocks which members are excluded. This method is called after all nodes
      * have adopted the change and before they resume I/O. Until this method has run, the
-     * superblocks indicate that the excluded members may have newer data. If a node starts the
-     * array in that state without those members, it is warned that data may be missing.
+     * superblocks indicate that the excluded members may have newer data. Starting the array without them would then produce a warning about missing data.
      *
      * @return empty on success. If a member failed in the meantime, the result is a new state. All
      *     nodes must adopt the new state before this method is called again

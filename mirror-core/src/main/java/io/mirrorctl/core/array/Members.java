@@ -196,8 +196,7 @@ public final class Members {
   }
 
   /**
-   * Checks that another in-sync member responds before the given one is failed. Without this check,
-   * the array could fail its only working disk and then wait for an unresponsive disk.
+   * Checks that another in-sync member responds before the given one is failed. Otherwise, the array could lose its only working disk and be left with one that hangs.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
@@ -424,7 +423,7 @@ public final class Members {
                 set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
   }
 
-  /** A function that computes the member set that results from adding a new member. */
+  /** A function that returns the member set with a new member added. */
   private interface Placement {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }

@@ -566,14 +566,13 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the interface that reports whether the array has checksums and which errors the
-   * checksums have detected.
+   * Returns the interface for managing checksums and querying the errors that they have detected.
    */
   public Checksums checksums() {
     return new Checksums(checksums);
   }
 
-  /** Returns the persistent findings of checks, reads and recoveries. */
+  /** Returns the persistent log of damaged sectors found by checks, reads and recoveries. */
   public DamageLog damage() {
     return checksums.damage();
   }
@@ -829,8 +828,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Announces that the array is about to be closed. Some callers stop other work before they call
-   * {@link #close}. Call this method before stopping any work that may be hanging on a disk.
+   * Prepares for {@link #close} by shortening the disk timeout. Call this method before stopping other work, so that a hung disk does not block that work for long.
    */
   public void aboutToClose() {
     watchdog.markClosing();

@@ -86,7 +86,7 @@ public record NewArray(
         name, List.of(disks), List.of(), 0, MemberLayout.DEFAULT_NODES, false, false);
   }
 
-  /** Returns a copy in which the same disks have other names. */
+  /** Returns a copy with the given function applied to each disk name. */
   public NewArray withNames(UnaryOperator<String> names) {
     return new NewArray(
         name,
@@ -110,7 +110,7 @@ public record NewArray(
     return new NewArray(name, disks, spares, value, nodes, assumeClean, force, checksums);
   }
 
-  /** Returns a copy for the given number of concurrent nodes. */
+  /** Returns a copy that lets the given number of nodes use the array concurrently. */
   public NewArray withNodes(int value) {
     return new NewArray(name, disks, spares, sizeBytes, value, assumeClean, force, checksums);
   }

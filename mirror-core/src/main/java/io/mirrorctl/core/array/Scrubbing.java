@@ -128,8 +128,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. The end of the range is rounded up to match the ranges that
-   * {@link #next} returns, so the range may be longer than requested.
+   * Returns an upcoming range to check. It may be longer than requested, because its end is rounded up as in {@link #next}.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();

@@ -9,8 +9,7 @@ import java.time.Duration;
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default timeout, which gives a script or a waiting operator enough time to react to the
-   * announcement of a new disk.
+   * The default time that other nodes have to find a newly announced disk. It is long enough for a script or a waiting operator to react.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 

@@ -148,8 +148,7 @@ final class DataDamageReportFormatter {
   }
 
   /**
-   * Returns whether the report justifies exit status 1. Sectors whose correct copy is merely
-   * uncertain do not count as a fault.
+   * Returns whether the report justifies exit status 1. Uncertainty about which copy of a sector is correct does not count as a fault.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

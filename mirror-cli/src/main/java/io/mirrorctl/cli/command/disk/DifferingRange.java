@@ -56,8 +56,7 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
   }
 
   /**
-   * Returns whether the other range directly follows this range, and the same members agree with
-   * each other in both.
+   * Returns whether the other range directly follows this one and has the same groups of identical members.
    */
   boolean isContinuedBy(DifferingRange other) {
     return sectors.end() == other.sectors.start() && groups.equals(other.groups);

@@ -117,9 +117,7 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the
-   * runner is marked as idle. If the thread stopped normally, another thread may already be running
-   * commands in its place.
+   * Signals that this thread has stopped running commands. Only an abnormal stop marks the runner as idle here. After a normal stop, another thread may already have taken over.
    */
   private void signalIdle(boolean aborted) {
     lock.lock();

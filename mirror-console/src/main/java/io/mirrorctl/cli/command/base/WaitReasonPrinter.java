@@ -14,8 +14,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that shows the user why a command is waiting on a node. It prints the first note after
- * two seconds, and another whenever the reason changes. The caller must close the monitor when the
+ * A monitor that shows the user why a command is waiting on a node. It prints the reason after two seconds, and again whenever it changes. The caller must close the monitor when the
  * node has responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
@@ -37,7 +36,7 @@ public final class WaitReasonPrinter implements AutoCloseable {
   }
 
   /**
-   * Starts monitoring the wait. Notes are shown only to a user at a terminal, because scripts may
+   * Starts monitoring the wait. The reason is shown only to a user at a terminal, because scripts may
    * read standard error.
    */
   public static WaitReasonPrinter start(Console console, NodeClient node) {
@@ -81,7 +80,7 @@ public final class WaitReasonPrinter implements AutoCloseable {
         .map(WaitReasonPrinter::rootCause);
   }
 
-  /** Returns the root cause in a chain of waits. */
+  /** Follows a chain of blocked operations, and returns the root cause. */
   private static BlockedOperation rootCause(BlockedOperation waiter) {
     return waiter.because().isEmpty() ? waiter : rootCause(waiter.because().getFirst());
   }

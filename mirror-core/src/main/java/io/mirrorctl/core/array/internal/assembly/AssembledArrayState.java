@@ -60,7 +60,7 @@ public final class AssembledArrayState {
 
   private final boolean bitmapLost;
 
-  /** Whether the array had a lockless bitmap that is being replaced by an internal bitmap. */
+  /** Whether the bitmap on disk is in Linux md's lockless format. Such a bitmap is replaced by an ordinary internal one. */
   private final boolean wasLockless;
 
   private AssembledArrayState(
@@ -369,7 +369,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns a chunk size with which a recreated bitmap fits into the old bitmap's space. A bitmap
+   * Returns a chunk size that makes a new bitmap fit into the space of the old one. A bitmap
    * that exists only in memory uses this chunk size too.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
@@ -438,8 +438,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the largest sector size, in bytes, that a member has now or that a disk added later may
-   * have. The result is at least 512. A request smaller than this size needs a read-modify-write.
+   * Returns the largest sector size to expect from current or future members, in bytes. The result is at least 512. A request smaller than this size needs a read-modify-write.
    */
   public int maxSectorBytes() {
     return maxSectorBytes(plan);

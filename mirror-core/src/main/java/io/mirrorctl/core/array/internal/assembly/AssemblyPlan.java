@@ -118,8 +118,7 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. A finding that every disk needs a rebuild is not
-   * trusted, and would leave no source to rebuild from.
+   * sync, this method returns the plan unchanged. Such a result is implausible, and would leave no disk to rebuild from.
    */
   AssemblyPlan with(List<Placement> next, List<String> newNotices) {
     return next.stream().anyMatch(Placement::isInSync)

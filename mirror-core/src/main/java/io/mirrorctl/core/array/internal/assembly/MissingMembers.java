@@ -98,8 +98,7 @@ public record MissingMembers(
   /**
    * Returns whether the array has at least two roles and an in-sync member for each of them.
    * Replacement disks are not counted. If every role has an in-sync member, no missing disk can
-   * hold newer data. To keep running on a missing disk, the array would have had to remove all of
-   * these members. The array records every removal in the superblocks of the remaining members, and
+   * hold newer data. A missing disk could be newer only if the array had removed all of these members and kept running. The array records every removal in the superblocks of the remaining members, and
    * never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
@@ -134,9 +133,8 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member that was being replaced by a disk that is now missing. The
-   * replacement may have finished, in which case the missing disk has taken the member's place. The
-   * old member's own superblock would not show that the replacement had finished.
+   * Returns an available member whose replacement disk is missing. The
+   * replacement may have finished, in which case the missing disk has taken the member's place. The old member's superblock would still show it as in sync.
    */
   private Optional<Placement> findMemberBeingReplaced() {
     return placements.stream()

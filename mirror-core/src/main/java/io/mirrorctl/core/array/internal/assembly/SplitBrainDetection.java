@@ -69,11 +69,7 @@ public final class SplitBrainDetection {
 
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
-   * in use. A former member is included too if one of the included disks may have recorded its
-   * removal from the array. A member's removal can have been recorded only by its peers at the
-   * time, which its own superblock lists. A former member that lists none of the included disks
-   * must have been used separately. If a former member lists a disk that is unavailable, that disk
-   * is assumed to have recorded the removal.
+   * in use. A former member's superblock lists its last peers, and only they can have recorded its removal. The former member is therefore included if one of those peers is. It is also included if a peer is unavailable, because that peer may have recorded the removal. Any other former member must have been used separately.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -98,7 +94,7 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether this disk and the freshest disk have removed each other from the array. The
+   * Returns whether this disk and the freshest disk each record the other as removed from the array. The
    * freshest disk's superblock must show that the removal of this disk began but did not finish.
    * This disk's own superblock must assign no role to the freshest disk. A lower event count on
    * this disk does not rule out a mutual removal, because a member change can take several

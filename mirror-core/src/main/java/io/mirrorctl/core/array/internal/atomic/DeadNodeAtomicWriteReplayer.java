@@ -72,9 +72,7 @@ public final class DeadNodeAtomicWriteReplayer {
   }
 
   /**
-   * Fails if another node is copying the range. The caller holds the token (the array's
-   * cluster-wide change lock). Waiting for the copy could deadlock, because the copying node may
-   * need the lock that the caller holds.
+   * Fails if another node is copying the range. Waiting for the copy could deadlock: the caller holds the array's cluster-wide lock, which the copying node may need.
    */
   private void checkNotBeingCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

@@ -47,7 +47,7 @@ public final class RedoAreaReservation {
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
 
-  /** Whether the redo area is usable, which means that records written to it are valid. */
+  /** Whether atomic writes can store valid records in the redo area. */
   private volatile boolean usable;
 
   public RedoAreaReservation(

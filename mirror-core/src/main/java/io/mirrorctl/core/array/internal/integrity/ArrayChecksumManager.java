@@ -45,8 +45,7 @@ import java.util.stream.IntStream;
  * <p>A label, stored after the array's data, records that checksums are enabled. In addition, a
  * flag in each superblock shows whether the program that wrote it maintains checksums. The
  * checksums are valid as long as all in-sync members have this superblock flag. Linux md and
- * earlier mirrorctl releases do not maintain checksums, and they clear the flag because they
- * rewrite the superblocks before they write data. Using the array with Linux or an earlier release
+ * earlier mirrorctl releases do not maintain checksums. They rewrite the superblocks before writing data, which clears the flag. Using the array with Linux or an earlier release
  * therefore invalidates the checksums, and they are recomputed afterwards.
  *
  * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
@@ -390,8 +389,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums off. Writes continue to flag their checksum pages as outdated until every
-   * superblock records that checksums are off.
+   * Turns checksums off. Until all superblocks record the change, each write still marks its checksum pages as outdated.
    */
   private void disableOnAllNodes() throws IOException {
     Optional<ChecksumArea> area =
@@ -431,8 +429,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Grows the array, and moves the checksum area if the array has one. The caller must hold the
-   * permit that allows one node at a time to copy between members.
+   * Grows the array, and moves the checksum area if the array has one. The caller must hold the resync permit, so that no other node copies data.
    */
   public void growArray(long sectors, IoTask grow) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
@@ -612,8 +609,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Adopts the outdated-page marks of a slot whose node can no longer write. Each mark flags one
-   * checksum page as outdated.
+   * Takes over the list of outdated checksum pages from a slot whose node can no longer write.
    */
   public void adopt(int slot) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
