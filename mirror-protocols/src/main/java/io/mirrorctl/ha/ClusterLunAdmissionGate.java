@@ -38,8 +38,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       System.getLogger(ClusterLunAdmissionGate.class.getName());
 
   /**
-   * The polling interval of a thread that waits for the LUN's gate at startup. At each poll, the
-   * thread checks whether the gate is still needed.
+   * How long each startup attempt waits for the LUN's cluster lock. Between attempts, the head checks whether it still needs the lock.
    */
   private static final long ATTEMPT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -58,7 +57,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    */
   private final FairTimedMutex gateMutex;
 
-  /** Whether this head still has to respond to another head's request for the LUN's gate lock. */
+  /** Whether this head still has to respond to another head's request for the LUN's cluster lock. */
   private final AtomicBoolean yieldRequested = new AtomicBoolean();
 
   private final Runnable viewListener = this::onViewChange;
@@ -79,9 +78,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's gate lock for a long time. For example, if a head dies while
-   * changing the LUN record, its gate lock is not released until the death is confirmed. This
-   * method returns even if the gate lock is unavailable or the LUN record {@linkplain
+   * <p>Another head may hold the LUN's cluster lock for a long time. For example, if a head dies while
+   * changing the LUN record, its lock is not released until the death is confirmed. This
+   * method returns even if the lock is unavailable or the LUN record {@linkplain
    * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
    * can.
    *
@@ -182,7 +181,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Makes one attempt to acquire the LUN's gate in PR mode and load the LUN record. If the attempt
+   * Makes one attempt to acquire the LUN's cluster lock in shared (PR) mode and load the LUN record. If the attempt
    * succeeds, this head serves the LUN with that record.
    */
   private void tryLoadAndServe() throws IOException {
@@ -212,7 +211,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Writes the initial LUN record when this head starts a LUN that no head is serving. Returns an
+   * Writes the initial LUN record if this head is the first to serve the LUN. Returns an
    * empty result if another head uses the LUN.
    */
   private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {

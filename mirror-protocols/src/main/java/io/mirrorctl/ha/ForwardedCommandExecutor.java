@@ -28,7 +28,7 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The executor of the commands that the other head forwards to this head over one connection.
+ * An executor for SCSI commands forwarded by the other head. There is one executor per connection.
  *
  * <p>This head starts a command that modifies data only if the initiator is certain to be still
  * waiting for the result. With each command, the other head reports how long the initiator is
@@ -183,8 +183,7 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on a visit, which is a command forwarded to the presumed owner of its
-     * block range. The value is null for other commands.
+     * This head's decision on whether to serve the command. It is set only if the other head forwarded the command because it expects this head to own the affected blocks.
      */
     private volatile @Nullable Visit visit;
 

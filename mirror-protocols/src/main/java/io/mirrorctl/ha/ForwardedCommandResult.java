@@ -34,8 +34,7 @@ record ForwardedCommandResult(
   static final ForwardedCommandResult RETRY = new ForwardedCommandResult(null, null, 0, 0, null);
 
   /**
-   * The possible replies to a visit, which is a command forwarded to the presumed owner of its
-   * block range. The list is ordered by wire code, starting at 1.
+   * The replies that a head can give when it is asked to execute a command as the owner of the affected blocks. The list is ordered by wire code, starting at 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);

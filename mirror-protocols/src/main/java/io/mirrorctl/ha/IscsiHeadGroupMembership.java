@@ -48,12 +48,11 @@ public final class IscsiHeadGroupMembership implements Closeable {
   private final ClusterTextRecordStore luns;
   private final Set<Runnable> viewListeners = new CopyOnWriteArraySet<>();
 
-  /** The action that restores the LUN record of each array if the record is missing. */
+  /** The callbacks that restore a missing LUN record, by array. */
   private final Map<UUID, Restorer> restorers = new ConcurrentHashMap<>();
 
   /**
-   * The time at which a wait for a LUN's cluster lock (its gate) last timed out, as a ticker
-   * reading. The value is 0 if no wait has timed out.
+   * The ticker time at which this head last timed out waiting for a LUN's cluster lock. The value is 0 if no wait has timed out.
    */
   private volatile long lastTimeout;
 
@@ -190,7 +189,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
 
   /**
    * Returns how long a head waits for a LUN's cluster lock (the gate) before it continues without
-   * it, in nanoseconds. The wait is much shorter after a recent timeout, so that a dead head does
+   * it, in nanoseconds. After a recent timeout, the wait is cut to a fraction of its normal length, so that a dead head does
    * not cause a full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {
@@ -200,7 +199,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
         : GATE_TIMEOUT_NANOS;
   }
 
-  /** Records that a wait for a LUN's gate has timed out. */
+  /** Records that a wait for a LUN's cluster lock has timed out. */
   void recordTimeout() {
     lastTimeout = env().ticker().read();
   }

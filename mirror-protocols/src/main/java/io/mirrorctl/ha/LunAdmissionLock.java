@@ -32,9 +32,7 @@ import java.util.stream.Stream;
  * block holds the version of the LUN record.
  *
  * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
- * The turn lock ensures that only one head at a time requests EX, in order of arrival. A head that
- * yields the gate to another head converts it to NL mode and then waits only for PR. The yielding
- * head therefore sees every version of the LUN record. With two heads, changing the LUN record
+ * The turn lock ensures that only one head at a time requests EX, in order of arrival. To let another head change the record, a head converts its lock to NL and requests PR again in the same commit. That request is granted before any further change, so the head sees every version of the LUN record. With two heads, changing the LUN record
  * takes five ZooKeeper commits: four by the head that changes it and one by the other head.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
@@ -51,7 +49,7 @@ final class LunAdmissionLock {
   private boolean closed;
 
   /**
-   * Creates the gate of an array.
+   * Creates the admission lock for an array.
    *
    * @param wanted runs on the event loop when another head is waiting for EX. The callback runs
    *     again whenever this head is granted PR and the other head is still waiting
@@ -72,7 +70,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts both of the LUN's cluster locks (gate and turn) to null (NL) mode, so that this head
+   * Converts both of the LUN's cluster locks to null (NL) mode, so that this head
    * blocks no other head. Call this method first, so that every later request converts a lock that
    * this head already holds. The lock manager serves conversions before new requests.
    */
@@ -81,7 +79,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the gate lock to null (NL) mode, which stops this head from admitting commands. From
+   * Converts the admission lock to null (NL) mode, which stops this head from admitting commands. From
    * then on, the other heads do not expect this head to have a current copy of the LUN record.
    */
   void downgradeGate() throws IOException {
@@ -140,8 +138,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Acquires the {@code turn} lock, which makes this head the only one that may request exclusive
-   * access to the LUN's gate lock.
+   * Waits for this head's turn to request exclusive (EX) mode. The heads take turns by acquiring a second cluster lock, {@code turn}.
    *
    * @return false if the turn lock was not granted by the deadline or the thread was interrupted
    */
@@ -151,9 +148,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Acquires the gate (the cluster lock that admits commands) in EX mode. This method waits until
-   * no other head has a command in progress. The caller must hold the {@code turn} lock, which lets
-   * only one head at a time request EX mode.
+   * Acquires the lock in exclusive (EX) mode. This method waits until
+   * no other head has a command in progress. The caller must first call {@link #acquireTurn}, so that only one head at a time requests this mode.
    *
    * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
@@ -176,7 +172,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Waits for the LUN's gate lock to be granted, and ejects any head that blocks the request for
+   * Waits for the lock to be granted, and ejects any head that blocks the request for
    * too long.
    */
   private boolean awaitOrEject(CompletableFuture<?> request, LockMode wanted, long deadline)
@@ -219,17 +215,15 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the LUN's gate lock from EX to PR, so that all heads can execute commands again. The
-   * heads then use the given version of the LUN record. This head keeps the turn lock, which
-   * ensures that only one head at a time requests EX mode.
+   * Converts the lock from exclusive (EX) to shared (PR) mode, so that all heads can execute commands again. The
+   * heads then use the given version of the LUN record. No other head may request EX mode until this head calls {@link #releaseTurn}.
    */
   void downgradeToShared(long version) throws IOException {
     var _ = runSteps(List.of(new Step(gate, versionedRequest(LockMode.PR, version))));
   }
 
   /**
-   * Converts the LUN's gate lock from EX to PR like {@link #downgradeToShared}, and also releases
-   * the turn lock. The turn lock ensures that only one head at a time requests EX mode.
+   * Converts the lock to shared (PR) mode like {@link #downgradeToShared}, and also lets the next head request exclusive (EX) mode.
    */
   void downgradeAndReleaseTurn(long version) throws IOException {
     var _ =
@@ -240,8 +234,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Releases the turn lock, which serializes EX requests. This head must not be holding the gate in
-   * EX mode.
+   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding it in that mode.
    */
   void releaseTurn() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL)));

@@ -33,8 +33,7 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The idle time after which the measured wait for the gate lock restarts from zero. Waits with
-   * shorter pauses between them count as one continuous wait.
+   * The longest pause between two waits for the lock that still lets them count as one wait. After a longer pause, the total waiting time is reset.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -56,8 +55,7 @@ final class LunAdmissionWatchdog {
   }
 
   /**
-   * Records that this head has started to wait for a LUN's gate (the cluster lock that admits
-   * commands). Returns the ticker time at which the caller should call {@link #eject} if it is
+   * Records that this head has started to wait for a LUN's cluster lock. Returns the ticker time at which the caller should call {@link #eject} if it is
    * still waiting.
    */
   long beginWait() {
@@ -69,7 +67,7 @@ final class LunAdmissionWatchdog {
     return waitStartedAt + EJECT_TIMEOUT_NANOS - waitedNanos;
   }
 
-  /** Ends the wait for the gate. */
+  /** Records that this head has stopped waiting for the lock. */
   void endWait(boolean granted) {
     waitEndedAt = env.ticker().read();
     waitedNanos = granted ? 0 : waitedNanos + waitEndedAt - waitStartedAt;

@@ -63,7 +63,7 @@ public final class ScsiCommandForwarder
 
   /**
    * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink, in which initiators receive BUSY and retry.
+   * during a brief outage of the interlink. Meanwhile, initiators receive BUSY and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;

@@ -3,8 +3,7 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.net.ProtocolViolation;
 
 /**
- * The state of the Data-Out sequences in which the data of a command arrives: an optional
- * unsolicited sequence, followed by one sequence for each R2T.
+ * Tracks the arrival of one command's write data. The initiator may first send one unsolicited Data-Out sequence, and then sends one sequence for each R2T.
  *
  * <p>Threading: used by the reader thread, except for {@link #solicit}.
  */
@@ -15,7 +14,7 @@ final class DataOutTransfer {
   private long offset;
   private boolean outOfSequence;
 
-  /** The offset at which the current sequence must end at the latest. */
+  /** The offset beyond which the current sequence must not extend. */
   private long end;
 
   /**

@@ -36,8 +36,7 @@ final class InitiatorLivenessLease {
   private final Env env;
 
   /**
-   * The start of the current lease period: the send time of the latest message known to have
-   * reached the initiator.
+   * The start of the current lease period. When a message is known to have reached the initiator, this field advances to the time at which it was sent.
    */
   private volatile DualClockTimestamp renewedAt;
 

@@ -52,8 +52,7 @@ public record IscsiConfig(
 
   /**
    * The default limit on data in memory. This amount is enough to keep disks and networks busy.
-   * While the array executes the requests on its member disks, it needs an equal amount of
-   * additional memory.
+   * The array needs the same amount again to execute the requests on its disks.
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 

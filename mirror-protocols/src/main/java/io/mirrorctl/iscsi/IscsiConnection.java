@@ -199,8 +199,7 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. It also ends if this connection turns out to have been open when {@code later} was
-   * accepted, which shows that the initiator had not abandoned it.
+   * passes. It also ends if the socket was still open after {@code later} was accepted. In that case, the initiator had not abandoned this connection.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long deadline) throws InterruptedException {
     while (!socket.wasOpenAfter(later.acceptedAt) && server.env().ticker().read() - deadline < 0) {

@@ -59,7 +59,7 @@ sealed interface IscsiMessage
   record ReadyToTransfer(IscsiTask task, int number, long offset, int length) implements Notice {}
 
   /**
-   * One piece of read data for a command that has more data to return.
+   * One piece of the data of a large read, other than the last piece.
    *
    * @param released released when the data has been sent or discarded
    */

@@ -18,7 +18,7 @@ final class IscsiOperationalParameters {
   static final String REJECT = "Reject";
   static final String NOT_UNDERSTOOD = "NotUnderstood";
 
-  /** The login key that declares how many data bytes the sender of the key accepts in one PDU. */
+  /** The login key with which each side declares how many data bytes it accepts in one PDU. */
   static final String MAX_SEGMENT_KEY = "MaxRecvDataSegmentLength";
 
   /**

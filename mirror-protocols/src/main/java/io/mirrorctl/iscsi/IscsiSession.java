@@ -39,7 +39,7 @@ final class IscsiSession
   private static final long DATA_CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The maximum number of queued notices. Each command has at most two notices queued at a time.
+   * The maximum number of queued messages that are not final responses, such as R2Ts and pings. Each command has at most two such messages queued at a time.
    */
   private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
@@ -75,7 +75,7 @@ final class IscsiSession
   private final InitiatorLivenessLease lease;
   private final RequestDispatcher<IscsiMessage, IscsiMessage> dispatcher;
 
-  /** The number of notices that are waiting to be sent. */
+  /** The number of queued messages that are not final responses, such as R2Ts and pings. */
   private final AtomicInteger notices = new AtomicInteger();
 
   private final AtomicLong commands = new AtomicLong();
@@ -83,8 +83,7 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout that ends a discovery session, or null in a normal session. The timeout frees the
-   * discovery quota for other initiators.
+   * The timeout that ends a discovery session, or null in a normal session. The number of discovery sessions is limited, so one initiator must not keep its session forever.
    */
   private final @Nullable MessageTransferTimeout discoveryTimeout;
 
@@ -266,8 +265,7 @@ final class IscsiSession
   }
 
   /**
-   * Sends a notice, which is a message that does not count as a response. Terminates the session if
-   * too many notices are queued.
+   * Sends a message that is not a final response, such as an R2T or a ping. Terminates the session if too many such messages are queued.
    */
   void sendNotice(IscsiMessage.Notice notice) {
     if (notices.incrementAndGet() > MAX_NOTICES) {

@@ -15,8 +15,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 final class IscsiSessionRegistry {
   /**
-   * How long a login waits for the old session's device requests to finish, when the login replaces
-   * an existing session.
+   * How long a login waits for the session that it replaces to finish its device I/O.
    */
   private static final Duration REPLACEMENT_TIMEOUT = Duration.ofSeconds(5);
 

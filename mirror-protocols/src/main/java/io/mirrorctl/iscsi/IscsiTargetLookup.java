@@ -21,7 +21,7 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns whether the initiator may use the target, but this node is not currently serving it. If
+   * Returns true if this node is not currently serving the target, although the initiator is allowed to use it. If
    * the result is true, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {

@@ -98,7 +98,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   private @Nullable ScsiResult result;
 
-  /** The result of an intermediate piece of a command that transfers its data in pieces. */
+  /** The result of the piece that was just executed, if the command is split into pieces and more will follow. */
   private @Nullable ScsiResult pieceResult;
 
   /**
@@ -108,7 +108,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiCommand remainder;
 
   /**
-   * The number of data bytes that the command has for the initiator. If the command transfers its
+   * The number of data bytes that are ready to be returned to the initiator. If the command transfers its
    * data in pieces, only the current piece is counted.
    */
   private int available;
@@ -207,8 +207,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Records how much payload memory this task now holds, and returns any memory that it held before
-   * to the limiter.
+   * Assigns a share of the payload memory to this task, and releases its previous share, if any.
    */
   void assignMemory(PayloadMemoryLimiter.Share share, int bytes) {
     if (budget != null) {
@@ -257,8 +256,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is
-   * recent if it is younger than {@code InitiatorLivenessLease.DURATION}.
+   * Returns whether a Data-Out sequence is in progress and began less than {@link InitiatorLivenessLease#DURATION} ago.
    */
   boolean isDataArriving() {
     DataOutTransfer sequences = dataOut;

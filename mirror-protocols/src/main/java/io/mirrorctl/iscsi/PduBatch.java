@@ -45,12 +45,12 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the data that is being sent is the last data of the current command. If so, the
+   * Whether the batch is sending the final piece of the current command's read data. If so, the
    * command's response is sent next.
    */
   private boolean isLastPiece;
 
-  /** The number of bytes that the batch has already taken from the command's current data. */
+  /** How many bytes of the current piece of read data have been packed into PDUs. */
   private int sentBytes;
 
   /** The maximum number of data bytes that the initiator accepts in one PDU. */

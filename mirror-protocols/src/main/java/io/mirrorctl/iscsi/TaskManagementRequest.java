@@ -37,7 +37,7 @@ final class TaskManagementRequest implements IscsiMessage {
   private boolean found;
 
   /**
-   * The already dispatched commands that this task management function aborts. The list holds
+   * The commands to abort, all of which have already been dispatched. The list holds
    * command objects rather than tags, because later commands may reuse the tags.
    */
   private List<IscsiTask> tasks = List.of();

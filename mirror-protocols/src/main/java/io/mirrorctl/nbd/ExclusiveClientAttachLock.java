@@ -49,8 +49,8 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder for an array whose last client is recorded in the cluster rather than on this
-     * node. With only this claim, the node cannot rule out that another client has written to the
+     * A placeholder that is used when an array's last client is recorded in the cluster rather than on this
+     * node. The node then cannot rule out that another client has written to the
      * array in the meantime.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
@@ -69,7 +69,7 @@ public interface ExclusiveClientAttachLock {
       return number > 0;
     }
 
-    /** Returns the claim for a client that is being admitted now. */
+    /** Returns a new record that names the given client as the array's holder. */
     public Claim next(Client client) {
       return new Claim(client, Math.abs(number) + 1);
     }
@@ -133,7 +133,7 @@ public interface ExclusiveClientAttachLock {
    */
   void release(boolean detached);
 
-  /** Returns the claim of the last holder. May be called at any time. */
+  /** Returns the record of which client last held the array. May be called at any time. */
   Claim lastClaim() throws IOException;
 
   /**
@@ -147,7 +147,7 @@ public interface ExclusiveClientAttachLock {
 
   /**
    * Returns a lock like {@link #processLocal()}, but lets the caller store the record of which
-   * client last held the array (the claim).
+   * client last held the array.
    *
    * @param initial the most recent claim
    * @param store stores each new claim. The lock calls this function before it admits a client and

@@ -51,8 +51,7 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether a thread outside the pool should take over reading from the socket. The pool
-     * thread that holds the reader role calls this method before each read.
+     * Returns whether a thread outside the pool should take over reading from the socket. The pool's current reader thread calls this method before each read.
      */
     default boolean shouldHandOffReading() {
       return false;
@@ -73,7 +72,7 @@ public final class ConnectionThreadPool<T> {
 
     /**
      * Called when the pool's last thread has exited. This callback does not wait for tasks that
-     * were started with {@link #detachedThreads}.
+     * were started with {@link #runDetached}.
      */
     void onTerminated();
   }
@@ -93,7 +92,7 @@ public final class ConnectionThreadPool<T> {
 
   private int turnsLastSeen;
 
-  /** The number of threads that have been woken and have not yet tried to take the reader role. */
+  /** The number of threads that have been woken and have not yet tried to take over reading from the socket. */
   private final AtomicInteger pendingWakeups = new AtomicInteger();
 
   /** Guards the pool's membership. Held only briefly. */
@@ -104,8 +103,7 @@ public final class ConnectionThreadPool<T> {
   private int size;
 
   /**
-   * The number of threads that are running a task that may block forever; see {@link
-   * #detachedThreads}. The pool can terminate without waiting for these threads.
+   * The number of threads in {@link #runDetached}, whose tasks may block forever. The pool can terminate without waiting for these threads.
    */
   private int detachedThreads;
 
@@ -155,7 +153,7 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Makes the pool read requests again after an external reader has been reading them. The calling
+   * Hands the socket back to the pool after an outside thread has been reading from it. The calling
    * thread starts reading requests, unless the pool has been shut down.
    */
   public void resumeReading() {
@@ -264,7 +262,7 @@ public final class ConnectionThreadPool<T> {
     }
   }
 
-  /** Waits for the reader role. Returns false if this thread is no longer needed. */
+  /** Waits until it is this thread's turn to read from the socket. Returns false if this thread is no longer needed. */
   private boolean acquireReaderRole(PoolThread self) {
     while (!shutdownRequested) {
       if (readerRoleFree.get() && readerRoleFree.compareAndSet(true, false)) {

@@ -75,7 +75,7 @@ public record TargetStatus(
   }
 
   /**
-   * Returns a message for a LUN whose LUN label names another node. The message explains why the
+   * Returns a message for a LUN that belongs to another node, according to the label on its disks. The message explains why the
    * LUN is not served and what the operator can do.
    */
   public static String foreign(String target, int lun, String array) {

@@ -53,7 +53,7 @@ public final class InterlinkConnectionManager implements Closeable {
 
   /**
    * The maximum number of incoming connections, including connections from unidentified peers. Each
-   * peer must complete the handshake in time.
+   * peer must complete the handshake within {@link #HANDSHAKE_TIMEOUT}.
    */
   private static final int MAX_INCOMING_CONNECTIONS = 16;
 

@@ -66,7 +66,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     LOADED_COMMAND(1, 2, PayloadLayout.MESSAGE_WITH_DATA),
     /** Data that the sending head transfers without a preceding request. */
     PUSH(2, 1, PayloadLayout.PIECE),
-    /** A request to transfer data from one buffer location to another. */
+    /** A request that the other head send data from one of its buffers. */
     PULL(2, 2, PayloadLayout.MESSAGE),
     /** Data that was requested by a pull. */
     PULLED(2, 3, PayloadLayout.PIECE),

@@ -130,8 +130,7 @@ final class InterlinkFrameReader {
 
   /**
    * Submits a group of commands. This method never throws an exception, because an exception would
-   * signal that reading has stopped. Only the current reader thread may signal the end of reading,
-   * and another thread may have taken over as the reader during the submission.
+   * signal that reading has stopped. That signal would be wrong if another thread has taken over reading in the meantime.
    */
   private void submit(List<Consumer<Batch>> commands) {
     try {

@@ -62,7 +62,7 @@ final class InterlinkSendQueue
       WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + MESSAGE_FRAME_BYTES;
 
   /**
-   * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content
+   * An empty payload, for messages in which only the type matters. For {@link Kind#DONE}, empty content
    * means success.
    */
   static final Consumer<ByteBuffer> NO_CONTENT = _ -> {};
@@ -239,8 +239,7 @@ final class InterlinkSendQueue
   }
 
   /**
-   * A data transfer in progress from one of this head's shared buffers to one of the other head's
-   * shared buffers.
+   * An ongoing transfer of data from a local buffer to a buffer on the other head.
    */
   private final class Transfer implements Item {
     private final Kind kind;

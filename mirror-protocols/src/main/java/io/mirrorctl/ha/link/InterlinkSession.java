@@ -201,7 +201,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Copies a buffer's remaining bytes into a buffer that the other head has lent, and then sends a
+   * Copies a local buffer's remaining bytes to a buffer on the other head, and then sends a
    * message. The other head receives the message once all data has arrived.
    *
    * @param id the ID of the message; this parameter and the content are as for {@link #send}
@@ -226,7 +226,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Fills the remaining bytes of a buffer from a buffer that the other head has lent.
+   * Fetches data from a buffer on the other head into the remaining space of a local buffer.
    *
    * @param into belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not requested
@@ -311,8 +311,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * Returns an upper bound on the time since the other head {@link #lastReceivedPing received} the
-   * given ping. The bound also limits the age of anything that the other head did after receiving
-   * the ping.
+   * given ping. If the other head sent a message after receiving that ping, the message cannot be older than this bound.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
@@ -513,7 +512,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Copies a piece to its destination. Returns false if access to the destination buffer has been
+   * Copies the data of a received frame to its destination. Returns false if access to the destination buffer has been
    * withdrawn.
    */
   private boolean storePiece(ByteBuffer piece) throws ProtocolViolation {

@@ -63,15 +63,14 @@ final class LentBufferRegistry {
   }
 
   /**
-   * Appends to {@code into} the data from one region of a buffer that this head has lent to the
-   * other head. The result and the exceptions are the same as for {@link #write}.
+   * Reads a region of a local buffer on behalf of the other head, and appends the data to {@code into}. The result and the exceptions are the same as for {@link #write}.
    */
   boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
   /**
-   * Checks that a region of a buffer lent to the other head may be read, without reading it yet.
+   * Checks whether the other head may read the given buffer region, without copying any data.
    * The result and the exceptions are the same as for {@link #write}.
    */
   boolean isReadable(Region from) throws ProtocolViolation {

@@ -42,8 +42,7 @@ import javax.net.ssl.SSLException;
 final class ClientHandshake {
 
   /**
-   * The maximum number of replies to one option. The options that this client sends need far fewer
-   * replies.
+   * The maximum number of replies to one option. A well-behaved server stays far below this limit.
    */
   private static final int MAX_REPLIES = 64;
 

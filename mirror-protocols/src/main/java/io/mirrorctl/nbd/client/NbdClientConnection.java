@@ -42,8 +42,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The maximum number of consecutive sends that a caller's thread performs when it submits a
-   * request. The reader thread sends any remaining data.
+   * The maximum number of consecutive sends on the thread that submits a request. The reader thread sends any remaining data.
    */
   private static final int MAX_CALLER_ROUNDS = 16;
 
@@ -93,7 +92,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** Whether any data has arrived since the last timeout check. */
   private boolean receivedSinceCheck;
 
-  /** The time of the most recent timeout check that found new data from the server. */
+  /** The approximate time at which data last arrived from the server. It is updated only during timeout checks. */
   private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */

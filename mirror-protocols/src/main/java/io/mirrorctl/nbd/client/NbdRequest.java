@@ -57,7 +57,7 @@ final class NbdRequest {
   private final Thread caller = Thread.currentThread();
 
   /**
-   * The check that the node's lease is still valid, which runs before the request is sent. The
+   * Verifies the node's lease just before the request is sent. The
    * check is present only if the request is synchronous and its caller needs a lease to write.
    */
   private final Optional<LeaseCheckedWrite> leaseCheck = LeaseCheckedWrite.current();

@@ -164,9 +164,7 @@ record NegotiatedExport(
   }
 
   /**
-   * Compares this export with the export that the server offers now. If an open device cannot
-   * continue with the new export, returns the reason. Returns empty if the two exports are
-   * compatible. The new export must still have every capability that this client relies on.
+   * Checks whether an open device can continue with the export that the server now offers. Returns the reason if it cannot, and empty otherwise. The new export must still have every capability that this client relies on.
    * Additional capabilities are allowed.
    */
   Optional<String> incompatibilityWith(NegotiatedExport current) {

@@ -203,8 +203,7 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Returns the number of unanswered requests, including those that have been announced but not
-   * queued yet.
+   * Returns the number of unanswered requests, including those whose batch has not been submitted yet.
    */
   int size() {
     lock.lock();

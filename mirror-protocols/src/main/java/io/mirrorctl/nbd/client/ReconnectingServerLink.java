@@ -253,7 +253,7 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails all requests permanently after the given session was lost, and returns true. If the link
+   * Stops trying to replace the given lost session, fails all current and future requests, and returns true. If the link
    * has reconnected since, the requests may already have been resent, so this method does nothing
    * and returns false.
    */
@@ -481,7 +481,7 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the time at which the requests that are waiting for a reconnection must fail. Returns
+   * Returns the deadline for reconnecting, after which the waiting requests fail. Returns
    * {@code withoutLimit} if the link is already failing all new requests.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {

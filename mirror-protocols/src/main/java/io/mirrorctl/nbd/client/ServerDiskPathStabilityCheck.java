@@ -23,8 +23,7 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * The reconnect count at the time when the server last rejected the path check as unsupported.
-   * The path check is retried after each reconnect, because the server may have been upgraded.
+   * If the server does not support this check, this field records the reconnect count at which that was detected. The check is retried after each reconnect, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 
@@ -66,7 +65,7 @@ final class ServerDiskPathStabilityCheck {
     return fault.map(text -> "on its disk server, " + text);
   }
 
-  /** Returns the report about its host that the disk server sent during the last check. */
+  /** Returns the health report of the disk server's host, as of the last check. */
   String hostReport() {
     return hostReport;
   }

@@ -62,8 +62,7 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. If the client detected the outage
-   * early, the extension ensures that the server still gets the full timeout to recover.
+   * Extends the time that requests wait during this outage. The client may detect an outage before the request timeout expires. The extension then gives the server the rest of that timeout to recover.
    */
   void extend(Duration extraTime) {
     extension = extraTime;

@@ -11,7 +11,7 @@ import java.util.concurrent.TimeUnit;
  * The grace period during which an attached array stays reserved for a host that has disconnected.
  * The disconnected host may be failing over to another node. Another host can attach the array once
  * this node has seen the previous host stay disconnected for one minute. The minute restarts
- * whenever the claim (the record of which host has attached the array) changes. Each node measures
+ * whenever the array's attachment record changes. Each node measures
  * the grace period itself, so nodes never need to compare their clocks.
  *
  * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
@@ -33,8 +33,7 @@ final class AttachGracePeriod {
   private ExclusiveClientAttachLock.Claim observedClaim = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. It applies to the holder of the most
-   * recently observed claim.
+   * The time left in the grace period, in nanoseconds. It applies to the last host known to have attached the array.
    */
   @GuardedBy("this")
   private long remainingNanos;

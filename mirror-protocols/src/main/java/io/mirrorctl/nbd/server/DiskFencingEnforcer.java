@@ -128,7 +128,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Records which cluster node a client is, and fences that node's earlier incarnations. If a
+   * Registers a client as a cluster node, and fences that node's earlier incarnations. If a
    * client outside any cluster has the disk open for writing, this method records nothing.
    * Recording a node would reserve the disk for a cluster while the outside client is still using
    * it.
@@ -340,7 +340,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether a new anonymous client is known not to be the existing writer reconnecting. A
+   * Returns true if a new anonymous client and the existing writer are certainly different clients. A
    * writer that was still active after the anonymous client connected cannot be the same client.
    * The {@code arrivalNanos} parameter is the time at which the anonymous client connected.
    */

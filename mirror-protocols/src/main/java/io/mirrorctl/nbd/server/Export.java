@@ -22,8 +22,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>When a client reconnects, a write from its old connection must not overwrite the data that it
  * writes on the new one. The server therefore admits a new session only after all writes of closed
- * sessions have completed. For each session that looks open, the server first confirms that it was
- * still open when the new client connected. If clients identify themselves, the server checks only
+ * sessions have completed. A session may look open although its client has already disconnected. The server therefore also confirms that each remaining session was still open when the new client connected. If clients identify themselves, the server checks only
  * the sessions of the same client.
  *
  * <p>A host or network failure can hide a client's disconnect from the server. After a hidden
@@ -185,8 +184,7 @@ final class Export {
   }
 
   /**
-   * Returns the reason why a new session cannot start yet, or null if it can. All sessions whose
-   * state is unknown are probed together, so that one wait covers all of them.
+   * Returns the reason why a new session cannot start yet, or null if it can. If several clients may have disconnected, their connections are checked concurrently, so the caller waits only once.
    */
   private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrivalNanos) {
     String reason = null;
@@ -278,8 +276,7 @@ final class Export {
   }
 
   /**
-   * Returns the running sessions whose client may have disconnected, because the session is ending
-   * or its connection has not been seen open since the given time.
+   * Returns the running sessions whose client may have disconnected. Such a session is either ending or has not been confirmed as open since the given time.
    */
   private static List<NbdTransmissionSession> possiblyDisconnected(
       List<NbdTransmissionSession> all, long sinceNanos) throws InterruptedException {

@@ -38,8 +38,7 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of excess connections that the server keeps open only to report that its
-   * connection limit is reached. Any further connection is closed without a message.
+   * The number of connections that the server accepts beyond its limit, only to send them an error message. Any further connection is closed without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 

@@ -75,8 +75,7 @@ public record NbdServerConfig(
 
   /**
    * The default limit on payload bytes in memory. This amount is enough to keep disks and networks
-   * busy. While the member disks process the requests, the array needs an equal amount of
-   * additional memory.
+   * busy. The array needs the same amount again to execute the requests on its disks.
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 

@@ -89,7 +89,7 @@ final class NbdServerHandshake {
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /** Whether the client has sent an option that nodes of earlier releases never send. */
+  /** Whether the client's options show that it cannot be a node of an earlier release. */
   private boolean sentNonLegacyOption;
 
   NbdServerHandshake(

@@ -36,8 +36,7 @@ final class RequestReader {
   private final DiskClientIdentity client;
 
   /**
-   * Whether {@link #awaitsRemainder} has started the timer that limits how long the client may take
-   * to send the rest of a request.
+   * Whether {@link #awaitsRemainder} has started the timeout for a partly received request.
    */
   private boolean timerStarted;
 
@@ -94,8 +93,7 @@ final class RequestReader {
 
   /**
    * Returns whether the buffer holds the beginning of a request and has room for the rest, so that
-   * {@link #tryNext} can read the request later. If the result is true, this method starts the
-   * stall timer, which limits how long the client may take to send the rest of the request.
+   * {@link #tryNext} can read the request later. If the result is true, this method starts a timeout within which the client must send the rest.
    */
   boolean awaitsRemainder() {
     int arrived = input.buffered();

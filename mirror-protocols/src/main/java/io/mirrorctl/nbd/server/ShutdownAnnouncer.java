@@ -26,8 +26,7 @@ final class ShutdownAnnouncer {
   private static final Duration LONG_POLL_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * How long a client's vote on a shutdown remains valid. Votes expire because a client may have
-   * stopped polling after its host died.
+   * How long a client's vote on a shutdown remains valid. Votes expire so that a client whose host has died cannot keep delaying the shutdown.
    */
   private static final Duration VOTE_LIFETIME = LONG_POLL_TIMEOUT.plus(Timeouts.RECONNECT);
 

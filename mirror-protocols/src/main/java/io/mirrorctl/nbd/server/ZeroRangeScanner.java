@@ -17,8 +17,7 @@ final class ZeroRangeScanner {
   private static final int PAGE = 4096;
 
   /**
-   * The minimum length of a run of zeroes that the server sends as a hole between two runs of data.
-   * Sending a shorter run as a hole would cost more in extra reply chunks than it saves in data.
+   * The minimum size of a hole in the middle of a read reply. Sending a shorter run of zeroes as a hole would cost more in extra reply chunks than it saves in data.
    */
   private static final int MIN_HOLE_BYTES = 16 << 10;
 
