@@ -38,7 +38,7 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Returns whether another message should be added.
+   * Returns whether there is room for another message of the given size.
    *
    * @param bytes the maximum number of bytes that the message encodes
    * @param dataBuffers the maximum number of data buffers in the message

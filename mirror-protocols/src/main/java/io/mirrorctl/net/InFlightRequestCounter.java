@@ -17,9 +17,7 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of requests in flight that have no reply yet. The counter {@code inFlight} cannot
-   * serve this purpose, because a client may receive a reply and send its next request before that
-   * counter is decremented.
+   * The number of requests whose reply is not ready yet. In contrast, {@code inFlight} is decremented only after the reply has been sent. By then, the client's next request may already have arrived.
    */
   private final AtomicInteger executing = new AtomicInteger();
 
@@ -111,7 +109,7 @@ final class InFlightRequestCounter {
     return await(nanos, false);
   }
 
-  /** Waits until {@link #terminated} is called. Returns false on timeout. */
+  /** Waits until {@link #markTerminated} is called. Returns false on timeout. */
   boolean awaitTermination(long nanos) throws InterruptedException {
     return await(nanos, true);
   }

@@ -42,8 +42,7 @@ public final class ListeningSocket implements Closeable {
   private final List<AddressRange> allowed;
 
   /**
-   * The file key of the Unix socket file. The key is compared before deletion, so that the listener
-   * never removes a different file.
+   * The identity of the Unix socket file. The listener checks it before deleting the file, in case another file now has the same path.
    */
   private final @Nullable Object fileKey;
 

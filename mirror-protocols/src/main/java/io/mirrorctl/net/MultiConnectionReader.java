@@ -42,8 +42,7 @@ public final class MultiConnectionReader
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /**
-   * The number of busy connections per processor above which the shared reader is used. Up to this
-   * number, one thread per connection is faster.
+   * The threshold for using the shared reader, in busy connections per processor. Up to this threshold, one thread per connection is faster.
    */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
@@ -65,7 +64,7 @@ public final class MultiConnectionReader
   private static final long ASSIST_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The period after a blocked submission in which further submissions are expected to block too.
+   * How long the reader expects disks to keep blocking after one submission has blocked.
    * During this period, a thread that is about to submit a batch first wakes another thread to take
    * over reading.
    */
@@ -181,7 +180,7 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Makes the calling thread the first thread of this reader, and runs until this reader is closed.
+   * Runs this reader until it is closed. The calling thread becomes the first thread of its pool.
    */
   public void run() {
     pool.runFirstThread();

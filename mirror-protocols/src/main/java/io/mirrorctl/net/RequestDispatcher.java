@@ -92,7 +92,7 @@ public final class RequestDispatcher<Q, R>
 
     /**
      * Adds a request to the batch, so that the request starts when the batch is submitted. The
-     * protocol later reports the outcome by calling {@link RequestDispatcher#terminated} or {@link
+     * protocol later reports the outcome by calling {@link RequestDispatcher#complete} or {@link
      * RequestDispatcher#executeOnThread}. If the request needs a thread that can block, this method
      * does nothing and returns false.
      */
@@ -124,7 +124,7 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * A unit of work that a thread executes after it has stopped reading from the connection. The
-   * work is either a batch or a single request. One unit never contains both, because submitting
+   * work is either a batch or a single request. It is never both, because submitting
    * the batch may block and would then delay the single request.
    *
    * @param batch requests that start when the batch is submitted
@@ -179,8 +179,7 @@ public final class RequestDispatcher<Q, R>
   private boolean unpipelined;
 
   /**
-   * The number of requests that this connection must still read on its own thread. Only when the
-   * count reaches zero may the shared reader thread take the connection over again. Only the thread
+   * The number of requests that this connection must still read on its own thread. At zero, the connection may return to the shared reader. Only the thread
    * that is currently reading accesses this field.
    */
   private int requestsUntilHandoff;
@@ -523,7 +522,7 @@ public final class RequestDispatcher<Q, R>
     IoCompletionGroup.defer(flushOutbox);
   }
 
-  /** Reports that a started request must be executed on a thread after all. */
+  /** Executes a request on a thread that may block, because it could not be completed asynchronously. */
   public void executeOnThread(Q request) {
     env.ioWhenPossible(() -> executeAndReply(request));
   }

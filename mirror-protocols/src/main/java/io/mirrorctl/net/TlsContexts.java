@@ -99,8 +99,7 @@ public final class TlsContexts {
 
   /**
    * Returns the time at which a certificate file expires. A certificate chain expires as soon as
-   * any of its certificates expires. A list of certificate authorities may contain retired
-   * authorities, so the list expires only when all its certificates have expired.
+   * any of its certificates expires. A list of certificate authorities expires only when all of them have expired, because it may include some that are no longer in use.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);

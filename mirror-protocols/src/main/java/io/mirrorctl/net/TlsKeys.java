@@ -18,8 +18,7 @@ public final class TlsKeys {
 
   /**
    * Disables TLS key updates. This method must be called before the process first uses TLS, because
-   * Java reads the setting only once. A node calls this method at startup, which is too late if the
-   * node is embedded in a program that has already used TLS.
+   * Java reads the setting only once. A node calls it at startup. For an embedded node, that is too late if the application has already used TLS.
    */
   public static void keep() {
     Security.setProperty(

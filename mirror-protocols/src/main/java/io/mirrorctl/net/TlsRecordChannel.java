@@ -154,9 +154,7 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Writes data. This method never blocks once {@link #handshakeComplete} is set. Blocking would
-   * stall the reading thread, which calls this method whenever the TLS layer replies to the peer
-   * automatically.
+   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The TLS layer sends its own protocol replies from the reading thread, so a blocked write would also stop all reads.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {

@@ -30,8 +30,7 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. Only after a read that filled the buffer
-   * can the TLS layer still hold unread data from a record.
+   * Whether the last read filled its destination buffer. If so, the TLS layer may still hold the rest of a record. Otherwise it holds no unread data.
    */
   private boolean lastReadFilledBuffer;
 

@@ -34,8 +34,7 @@ enum CommandAccessType {
   /** Commands that erase the medium. Erasing is allowed even after a failed sanitize operation. */
   SANITIZE,
   /**
-   * Commands that read and write other logical units: EXTENDED COPY. The LUN record of each source
-   * and destination unit determines whether the copy may access that unit.
+   * Commands that read and write other logical units: EXTENDED COPY. Access to each source and destination unit is checked against that unit's LUN record.
    */
   COPY,
   /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */

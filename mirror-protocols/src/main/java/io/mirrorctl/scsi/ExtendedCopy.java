@@ -22,8 +22,7 @@ import java.util.List;
 
 /**
  * The EXTENDED COPY commands, which copy blocks between units or within one unit without
- * transferring them through the initiator. Only the units that the initiator's nexus can see are
- * accessible.
+ * transferring them through the initiator. A copy can use only units that are visible to the initiator.
  */
 final class ExtendedCopy {
   static final List<ScsiCommandDefinition> COMMANDS =

@@ -34,8 +34,7 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   /**
-   * Forwards the command to the master and waits for the result. Returns null if this head first
-   * has to check again that the initiator is still waiting for the command.
+   * Forwards the command to the master and waits for the result. Returns null if the initiator may have stopped waiting. The caller must confirm that it is still waiting before trying again.
    */
   final @Nullable ScsiResult execute(LunMasterCommandForwarder master)
       throws ScsiStatusException, IOException {

@@ -64,8 +64,7 @@ public final class LogicalUnit {
   private final SplitWriteRangeLock splitWriteLock;
 
   /**
-   * The version of the LUN record that resulted from the last change that may have aborted
-   * commands.
+   * The LUN record's version after the most recent change that could abort commands.
    */
   private volatile long lastAbortVersion;
 
@@ -163,8 +162,7 @@ public final class LogicalUnit {
 
   /**
    * Returns whether the change is a reset that another head executed. After a reset on another
-   * head, this head still has to abort the commands of the given nexus. The result is false for a
-   * nexus of another head, because each head aborts the commands that it has forwarded.
+   * head, this head still has to abort the commands of the given nexus. The result is false if another head forwards the nexus's commands, because that head aborts them itself.
    */
   private static boolean isRemoteReset(LunRecord.Change change, DefaultNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET

@@ -11,8 +11,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The path from a head to the master of a unit. A head that does not access the medium itself uses
- * this path to forward the commands that need the medium.
+ * The path from a head to the master of a unit. A head without direct access to the medium forwards its medium access commands along this path.
  */
 public interface LunMasterCommandForwarder {
 
@@ -63,7 +62,7 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command is forwarded to the head that is believed to own its {@linkplain
+     * Returns whether the command is forwarded because the other head probably holds the locks on the addressed {@linkplain
      * io.mirrorctl.core.block.SharedRanges block ranges}. The command's result is null if the
      * receiving head does not own the ranges, or if the command does not succeed.
      */
@@ -91,7 +90,7 @@ public interface LunMasterCommandForwarder {
     void onEnded(@Nullable ScsiResult result);
 
     /**
-     * Reports that a command that was started without blocking has failed. The cause is the
+     * Reports the failure of an asynchronous command. The cause is the
      * exception that {@link LunMasterCommandForwarder#execute} would have thrown.
      */
     void onFailed(DeviceException cause);

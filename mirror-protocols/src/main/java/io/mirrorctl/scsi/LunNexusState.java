@@ -37,8 +37,7 @@ final class LunNexusState {
   private final LostWriteReporter lostWrites;
 
   /**
-   * The number of write-loss events that the initiator is known to have been notified of. A
-   * notification counts as received once the initiator sends its next flush.
+   * How many reports of lost writes the initiator has certainly received. A report counts as received once the initiator sends its next flush.
    */
   private volatile long acknowledgedLosses;
 
@@ -142,7 +141,7 @@ final class LunNexusState {
   }
 
   /**
-   * A tracker of the occasions on which a logical unit lost unflushed writes. When a session ends,
+   * Tracks how often a logical unit has lost unflushed writes. When a session ends,
    * the tracker remembers how many of these losses were reported to its initiator. The count must
    * outlive the session, because the initiator still relies on its earlier writes after it
    * reconnects.
@@ -160,7 +159,7 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /** The device's count of write-loss events at the time when the logical unit was created. */
+    /** How many times the device had already lost unflushed writes when the logical unit was created. */
     private final long initialLosses;
 
     /** The departed initiators, with the most recent departure last. */
@@ -184,7 +183,7 @@ final class LunNexusState {
     }
 
     /**
-     * Returns the number of past write losses that a connecting initiator need not be notified of.
+     * Returns how many losses of unflushed writes count as already reported to a connecting initiator.
      *
      * @param hasWritten whether the initiator may have written to the unit through this head, even
      *     if this tracker has no entry for the initiator

@@ -11,7 +11,7 @@ import org.jspecify.annotations.Nullable;
  * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.MAX_TRANSFER_BYTES}
  * and is therefore split into pieces. Firmware and hypervisors send oversized commands without
  * checking the unit's transfer limit. An instance executes the first piece as a separate command,
- * and {@link #remainder} returns the remainder.
+ * and {@link #remainder} returns a command for the rest.
  *
  * <p>Each piece is checked against the current LUN record, which includes the unit's reservations.
  * If another initiator makes a conflicting reservation between two pieces, the remaining pieces are

@@ -120,9 +120,7 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. Two ports can
-   * have only one session at a time, so a new session shows that the earlier one has ended, even
-   * before its end is reported.
+   * Returns whether two sessions connect the same initiator port and target port. A pair of ports has only one session at a time. A new session therefore proves that the old one has ended, even if that has not been reported yet.
    */
   private static boolean isSameNexus(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

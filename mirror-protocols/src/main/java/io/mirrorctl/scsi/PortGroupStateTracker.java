@@ -21,7 +21,7 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A tracker of the port group states that a unit has reported to its initiators. Initiators are
+ * Tracks which ALUA state a unit has reported to its initiators for each port group. Initiators are
  * notified of every state change. A command is refused if the state of its port group does not
  * allow it.
  *
@@ -29,8 +29,7 @@ import java.util.concurrent.TimeUnit;
  */
 final class PortGroupStateTracker {
   /**
-   * How long a port group in the ALUA transitioning state answers commands with BUSY instead of
-   * reporting that state. Linux marks a path as failed when the path reports the transitioning
+   * How long commands receive BUSY before a port group starts to report the ALUA transitioning state. Linux marks a path as failed when the path reports the transitioning
    * state, so the report is delayed.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);

@@ -25,8 +25,7 @@ public interface ScsiCommand {
     boolean mayBegin();
 
     /**
-     * Returns the time in nanoseconds for which the initiator is certain to keep waiting for the
-     * command, even if nothing more is heard from it. The result is zero or negative if the
+     * Returns how many more nanoseconds the initiator is certain to wait for the command, even if it sends nothing further. The result is zero or negative if the
      * initiator may already have stopped waiting.
      */
     long remainingValidityNanos();
@@ -67,8 +66,7 @@ public interface ScsiCommand {
 
   /**
    * Returns the number of bytes that this piece of the command transfers. The transport needs
-   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder}
-   * transfers the remainder.
+   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder} returns the next one.
    */
   long pieceLength();
 
@@ -76,7 +74,7 @@ public interface ScsiCommand {
    * Returns the command for the next piece of a split transfer. Call this method only after the
    * current piece has ended with GOOD status. The initiator sees all pieces as one command. The
    * caller must either execute the returned command or {@linkplain #abort abort the current one}.
-   * Newer overlapping writes are blocked until it does.
+   * Until then, later writes to the same blocks must wait.
    *
    * @return null if no data remains, which is the case for nearly every command
    */
@@ -87,9 +85,7 @@ public interface ScsiCommand {
 
   /**
    * Decides whether this head executes a command that another head has forwarded to it. This head
-   * can accept the command if it holds the locks on the command's block ranges. After this call,
-   * the command never waits for an overlapping split write (a write that runs in pieces). If an
-   * overlapping write is running in pieces, {@link #execute} returns null instead of waiting.
+   * can accept the command if it holds the locks on the command's block ranges. After this call, the command never waits for a multi-piece write to the same blocks; {@link #execute} returns null instead.
    */
   default SharedRanges.Visit admitAsRangeOwner() {
     return SharedRanges.Visit.REFUSED;

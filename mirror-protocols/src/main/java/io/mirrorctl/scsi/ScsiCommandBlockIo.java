@@ -17,7 +17,7 @@ import java.util.Set;
  * medium error, locates the first bad block.
  */
 final class ScsiCommandBlockIo {
-  /** The size of each read for callers that do not keep the data. */
+  /** The size of the temporary buffer for data that is only inspected and then discarded. */
   private static final int SCRATCH_BYTES = 1 << 20;
 
   /** The sense code INVALID FIELD IN COMMAND INFORMATION UNIT. */

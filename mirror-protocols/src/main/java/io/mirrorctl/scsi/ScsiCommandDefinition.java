@@ -58,8 +58,7 @@ final class ScsiCommandDefinition {
     TransferLength BLOCKS = ScsiTask::bytes;
 
     /**
-     * Returns the same transfer length, but marked as exact. If a length is exact, the initiator
-     * must not offer more data than the command needs.
+     * Wraps a transfer length so that it is an error for the initiator to offer more data than the command needs.
      */
     static TransferLength exactly(TransferLength amount) {
       return new TransferLength() {

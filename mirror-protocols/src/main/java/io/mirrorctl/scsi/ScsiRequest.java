@@ -57,7 +57,7 @@ sealed class ScsiRequest permits ScsiTask {
     this.blocks = row.layout().blocks(cdb);
   }
 
-  /** Returns the reason why the command table rejects the CDB, or null if the CDB is valid. */
+  /** Returns the error for an invalid or unsupported CDB, or null if the CDB is valid. */
   @Nullable ScsiStatusException cdbError() {
     return cdbError;
   }

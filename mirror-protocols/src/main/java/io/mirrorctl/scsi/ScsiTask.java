@@ -26,9 +26,7 @@ import org.jspecify.annotations.Nullable;
  * request and its data, and checks whether the LUN record allows the command. {@link
  * ScsiTaskDispatcher} executes the task.
  *
- * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for it, and
- * then with the {@link LunRecordAccessor}, so that a change to the LUN record can wait for it. It
- * removes both registrations before its result is reported.
+ * <p>A running task first registers with its {@link TaskSet}, so that aborts can wait for it. It then registers with the {@link LunRecordAccessor}, so that changes to the LUN record wait too. It removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -48,8 +46,7 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * The locked block range of the split write that contains this task, or null if this task is not
-   * a piece of a split write.
+   * If this task is one piece of a larger write, the block range that is locked for the whole write. Otherwise null.
    */
   private final SplitWriteRangeLock.@Nullable Range lockRange;
 
@@ -361,8 +358,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * The exception for a command that has waited too long to be executed. This exception is thrown
-   * if the caller has stopped waiting for the command, or may have stopped.
+   * Signals that a command has waited too long to start, so its caller may no longer expect it to run.
    */
   static final class CommandExpiredException extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
@@ -375,8 +371,7 @@ final class ScsiTask extends ScsiRequest {
   // ---- overlapping long writes
 
   /**
-   * Returns whether the command can proceed without waiting for an overlapping write that is being
-   * executed in several pieces.
+   * Returns whether the command can proceed without waiting for a multi-piece write to the same blocks.
    */
   boolean isRangeFree() {
     return refusal != null
@@ -394,7 +389,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns the block range that is locked for a split write, if this task is a piece of one; see
+   * Returns the locked range of the whole write if this task is one piece of a larger write; see
    * {@link #piece}.
    */
   SplitWriteRangeLock.@Nullable Range lockRange() {

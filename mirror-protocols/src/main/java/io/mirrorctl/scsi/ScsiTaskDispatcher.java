@@ -199,10 +199,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether waiting could deadlock, because the command came from another head that may
-   * also be executing writes for this one. When two heads forward writes to each other, a forwarded
-   * command could deadlock if it waited for a long (multi-piece) write. The deadlock would be the
-   * following cycle:
+   * Returns whether this command could deadlock by waiting for a long (multi-piece) write. The risk arises for a forwarded command when two heads forward writes to each other. The cycle would be:
    *
    * <ol>
    *   <li>The command waits for a long write on this head.
@@ -226,8 +223,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Runs the command. Returns null if the command has to wait until its initiator is confirmed to
-   * be still alive.
+   * Runs the command. Returns null if the caller must first confirm that the initiator is still alive.
    */
   private @Nullable ScsiResult run() {
     try {

@@ -164,9 +164,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether every port group that the initiator wants optimized is already active. If so,
-   * the command succeeds instead of returning BUSY, because a host suspends all I/O to the disk
-   * until SET TARGET PORT GROUPS has completed.
+   * Returns whether all port groups requested as optimized are already active. If so, SET TARGET PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY would stall the host, which suspends all I/O to the disk until the command completes.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> requested) {
     return now.stream()

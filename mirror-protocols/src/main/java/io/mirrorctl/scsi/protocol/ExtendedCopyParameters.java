@@ -29,8 +29,7 @@ public record ExtendedCopyParameters(
   private static final int SEGMENT_BYTES = 28;
 
   /**
-   * The placeholder for a logical unit that the parameter list identifies with an unsupported type
-   * of designator.
+   * The placeholder for a logical unit whose designator has an unsupported type.
    */
   private static final long NO_UNIT = 0;
 

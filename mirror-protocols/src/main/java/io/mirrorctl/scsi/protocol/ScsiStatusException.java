@@ -11,7 +11,7 @@ public class ScsiStatusException extends Exception {
   }
 
   /**
-   * Creates a refusal.
+   * Creates an exception that ends a command with the given status.
    *
    * @param reason a human-readable reason; initiators receive only the status
    */

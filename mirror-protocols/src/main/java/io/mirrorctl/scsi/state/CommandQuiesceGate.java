@@ -103,8 +103,7 @@ final class CommandQuiesceGate {
 
   /**
    * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. After {@link #close} has timed out, this pause gives the commands that it held
-   * up time to run before the next attempt.
+   * during the wait. Call this method before retrying a {@link #close} that timed out, so that the blocked commands get time to run.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

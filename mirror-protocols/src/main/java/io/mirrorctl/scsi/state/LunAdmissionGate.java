@@ -30,8 +30,7 @@ public interface LunAdmissionGate {
   boolean isSingleHead();
 
   /**
-   * Returns whether this head's lease is valid, which means that the other heads cannot proceed
-   * without this head. This method is called for each command.
+   * Returns whether this head's lease is valid. While it is, the other heads cannot treat this head as dead and take over. This method is called for each command.
    */
   boolean hasLease();
 
@@ -47,7 +46,7 @@ public interface LunAdmissionGate {
    */
   boolean acquireExclusive(long deadline) throws IOException;
 
-  /** Returns whether it is certain that no I/O from a dead head can still reach the medium. */
+  /** Returns true once I/O from dead heads is guaranteed not to reach the medium. */
   boolean isTakeoverComplete() throws IOException;
 
   /**

@@ -5,7 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.Optional;
 
 /**
- * The heads' agreement on which head is the master of a logical unit, and which head should be.
+ * The current master and the preferred master of a logical unit, as agreed by all heads.
  * Heads are identified by the tags of their {@code PortGroup}s.
  *
  * @param preferred the head that should be the master whenever possible; empty if none was chosen
@@ -16,8 +16,7 @@ public record LunMasterAssignment(Optional<Integer> preferred, Optional<Master> 
       new LunMasterAssignment(Optional.empty(), Optional.empty());
 
   /**
-   * The head that is the master of a unit. A head ceases to be the master when its incarnation
-   * ends.
+   * The head that is the master of a unit. It loses that role when it leaves the cluster, halts or dies.
    *
    * @param group the tag of the master's port group
    * @param head the master's incarnation, as in {@link NexusSession}

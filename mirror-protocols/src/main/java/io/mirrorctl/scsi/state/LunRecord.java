@@ -87,7 +87,7 @@ public record LunRecord(
   }
 
   /**
-   * Returns the record with which a head starts when no other head is serving the unit. The result
+   * Returns this record as it should be after a restart, when no other head is serving the unit. The result
    * has no non-persistent state ({@link VolatileLunState}) and no master, and uses the saved mode
    * settings.
    */

@@ -38,7 +38,7 @@ public class LunRecordAccessor implements Closeable {
    */
   private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
-  /** The polling interval for changes that come with no notification. */
+  /** The polling interval while waiting for a valid lease or for a takeover to complete. */
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   private static final String HELD_ELSEWHERE =
@@ -81,9 +81,7 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Opens the state of a logical unit, so that this head starts serving the unit. If no other head
-   * is serving the unit, this head loads the stored LUN record and discards any non-persistent
-   * state that an earlier head left in it. See {@link LunAdmissionGate#start}.
+   * Opens the state of a logical unit, so that this head starts serving the unit. The first head to serve the unit loads the stored LUN record and discards any leftover non-persistent state. See {@link LunAdmissionGate#start}.
    */
   public static LunRecordAccessor open(LunRecordReplica replica, LunAdmissionGate gate)
       throws IOException {
@@ -191,9 +189,7 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable. This method also
-   * waits until all heads have finished the device I/O of commands that started under an older
-   * version of the record. The listeners for the change run before any later command is admitted,
+   * Changes the LUN record. When this method returns, the new record is durable. On all heads, the commands that started under an older record have also finished their device I/O. The listeners for the change run before any later command is admitted,
    * so that later commands see their effects.
    *
    * @param transition computes the next version from the current record; nothing else runs during

@@ -34,7 +34,7 @@ public record VolatileLunState(
   }
 
   /**
-   * Returns a copy without the state that the sessions of departed heads have set. The predicate
+   * Returns a copy without the session state of heads that have left the cluster. The predicate
    * receives a head's incarnation and returns whether that head has departed. If the medium was
    * ejected through a departed head, the medium is loaded again.
    */

@@ -228,7 +228,7 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks that an in-sync member holds no data that is older than the acknowledged writes. The
+   * Checks that each sector of an in-sync member holds its last acknowledged write or a newer one. The
    * given data starts at sector {@code first}.
    */
   public void checkMember(int first, byte[] data) {

@@ -136,9 +136,7 @@ final class SimStorage {
   }
 
   /**
-   * Simulates a power cut, in which each unflushed sector may revert to an older version. Each
-   * power cut uses its own random probability that a sector reverts. Some power cuts therefore
-   * revert all unflushed sectors, and others revert none.
+   * Simulates a power cut, in which each unflushed sector may revert to an older version. The probability of reverting is chosen at random for each power cut. It can be 1 or 0, so that all unflushed sectors revert or none do.
    */
   void powerCut(RandomGenerator random) {
     double loss =

@@ -53,7 +53,7 @@ final class BitmapInvariantChecker {
   private final Map<SimulatedSharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that a newer superblock on another member records as removed. A removed disk keeps
+   * The disks that have been removed, according to a newer superblock on another member. A removed disk keeps
    * its last superblock, and another disk may have reused its device number.
    */
   private final Set<SimulatedSharedDisk> removed = new HashSet<>();
@@ -106,8 +106,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a superblock write only brings a returning disk up to date. The written
-   * superblock must match the state that the in-sync members already record.
+   * Returns whether a superblock write merely updates the metadata of a returning disk. The new superblock must have the same event count and roles as that of an in-sync member.
    */
   private boolean isCatchingUp(SimulatedSharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -164,7 +163,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns a predicate that matches the disks that this superblock excludes from the array.
+   * Returns a predicate that tests whether this superblock excludes a disk from the array.
    * Earlier requests to an excluded disk may still be in flight.
    */
   private Predicate<SimulatedSharedDisk> excludedBy(Superblock written) {
@@ -188,9 +187,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Checks that members with the same event count record the same roles (I5). An interrupted
-   * membership change can leave a disk marked as leaving in a superblock, although it is still in
-   * the array.
+   * Checks that members with the same event count record the same roles (I5). After an interrupted removal, a superblock may mark a disk as leaving although the disk is still in the array. The check tolerates this.
    */
   private void checkRoles() {
     Map<Long, SimulatedSharedDisk> byEvents = new HashMap<>();
@@ -354,8 +351,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns the members whose own superblock has the highest event count and says that they are in
-   * sync.
+   * Returns the members that are in sync according to their own superblock and have the highest event count.
    */
   List<SimulatedSharedDisk> inSync() {
     long newest =

@@ -63,8 +63,7 @@ final class SectorLinearizabilityChecker {
   private List<Version> versions = new ArrayList<>();
 
   /**
-   * The versions of the sector that read-modify-write requests have replaced since the last power
-   * cut.
+   * The versions that have been overwritten by a read-modify-write request since the last power cut.
    */
   private final Set<Integer> replaced = new HashSet<>();
 

@@ -20,8 +20,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A simulated client that accesses the array through any node, behaving as a host must on a shared
- * disk. Each client writes only its own sector of each stripe. If a node does not complete a write,
+ * A simulated client that accesses the array through any node, and follows the rules for sharing a disk. Sectors are assigned to the clients round-robin, and each client writes only its own. If a node does not complete a write,
  * the client retries the write through another node. The retry waits until all parts of the first
  * attempt have ended.
  */
@@ -108,7 +107,7 @@ final class SimulatedClient {
         awaitServingNodes(), Comparator.comparingLong(SimulatedHost.Incarnation::startedAt));
   }
 
-  /** Returns this client's home node, waiting until it serves the array. */
+  /** Returns the node to which this client is assigned, waiting until that node serves the array. */
   private SimulatedHost.Incarnation homeNode() throws InterruptedException {
     SimulatedHost host = cluster.hosts().get(number % cluster.hosts().size());
     while (host.array().isEmpty()) {

@@ -38,8 +38,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether the disk is about to be added to the array, and the node has done nothing yet except
-   * check that it is unused.
+   * Whether the node has so far only read the disk to examine it, for example to check that a new disk is unused.
    */
   private boolean isOnlyProbed;
 
@@ -113,8 +112,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Until the node first writes to the disk,
-   * the simulation treats its reads as probes rather than as reads from an array member.
+   * Returns a path to a disk that an operator is adding. Until the node first writes to the disk, reads on this path do not count as access to client data.
    */
   static SimulatedDiskPath forNewDisk(SimulatedSharedDisk disk, NodeIncarnation incarnation) {
     var path = new SimulatedDiskPath(disk, incarnation, false);

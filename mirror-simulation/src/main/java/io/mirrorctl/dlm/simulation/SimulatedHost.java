@@ -78,8 +78,7 @@ final class SimulatedHost {
   private boolean earlierRelease;
 
   /**
-   * Whether the next attempt to start the array allows a degraded start. A start can be refused,
-   * with the advice to start degraded, even though all disks are available. The simulated operator
+   * Whether the next attempt to start the array allows a degraded start. Even with all disks available, a node may refuse a normal start and advise a degraded one. The simulated operator
    * follows that advice by setting this flag.
    */
   private boolean allowDegradedStart;
@@ -178,7 +177,7 @@ final class SimulatedHost {
         incarnation.orElseThrow().node.lockspaceContext(), array, inSyncRecords);
   }
 
-  /** Returns the reason for the current process's most recent refusal to assemble the array. */
+  /** Returns why the current process last refused to assemble the array. */
   Optional<String> refusal() {
     return Optional.ofNullable(refusal);
   }
@@ -248,8 +247,7 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that a hung disk never causes one node to time out waiting for another. The test accepts
-   * such a timeout only if all disks hang, or if several disks at once take seconds for a write.
+   * Checks that a hung disk never causes one node to time out waiting for another. Such a timeout is acceptable if all disks hang. Only profiles with {@link SimulatedFaultType#SILENT_DISK} are checked; in others, several disks at once may take seconds for a write.
    */
   private void checkNoPeerTimeout(String reason) {
     if (cluster.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -303,8 +301,7 @@ final class SimulatedHost {
 
   /**
    * Checks that writes of different nodes do not overlap. With overlapping writes, each disk could
-   * end up with a different write, or with parts of both. The check ignores a write if its node has
-   * stopped waiting for the disk, because the disk is then failed before the write is acknowledged.
+   * end up with a different write, or with parts of both. The check ignores a write that has timed out, because its node marks the disk as failed before acknowledging that write.
    */
   private void checkNoOverlappingWrite(DataRequest next, Incarnation writer) {
     killed.removeIf(one -> one.dataRequests.isEmpty());
@@ -640,9 +637,7 @@ final class SimulatedHost {
     /**
      * Returns whether a request is a probe: a read that looks for another array's superblock or for
      * a redo area's label. A node sends these probes before it joins the array or re-adds a disk.
-     * Other nodes are allowed to change the array's members during a probe. A concurrent change is
-     * harmless, because the node does not act on what it has read until the set of members can no
-     * longer change.
+     * Other nodes are allowed to change the array's members during a probe. That is harmless, because the node acts on the result only after such changes have been blocked.
      */
     private boolean isProbe(String operation, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !cluster.bitmapChecker().isInSync(disk))

@@ -36,7 +36,7 @@ final class SimulatedRequestBatcher {
   private final Batch batch = Batch.withoutFiles();
   private boolean submitScheduled;
 
-  /** Whether the disk request now being reported completed while the node had no lease. */
+  /** Whether the node had no lease when the current disk request completed. */
   private boolean completedWithoutLease;
 
   /**
@@ -129,8 +129,7 @@ final class SimulatedRequestBatcher {
   }
 
   /**
-   * Checks that a client receives the result of a request only while its node has a lease. A result
-   * that arrives while the node has no lease must be held back until the node has a lease again.
+   * Checks that a client receives the result of a request only while its node has a lease. Without a lease, the node must hold the result back until it has one again.
    */
   private void checkLeaseHeld(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

@@ -23,13 +23,13 @@ final class SimulatedSharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * The factor that sets both how rare and how long latency spikes are. On average, one request in
+   * Controls the frequency and size of latency spikes. On average, one request in
    * {@code OUTLIER_FACTOR} has its delay multiplied by this factor. The spikes let requests
    * overtake each other.
    */
   private static final int OUTLIER_FACTOR = 12;
 
-  /** The factor by which a response is slower when the disk reports a bad sector. */
+  /** How many times longer than normal the disk takes to respond when it reports a bad sector. */
   private static final int BAD_SECTOR_FACTOR = 10;
 
   /** The maximum delay in nanoseconds, regardless of any injected slowdown. */

@@ -70,7 +70,7 @@ public final class SimulatedZooKeeper {
   }
 
   /**
-   * Returns the time, in nanoseconds, after which a session that has just fallen silent expires.
+   * Returns how many nanoseconds a session survives after its heartbeats stop.
    */
   long expiryDelay(long timeout) {
     if (waitsFullTimeout) {

@@ -629,8 +629,7 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds the disks that automatic re-add has excluded because they were flapping. Disks that
-   * were not flapping should be re-added automatically.
+   * Re-adds flapping disks, as an operator would. The nodes are expected to re-add all other disks automatically.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {

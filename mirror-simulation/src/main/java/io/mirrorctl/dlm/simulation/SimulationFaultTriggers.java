@@ -33,8 +33,7 @@ final class SimulationFaultTriggers {
     }
 
     /**
-     * Returns whether this action counts as the action that a pending fault is waiting for ({@code
-     * awaited}).
+     * Returns whether this action is {@code awaited} or a special case of it.
      */
     private boolean matches(TriggerPoint awaited) {
       return this == awaited

@@ -24,12 +24,11 @@ final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
   /**
-   * The time after which the rollback detection counters (traces) on the members reflect all
-   * earlier writes.
+   * How long it takes for a write to show in the members' trace counters, which reveal a disk that has been rolled back.
    */
   private static final Duration TRACE_UPDATE_DELAY = Duration.ofSeconds(4);
 
-  /** The time that the array needs to stop using a member once it has begun to fail it. */
+  /** How long the array needs to mark a member as failed and stop using it. */
   private static final Duration EXCLUSION_DELAY = Duration.ofSeconds(2);
 
   private final SimulatedCluster cluster;
