@@ -77,7 +77,7 @@ final class BitmapChunkCounterTable {
     return page != null && page.tryAddWriter(indexOf(chunk));
   }
 
-  /** Returns the first chunk at or after the given chunk that needs to be copied. */
+  /** Returns the next chunk that needs to be copied, starting the search at the given chunk. */
   OptionalLong nextNeeded(long from, long chunks) {
     for (long chunk = from; chunk < chunks; ) {
       ChunkCounterPage page = pageOf(chunk);

@@ -174,8 +174,7 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Starts the thread that writes batches. The caller must already have been chosen to start the
-   * thread, for example by {@code requestWrite}.
+   * Starts the thread that writes batches. The caller must already have set {@link #running}, for example through a call to {@code requestWrite} that returned true.
    *
    * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
@@ -215,7 +214,7 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes the given pages with their current or later contents, and returns when they are durable.
+   * Writes the given pages, and returns when they are durable. Changes made during the wait may be written too.
    */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::schedule);
@@ -291,8 +290,7 @@ final class BitmapPageBatchWriter {
 
   /**
    * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last
-   * batch. This thread starts data writes only after the last batch, because starting one can block
-   * and would delay the remaining batches.
+   * batch. Starting a data write can block, so this thread finishes all batches first.
    */
   private void run() {
     try {

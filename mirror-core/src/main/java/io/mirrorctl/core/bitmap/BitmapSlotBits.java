@@ -64,7 +64,7 @@ final class BitmapSlotBits {
     return (int) (chunk / Long.SIZE);
   }
 
-  /** Returns whether the given word holds the bit of any chunk. */
+  /** Returns whether the given 64-bit word lies within the bitmap. */
   boolean hasWord(int word) {
     return word < bits.length;
   }
@@ -96,7 +96,7 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the first chunk at or after the given chunk whose bit is set. Returns the total number
+   * Returns the next chunk whose bit is set, starting the search at the given chunk. Returns the total number
    * of chunks if no set bit is found.
    */
   long nextSet(long chunk) {
@@ -146,8 +146,7 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns whether every bit that is set in the given word is certain to still be set on disk
-   * after a crash.
+   * Returns whether all set bits in the given word are certain to survive a crash.
    */
   boolean isStableWord(int word) {
     return (bits[word] & ~stable[word]) == 0;
@@ -166,8 +165,7 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Encodes the bits of a page at their position in the buffer, and fills the rest of the page with
-   * zeroes.
+   * Writes the bits of a page into the buffer in their on-disk layout, and pads the page with zeroes.
    */
   void encode(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
@@ -184,8 +182,7 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Encodes a page like {@link #encode}, but changes no state. The result also includes every
-   * stable bit (a bit that is known to be set on disk).
+   * Encodes a page like {@link #encode}, but changes no state. A bit that is known to be set on disk stays set in the copy, even if it was cleared in memory.
    */
   void copy(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);

@@ -14,15 +14,11 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from
  * racing with the sweep that clears idle bits.
  *
- * <p>First, a write must hold the lock to increment a chunk's counter from zero. While it holds the
- * lock for this purpose, the write also sets the chunk's bit again. If the counter is already
+ * <p>First, a write must hold the lock to increment a chunk's counter from zero. It also sets the chunk's bit before releasing the lock. If the counter is already
  * nonzero, the write increments it with compare-and-set, which prevents the sweep from clearing the
  * bit.
  *
- * <p>Second, a bit counts as durably set (stable) until a bitmap page that clears it is prepared
- * for writing. A page that clears a chunk's bit is prepared only under the lock, and only if the
- * chunk's counter is zero. Once a write has incremented a chunk's counter, it can therefore rely on
- * a stable bit to stay stable.
+ * <p>Second, a bit stops being durable only when a bitmap page is encoded with that bit clear. This happens under the lock, and only if the chunk's counter is zero. A write keeps the counter above zero, so a durable bit stays durable until the write ends.
  *
  * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
  * chunk order, so waiting writers cannot deadlock.
@@ -47,7 +43,7 @@ final class ChunkWriteTracker {
     this.predictor = predictor;
   }
 
-  /** Counts a client's write in the given chunks, and returns when their bits are durable. */
+  /** Registers a client's write to the given chunks, and returns when their bits are durable. */
   void start(long first, long last) throws IOException {
     start(first, last, predictor.mayAdvanceSequence(last));
   }
@@ -84,7 +80,7 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write in the given chunks if their bits are already durable. If any bit is not
+   * Registers a write to the given chunks if their bits are already durable. If any bit is not
    * durable, this method does nothing and returns false.
    */
   boolean tryStart(long first, long last) {
@@ -107,7 +103,7 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write in the given chunks. The next {@link Batch#submit} writes the bits of those
+   * Registers a write to the given chunks without waiting. The next {@link Batch#submit} writes the bits of those
    * chunks.
    *
    * @param write notified when the bits are durable

@@ -38,31 +38,28 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private final Map<Integer, Integer> copyCountAtEncode = new HashMap<>();
 
   /**
-   * The newest trace (the counter that detects a rollback). This value has been written to the
+   * The newest value of the rollback detection counter, or trace. It has been written to the
    * members or is being written now.
    */
   private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
 
-  /** The newest trace (the counter that detects a rollback) that all members have. */
+  /** The newest value of the rollback detection counter that is durable on all members. */
   private RollbackDetectionCounter durableTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The newest trace (the counter that detects a rollback) that all members have. The value is
-   * {@link RollbackDetectionCounter#NONE} until this slot has written a trace. Any thread may read
+   * The rollback detection counter as this slot last wrote it to all members. It is {@link RollbackDetectionCounter#NONE} before the first write. Any thread may read
    * this field.
    */
   private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The minimum sequence number of the next trace (the counter that detects a rollback), or 0 if
-   * the bitmap writes no traces.
+   * The lower bound for the next value of the rollback detection counter, or 0 if the counter is not used.
    */
   private long minTraceNumber;
 
   /**
    * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter
-   * (trace) does not advance. A member that is restored from an old snapshot may therefore still
-   * have the current counter value.
+   * (trace) does not advance. Even an old snapshot of a member may therefore contain the current value.
    */
   private volatile boolean idle;
 
@@ -90,8 +87,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Starts writing the trace, a counter that reveals a member that was restored from a snapshot.
-   * The trace continues from the value that was found on the members.
+   * Enables the rollback detection counter, which reveals members restored from a snapshot. Counting continues from the value that was found on the members.
    *
    * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher
    *     number
@@ -103,14 +99,13 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     idle = isTraced();
   }
 
-  /** Returns whether the slot's last page holds a trace (the counter that detects a rollback). */
+  /** Returns whether the slot's last page holds a rollback detection counter. */
   boolean isTraced() {
     return minTraceNumber > 0 && RollbackDetectionCounter.hasRoom(bits.chunks());
   }
 
   /**
-   * Returns the newest trace (the counter that detects a rollback) that is durable on all members.
-   * Returns {@link RollbackDetectionCounter#NONE} until this slot has written a trace. Any thread
+   * Returns the rollback detection counter as this slot last wrote it to all members. Returns {@link RollbackDetectionCounter#NONE} before the first write. Any thread
    * may call this method.
    */
   RollbackDetectionCounter ownTrace() {
@@ -118,7 +113,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns the newest trace (the counter that detects a rollback), whether or not it is durable.
+   * Returns the newest value of the rollback detection counter, whether or not it is durable.
    */
   RollbackDetectionCounter trace() {
     return trace;
@@ -161,18 +156,14 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Writes a new trace (the counter that detects a rollback) to all members, and returns when the
-   * write is durable.
+   * Increments the rollback detection counter, and returns when the new value is durable on all members.
    */
   void advanceTrace() throws IOException {
     pageWriter.write(tracePage());
   }
 
   /**
-   * Records in the next trace that bitmap bits have been cleared. A trace is a counter in the
-   * bitmap slot that reveals whether a member was rolled back. This method sets the trace's {@code
-   * cleared} field to the latest sequence number that is durable. A member whose own sequence
-   * number is at least {@code cleared} has current data in all chunks whose bits were cleared.
+   * Records in the rollback detection counter that bitmap bits are being cleared. The counter's {@code cleared} field is set to the latest durable sequence number, and reaches the disks with the next update. Any member that has reached this number holds current data in the cleared chunks.
    */
   void recordClearInTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -270,8 +261,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Changes the header, and returns when page 0 and a new trace (the counter that detects a
-   * rollback) are durable.
+   * Changes the header, and returns when page 0 and the incremented rollback detection counter are durable.
    */
   void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
     header = change.apply(header);
@@ -289,8 +279,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. Clearing is allowed once both the
-   * updated bitmap header and the updated trace (the counter that detects a rollback) are durable
+   * Returns whether bits may be cleared at the given event count. Clearing is allowed once the updates to the bitmap header and the rollback detection counter are durable
    * on all members.
    */
   boolean mayClearAt(long events) {
@@ -330,8 +319,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Copies all bitmap pages to a new member. A page write that is already in flight does not reach
-   * the new member. If a page was being written during the copy, it therefore counts as durable
-   * only after it has been written again.
+   * the new member. Such a page must be written again before it counts as durable.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copyCount++;

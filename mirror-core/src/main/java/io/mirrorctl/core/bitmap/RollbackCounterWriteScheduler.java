@@ -15,8 +15,7 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * The factor that limits how often a flush writes a trace (the counter that detects a rollback).
-   * If writing a trace took time T, flushes do not write another for T multiplied by this factor.
+   * The factor that limits how often a flush updates the rollback detection counter. After an update that took time T, flushes skip the update for T times this factor.
    */
   private static final int INTERVAL_FACTOR = 20;
 
@@ -26,14 +25,12 @@ final class RollbackCounterWriteScheduler {
   private final AtomicBoolean flushing = new AtomicBoolean();
 
   /**
-   * Whether a data write has completed since the last update of the rollback detection counter (the
-   * trace) began.
+   * Whether the rollback detection counter needs an update. The flag is set when a data write completes, and cleared when an update begins.
    */
   private volatile boolean writtenSinceTrace;
 
   /**
-   * The earliest ticker time at which a flush may write the next value of the trace (the counter
-   * that detects a rollback).
+   * The earliest ticker time at which a flush may update the rollback detection counter again.
    */
   private volatile long dueAt;
 
@@ -52,15 +49,14 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Returns whether a data write has completed since the last trace update started. The trace is
-   * the counter that detects a rollback.
+   * Returns whether the rollback detection counter needs an update. It does if a data write has completed since the last update started.
    */
   boolean isDue() {
     return writtenSinceTrace;
   }
 
   /**
-   * Writes a trace (the counter that detects a rollback) after a client's flush, if a trace is due.
+   * Updates the rollback detection counter after a client's flush, if an update is due.
    * The flush completes when this method returns.
    */
   void onFlushCompleted() {
@@ -76,9 +72,7 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Writes new values of the rollback detection counters (traces), and returns when they are
-   * durable. Afterwards, a member can be recognized as rolled back if it is restored from a
-   * snapshot that lacks the last completed write.
+   * Advances the rollback detection counter, and returns when the new value is durable. Any snapshot that lacks the last completed write then has an outdated counter, so restoring it can be detected.
    *
    * @return false if no data was written since the last trace
    */

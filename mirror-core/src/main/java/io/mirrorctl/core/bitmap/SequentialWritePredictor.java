@@ -8,8 +8,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * chunk.
  *
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
- * (the periodic pass that clears idle bits). It assumes that a client that has written consecutive
- * chunks will also write the following ones. After a client has written N consecutive chunks, the
+ * (the periodic pass that clears idle bits). It assumes that each run will continue. After a client has written N consecutive chunks, the
  * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions enlarge the resync
  * after a crash, but by no more than the amount that clients had recently written.
  *

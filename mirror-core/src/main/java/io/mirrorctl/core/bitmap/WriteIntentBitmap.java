@@ -28,8 +28,7 @@ import java.util.function.UnaryOperator;
  * differ.
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
- * durably set on every member. After the write, the bits stay set until all data has been flushed
- * while the array is fully in sync. A bit on disk may be set unnecessarily, but it is never clear
+ * durably set on every member. The bits can be cleared only after a later flush of all members. The array must be fully in sync during that flush. A bit on disk may be set unnecessarily, but it is never clear
  * when it should be set. If a client writes sequentially, the bitmap sets the bits of the following
  * chunks in advance. A chunk that has to be copied is called <em>needed</em>, and keeps its bit
  * until the copy has succeeded.
@@ -39,7 +38,7 @@ import java.util.function.UnaryOperator;
  * IllegalArgumentException}.
  *
  * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
- * Only {@link #startWrite}, {@link #markNeeded}, {@link #cleaner}, {@link #flushClean}, {@link
+ * Only {@link #startWrite}, {@link #markNeeded}, {@link #markMissed}, {@link #onFlushCompleted}, {@link #sweep}, {@link #flushClean}, {@link
  * #updateHeader}, {@link #rewriteAll} and {@link #resize} perform I/O. If a thread is interrupted
  * during a wait for bitmap I/O, it gets {@link InterruptedIOException} and its interrupt status is
  * set. Page writes in flight still run to completion after an interrupt.
@@ -182,7 +181,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Counts a write in each chunk of the range, and returns when the bits of all those chunks are
+   * Registers a write to each chunk of the range, and returns when the bits of all those chunks are
    * durable. The caller must not write the data to a member before this method returns. Every
    * successful call must be followed by one {@link #endWrite} of the same range. If a chunk already
    * has the maximum of 16381 writers, the call waits.
@@ -386,8 +385,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk as needing a copy to a returning member. Call this method after the
-   * returning member has started to receive all new writes.
+   * Marks every dirty chunk for copying to a re-added member. Call this method after that member has started to receive all new writes.
    */
   public void markDirtyNeeded() {
     markDirtyChunksNeeded(true);
@@ -433,7 +431,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Clears and writes every bit that may be cleared, without the usual delay. Used for a clean
+   * Clears all eligible bits without the usual delay, and writes the changed pages. Used for a clean
    * shutdown.
    */
   public void flushClean() throws IOException {
@@ -616,8 +614,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Makes this slot's trace (the counter that detects a rollback) continue from the value that was
-   * found on the members. This method must be called before anything is written.
+   * Resumes this slot's rollback detection counter from the value found on the members. This method must be called before anything is written.
    *
    * @param atLeast the sequence number of the next trace, unless the trace on the members requires
    *     a higher number
@@ -627,9 +624,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns the newest trace (the counter that detects a rollback) that has reached all members.
-   * Each member stores the trace at the end of the bitmap slot's last page. Returns {@link
-   * RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or never writes one.
+   * Returns the newest value of the rollback detection counter that has reached all members. Each member stores it at the end of the slot's last page. Returns {@link RollbackDetectionCounter#NONE} if this bitmap has not written the counter yet or does not use it.
    */
   public RollbackDetectionCounter trace() {
     return slot.ownTrace();

@@ -33,7 +33,7 @@ final class AioBatch implements Batch {
   static final int OP_WRITE = 1;
   private static final int OP_FDSYNC = 3;
 
-  /** The empty buffer of a flush. */
+  /** A placeholder buffer for flush requests, which carry no data. */
   private static final ByteBuffer EMPTY_BUFFER = ByteBuffer.allocateDirect(0);
 
   /**
@@ -63,8 +63,7 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests go to more than one file system or disk on which they could block. If a
-   * batch spans several file systems, one blocked file system can delay the requests to the others.
+   * Whether the requests have different values in {@link #blockers}. If so, one blocked file system or disk can delay the other requests.
    */
   private boolean hasMultipleBlockers;
 
@@ -88,8 +87,7 @@ final class AioBatch implements Batch {
   private int callsAtLastCheck;
 
   /**
-   * After a wait for completions times out, the submitting thread skips polling for this many
-   * batches. Another thread delivers the completions of those batches.
+   * The number of batches for which the submitting thread stops polling after a timeout. Another thread delivers the completions of those batches.
    */
   private static final int POLL_BACKOFF_BATCHES = 16;
 
@@ -386,8 +384,7 @@ final class AioBatch implements Batch {
     }
 
     /**
-     * Records the result of a request that was submitted as non-blocking, on the advice of {@link
-     * #blockerOf}.
+     * Checks the result of a non-blocking request to learn whether the disk supports RWF_NOWAIT. The answer affects later calls of {@link #blockerOf}.
      */
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.

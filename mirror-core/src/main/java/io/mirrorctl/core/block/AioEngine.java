@@ -37,8 +37,7 @@ public final class AioEngine implements Closeable {
   private static final long COALESCE_NANOS = 200_000;
 
   /**
-   * How long a thread waits for its own requests to complete before it leaves the wait to another
-   * thread. Few requests take longer.
+   * How long a thread waits for its own requests before another thread takes over. Most requests complete within this time.
    */
   private static final long OWN_WAIT_NANOS = 20_000_000;
 
@@ -76,7 +75,7 @@ public final class AioEngine implements Closeable {
     NONE,
     /** More completions remain for the next call. */
     MORE,
-    /** Another thread waits for the remaining completions. */
+    /** Another thread has taken over and will deliver the remaining completions. */
     HANDED_OFF
   }
 
@@ -149,7 +148,7 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Hands the work of threads that are blocked on a disk to other threads. A thread counts as
+   * Finds threads that are blocked on a disk, and hands their work to helper threads. A thread counts as
    * blocked if it has been waiting for the same disk since the previous call of this method. A
    * helper thread submits the blocked thread's remaining requests and delivers the completions.
    */
@@ -364,16 +363,14 @@ public final class AioEngine implements Closeable {
    * A policy that decides how many I/O completions to collect in each wait. A mirrored write
    * produces two completions at about the same time. If many requests are in flight, delivering
    * several completions together costs no more than delivering one. Waiting for several completions
-   * can take a long time if one of the disks is slow. If a wait for several completions times out,
-   * the policy temporarily delivers completions one by one. With each further timeout, the policy
+   * can take a long time if one of the disks is slow. After a timeout, the policy temporarily delivers completions one by one. With each further timeout, the policy
    * waits longer before it tries to combine completions again.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits for which completion coalescing stays off. Coalescing
-     * is turned off for a while whenever a wait for several completions times out.
+     * The limit of the backoff, as a number of waits. After a timeout, the engine backs off by waiting for one completion at a time.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 

@@ -34,7 +34,7 @@ public interface Batch {
   void submit();
 
   /**
-   * Submits the batch like {@link #submit}, for a thread that has nothing to do until the transfers
+   * Submits the batch like {@link #submit}. Use this method if the thread has nothing to do until the transfers
    * complete. If the transfers complete soon, the calling thread delivers their completions before
    * returning.
    */
@@ -43,7 +43,7 @@ public interface Batch {
   }
 
   /**
-   * Submits the batch like {@link #submit}, for a thread that keeps many transfers in flight. The
+   * Submits the batch like {@link #submit}. Use this method if the thread keeps many transfers in flight. The
    * calling thread runs the completion callbacks of some transfers now, and the rest in later calls
    * of this method. If no transfer completes in time, another thread takes over running the
    * callbacks.

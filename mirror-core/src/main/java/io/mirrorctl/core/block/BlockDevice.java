@@ -123,7 +123,7 @@ public interface BlockDevice extends Closeable {
     boolean apply(ByteBuffer data) throws IOException;
   }
 
-  /** Returns when every write that returned before this call is on stable storage. */
+  /** Waits until all previously completed writes are on stable storage. */
   void flush() throws IOException;
 
   /**

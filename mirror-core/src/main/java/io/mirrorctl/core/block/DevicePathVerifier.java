@@ -6,7 +6,7 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * A verifier for the path by which a file or block device was opened. An open file keeps working
+ * Checks that an open file or block device can still be reached by its original path. An open file keeps working
  * after being deleted, renamed or hidden by a mount. The path must be checked separately to find
  * out whether the file could be reopened after a restart.
  *

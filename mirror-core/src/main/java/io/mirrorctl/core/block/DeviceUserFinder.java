@@ -12,8 +12,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A helper that finds out what is using a file or disk, for the error message when it cannot be
- * locked.
+ * Finds out what is using a file or disk, so that an error message can explain why locking it failed.
  *
  * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
  * this container may see. If no user is listed there, the file or disk may still be in use.

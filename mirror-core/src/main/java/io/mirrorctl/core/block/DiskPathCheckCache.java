@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
  */
 public final class DiskPathCheckCache {
-  /** The interval at which owners call {@link #poll}. */
+  /** How often {@link #poll} should be called. */
   public static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   private static final System.Logger LOG = System.getLogger(DiskPathCheckCache.class.getName());

@@ -34,8 +34,7 @@ final class DiskReservations {
   private static final int SCSI_STATUS = 0xff;
 
   /**
-   * The SCSI host status values (the third byte of a result) that indicate a lost path: no
-   * connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The
+   * The SCSI host status codes that indicate a lost path. They are: no connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The host status is the third byte of a result. The
    * path failures of {@code enum pr_status} use the same encoding.
    */
   private static final ImmutableSet<Integer> PATH_FAILURES =
@@ -58,8 +57,7 @@ final class DiskReservations {
   }
 
   /**
-   * Returns whether the disk reports that it does not support the reservation type that {@link
-   * #reserve} uses.
+   * Returns whether the disk reports the reservation type used by {@link #reserve} as unsupported.
    */
   boolean lacksReservationType() throws DeviceException {
     return nvme.isPresent()
@@ -219,7 +217,7 @@ final class DiskReservations {
         || (nvme.isPresent() && NvmeReservationKeys.isUnreachable(result));
   }
 
-  /** Returns the failure of a command that did not reach the disk, or whose response was lost. */
+  /** Returns the exception for a command that did not reach the disk, or whose response was lost. */
   static DeviceException unreachable(String operation, String cause) {
     return new DeviceException(
         IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(operation, cause));

@@ -21,8 +21,7 @@ public interface DiskServerSessionRecovery {
   Optional<LostSession> lostSession();
 
   /**
-   * Makes the server terminate one of another node's sessions, together with all earlier sessions
-   * that the same client device opened. After this method returns, no request of the terminated
+   * Makes the server terminate another node's session. All earlier sessions of the same client device are terminated too. After this method returns, no request of the terminated
    * sessions reaches the disk. Later sessions are not affected. Blocks for at most a few seconds.
    *
    * @throws IOException if the termination is not confirmed; thrown immediately if this device has

@@ -29,7 +29,7 @@ enum Errno {
   ENOLCK(37, IoFailure.NOT_SUPPORTED, "No locks available"),
   ENOSYS(38, IoFailure.NOT_SUPPORTED, "Function not implemented"),
   ELOOP(40, IoFailure.INVALID, "Too many levels of symbolic links"),
-  /** A SCSI or NVMe reservation of another host excludes this host. */
+  /** Access was denied because another host has reserved the SCSI or NVMe disk. */
   EBADE(
       52,
       IoFailure.BUSY,

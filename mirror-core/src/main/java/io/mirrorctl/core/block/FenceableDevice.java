@@ -4,8 +4,7 @@ import java.io.IOException;
 import java.util.Map;
 
 /**
- * A device whose storage may be able to identify the node that sends each request, and to reject
- * all further requests of a dead node.
+ * A device that may support fencing, in which the storage rejects all further requests from a dead node. This works only if the storage can identify the sender of each request.
  */
 public interface FenceableDevice extends BlockDevice {
 

@@ -177,7 +177,7 @@ public final class FileDevice implements KernelDisk {
     return inMemory;
   }
 
-  /** Measures the space of a writable regular file. This can block on the file system. */
+  /** Measures how much a writable sparse file can still grow, and the free space on its file system. This can block on the file system. */
   public Optional<SparseFileSpaceUsage> space() throws IOException {
     return pathVerifier.space();
   }

@@ -8,7 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A search for the processes that hold a mirrorctl lock (a claim) or a QEMU lock on a file.
+ * A search for the processes that hold a mirrorctl or QEMU lock on a file.
  *
  * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must
  * therefore inspect the open files of processes, and a host may have a hundred thousand open files.
@@ -101,7 +101,7 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns whether a line of the kernel's lock table describes a mirrorctl claim or a QEMU lock on
+   * Returns whether a line of the kernel's lock table describes a mirrorctl or QEMU lock on
    * the file. An example of a line is {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234
    * 4611686018427387904 EOF}.
    */

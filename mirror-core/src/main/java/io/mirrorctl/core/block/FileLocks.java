@@ -4,7 +4,7 @@ import com.google.common.hash.Hashing;
 import java.nio.charset.StandardCharsets;
 
 /**
- * The locks by which the users of a file exclude each other.
+ * The file locks that prevent conflicting use of a disk or image.
  *
  * <p>The locks are open file description (OFD) locks on byte ranges. Unlike POSIX locks, OFD locks
  * also conflict between two descriptors of the same process. Closing another descriptor of the file
@@ -22,10 +22,7 @@ import java.nio.charset.StandardCharsets;
  *
  * <p>QEMU announces its use of an image with read locks. QEMU numbers its permissions: 0 for
  * consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if it uses permission
- * p, and byte 200 + p if it denies permission p to others. Every claim on a file takes QEMU's locks
- * that deny writes and resizing. A claim is refused if a QEMU process has the file open for
- * writing. An exclusive claim also takes the lock with which QEMU announces writes. An exclusive
- * claim is refused if a QEMU process denies writes to others.
+ * p, and byte 200 + p if it denies permission p to others. When mirrorctl opens a file for writing, it locks the bytes that deny writes and resizing. The open fails if QEMU already has the file open for writing. An exclusive open also locks the byte that announces writes, and fails if QEMU denies writes to others.
  */
 final class FileLocks {
   private static final long REGION_START = 1L << 62;
@@ -38,8 +35,7 @@ final class FileLocks {
   private FileLocks() {}
 
   /**
-   * Returns whether a lock that starts at the given byte is in the region that mirrorctl uses to
-   * claim files.
+   * Returns whether a lock's starting offset is in the region reserved for mirrorctl's file locks.
    */
   static boolean isInClaimRegion(long firstByte) {
     return firstByte >= REGION_START;
@@ -83,7 +79,7 @@ final class FileLocks {
   }
 
   /**
-   * Acquires the lock that serializes the nodes that share a file, waiting if necessary. A process
+   * Acquires a mutex shared by all nodes that use the file, waiting if necessary. A process
    * holds this lock for only two system calls. The wait is noticeable only if another process is
    * stopped while it holds the lock.
    */
@@ -108,7 +104,7 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset of the byte that the nodes of the given cluster lock. The offset is relative
+   * Returns the offset of the byte to lock for the given cluster. The offset is relative
    * to the start of the lock region. The first two bytes and the last byte of the region are never
    * chosen, so the locked byte has neighbors on both sides.
    */

@@ -52,8 +52,7 @@ public interface IoLease {
   default void onAbandonedCompleted() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. By the time this write
-   * reached the disk, the other nodes may have assumed that this node had stopped writing.
+   * Reports a write that completed after the lease had ended permanently. The other nodes may already have taken over, assuming that this node could no longer write.
    */
   void reportLateWrite(String device, SectorRange range);
 }

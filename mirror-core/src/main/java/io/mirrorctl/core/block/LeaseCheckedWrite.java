@@ -14,8 +14,7 @@ import java.util.Optional;
  */
 public final class LeaseCheckedWrite {
   /**
-   * The maximum number of bytes that one step modifies. The limit applies to operations, such as
-   * zeroing, that can be as slow as writing the whole range.
+   * The maximum number of bytes that one step modifies. The limit applies to operations such as zeroing, which can take as long as writing every byte.
    */
   static final int MAX_STEP_BYTES = 1 << 20;
 

@@ -52,8 +52,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   /**
    * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
-   * A thread that waits for all of this node's I/O to complete does not wait for abandoned
-   * requests.
+   * Abandoned requests are ignored when this node drains its I/O.
    */
   public void abandonRequests() {
     requests.abandon();

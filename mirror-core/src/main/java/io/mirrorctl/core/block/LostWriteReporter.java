@@ -40,8 +40,7 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns how many of the device's write losses this tracker has already dealt with. The count
-   * includes the reported losses and those that needed no report.
+   * Returns how many of the device's write-loss events need no further report to this user. They were either reported already or excluded when the tracker was created.
    */
   public long reportedLosses() {
     return reportedLosses.get();

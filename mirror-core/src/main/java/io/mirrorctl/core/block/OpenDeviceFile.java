@@ -13,7 +13,7 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * An opened and claimed regular file or block device, with its detected properties.
+ * An open regular file or block device, with its detected properties. It holds the locks that its access mode requires.
  *
  * @param sizeBytes the size, rounded down to a multiple of {@code minBlockBytes} bytes
  * @param memoryAlign the required alignment of a buffer's address
@@ -38,7 +38,7 @@ record OpenDeviceFile(
   private static final Duration RETRY_DELAY = Duration.ofMillis(10);
 
   /**
-   * Opens and claims a file.
+   * Opens a file and takes the locks that the access mode requires.
    *
    * @param preferDirect whether to use direct I/O if the file supports it
    */
@@ -91,8 +91,7 @@ record OpenDeviceFile(
   }
 
   /**
-   * Opens a disk exclusively, and retries briefly if the disk is busy. Retries are needed because a
-   * disk can stay busy for a moment after it is closed, if the closing process used Linux AIO.
+   * Opens a disk exclusively, and retries briefly if the disk is busy. A process that used Linux AIO can keep a disk busy for a moment after closing it.
    *
    * @param pause waits between two attempts
    */
@@ -277,14 +276,11 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to implement requests such as hole punching exactly, rather
-   * than treat them as hints. Each file system is identified by its statfs(2) magic number.
+   * The file systems that are known to honor requests such as hole punching, instead of treating them as hints. Each file system is identified by its statfs(2) magic number.
    *
    * <p>FUSE, network file systems and others pass requests to a server, which may carry them out
    * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the
-   * data. A FUSE server may also ignore the flag that marks a write as durable. If its file system
-   * is not listed here, a device writes zeroes explicitly and flushes with separate calls. A device
-   * on an unlisted file system also reports every range as allocated.
+   * data. A FUSE server may also ignore the flag that marks a write as durable. On a file system not listed here, the device writes zeroes explicitly and flushes with separate calls. It also reports every range as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),

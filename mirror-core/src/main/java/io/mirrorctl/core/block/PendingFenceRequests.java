@@ -5,8 +5,7 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The fence requests that have not been delivered to a disk yet. They are delivered before the disk
- * receives any other request. The methods identify nodes with a map: each key is a node number, and
- * its value is the last incarnation of that node to fence.
+ * receives any other request. Each request maps a node number to the highest incarnation that must be fenced.
  *
  * <p>Threading: thread-safe.
  */

@@ -64,10 +64,7 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. The file is closed by the thread that waits in {@link
-   * #close}, not by the thread that makes the last system call. Closing a file on a failing disk
-   * can block for a long time. The thread that delivers all I/O completions must never block, and
-   * it may be the one that makes the last system call.
+   * Records the end of a system call. Even after the last call, closing the file is left to the thread waiting in {@link #close}. The reason is that closing can block for a long time on a failing disk. This method may run on the I/O completion thread, which must never block.
    */
   void leave() {
     if (refCount.decrementAndGet() == CLOSED) {

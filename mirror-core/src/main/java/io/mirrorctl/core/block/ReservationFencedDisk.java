@@ -210,9 +210,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   /**
    * Tries to remove this node's reservation key from the disk, and returns false if the attempt
-   * must be repeated. Once a node has been fenced, the other nodes set the {@code guards} flag in
-   * their keys. At least one key with the {@code guards} flag must stay registered on the disk. To
-   * avoid removing the last flagged key, nodes with flagged keys unregister one at a time.
+   * must be repeated. After a node has been fenced, one key must stay registered to preserve the reservation. The surviving nodes record this by setting the {@code guards} flag in their keys. They unregister one at a time, so that the last flagged key is never removed.
    */
   private boolean tryUnregister(DiskReservations closingDisk) throws DeviceException {
     ReservationKey leaving = ownKey.busy(true);
@@ -363,7 +361,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Fences the dead nodes that are still waiting to be fenced. This method is called before every
+   * Carries out any pending requests to fence dead nodes. This method is called before every
    * request.
    */
   private void applyPendingFences() throws IOException {

@@ -6,8 +6,8 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The key with which one incarnation of a node is registered with a disk
- * (docs/reference/formats.md). Every incarnation has a different key, so that fencing an earlier
+ * The persistent reservation key that a node registers with a disk
+ * (docs/reference/formats.md). A node gets a new key each time it joins the cluster, so fencing an earlier
  * incarnation does not affect a later one.
  *
  * @param cluster 19 bits of the cluster's ID, which distinguish its keys from those of other

@@ -3,8 +3,7 @@ package io.mirrorctl.core.block;
 /**
  * The ranges of a device that several nodes share. The nodes serialize their requests within each
  * range. The node that owns a range executes requests in that range immediately. A node that does
- * not own the range has to wait for a transfer of ownership, which takes longer than a small
- * request.
+ * not own the range has to wait for a transfer of ownership. That wait is longer than a small request itself takes.
  *
  * <p>The methods of this interface return only hints and grant no ownership, so a later request may
  * still have to wait.
@@ -36,13 +35,12 @@ public interface SharedRanges {
     REFUSED,
     SERVED,
     /**
-     * This node serves the forwarded request, and asks the node that forwarded it to take over the
-     * request's block ranges.
+     * This node serves the forwarded request, and asks the sender to take ownership of the affected ranges.
      */
     LAST
   }
 
-  /** Returns whether this node owns none of the ranges and is not about to acquire any. */
+  /** Returns whether this node neither owns nor is acquiring any part of the given byte range. */
   boolean areElsewhere(long offset, long length);
 
   /**

@@ -35,7 +35,7 @@ final class ThinVolumeDetector {
   }
 
   /**
-   * Returns whether the device is a thin volume that reads as zeroes.
+   * Returns whether the device is a thin volume whose unwritten ranges read as zeroes.
    *
    * @param tables returns a device's table, or an empty list if it has none
    */

@@ -31,7 +31,7 @@ public final class BlockChecksums {
     values = new int[Math.toIntExact(Math.ceilDiv(offset + length, BLOCK_BYTES) - firstBlock)];
   }
 
-  /** Returns an instance that covers all blocks that the range touches, with no values yet. */
+  /** Returns an instance for all blocks that overlap the range, with no checksums yet. */
   public static BlockChecksums none(SectorRange range) {
     return new BlockChecksums(range.startBytes(), range.lengthBytes());
   }
@@ -92,7 +92,7 @@ public final class BlockChecksums {
     values[(int) (block - firstBlock)] = value;
   }
 
-  /** Removes the values of all blocks that the range touches. */
+  /** Removes the checksums of all blocks that the range touches. */
   public void clear(SectorRange range) {
     long from = Math.max(firstBlock, range.startBytes() / BLOCK_BYTES);
     long to =
@@ -102,7 +102,7 @@ public final class BlockChecksums {
     }
   }
 
-  /** Returns whether no block has a value. */
+  /** Returns whether no block has a checksum. */
   public boolean isEmpty() {
     for (int value : values) {
       if (value != NONE) {
@@ -112,14 +112,14 @@ public final class BlockChecksums {
     return true;
   }
 
-  /** Returns whether both instances have a value for the given block, and the values differ. */
+  /** Returns whether both instances have a checksum for the given block, and the two differ. */
   public boolean contradicts(BlockChecksums other, long block) {
     int own = get(block);
     int theirs = other.get(block);
     return own != NONE && theirs != NONE && own != theirs;
   }
 
-  /** Returns whether the two instances have different values for any block. */
+  /** Returns whether the two instances have different checksums for any block. */
   public boolean contradicts(BlockChecksums other) {
     for (long block = firstBlock; block < endBlock(); block++) {
       if (contradicts(other, block)) {
@@ -130,14 +130,13 @@ public final class BlockChecksums {
   }
 
   /**
-   * Returns whether any whole block of the data fails to match the checksum that this object holds
-   * for it; see {@link #of}.
+   * Returns whether any whole block of the data fails to match its recorded checksum; see {@link #of}.
    */
   public boolean contradicts(long offset, ByteBuffer data) {
     return !isEmpty() && contradicts(of(offset, data));
   }
 
-  /** Returns whether any block has a value other than the checksum of a block of zeroes. */
+  /** Returns whether any checksum indicates that its block is not all zeroes. */
   public boolean contradictsZeroes() {
     return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZERO_BLOCK_CHECKSUM);
   }

@@ -43,10 +43,7 @@ import org.jspecify.annotations.Nullable;
  * <p>The missing checksums of stale blocks and unknown pages are computed later by reading the
  * data.
  *
- * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page
- * cache and the unsaved checksums have separate memory budgets. When the unsaved checksums exceed
- * their budget, the table stops tracking the changes to some pages, which become <em>unknown</em>.
- * More blocks then lack a checksum, but no block ever gets an incorrect one.
+ * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page cache and the unstored checksums have separate memory budgets. When the unstored checksums exceed theirs, the table drops the changes to some pages and treats those pages as invalid. Their blocks lose their checksums, but never get incorrect ones.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
@@ -58,7 +55,7 @@ public final class ChecksumTable {
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of bytes of memory budget required for each entry in {@link #gapCounts}. At this
+   * The divisor that converts the memory budget into the maximum number of entries in {@link #gapCounts}. At this
    * ratio, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
@@ -83,8 +80,7 @@ public final class ChecksumTable {
   private final BitSet agingPages = new BitSet();
 
   /**
-   * The pages whose checksums are still not computed after a whole timer period. These pages were
-   * already in {@link #agingPages} when {@link #age} was last called.
+   * The pages that have been waiting for their checksums during two consecutive calls of {@link #age}. They were already in {@link #agingPages} at the second call.
    */
   private final BitSet overduePages = new BitSet();
 
@@ -101,7 +97,7 @@ public final class ChecksumTable {
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The dirty blocks of the on-disk bitmap that marks checksum pages as out of date. A block is in
+   * The bitmap blocks that need to be written. The bitmap records which checksum pages are out of date. A block is in
    * this set if it has changed since {@link #takeMarkBlocks} last returned it.
    */
   private final BitSet changedMarkBlocks = new BitSet();
@@ -179,8 +175,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether this node may have written the block since it last stored the block's checksum
-   * page.
+   * Returns whether this node may have written the block without storing its new checksum yet.
    */
   public synchronized boolean mayBeWritten(long block) {
     int page = area.pageOf(block);
@@ -507,8 +502,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the blocks that lack a checksum in the stored page as stale, so that their checksums will
-   * be computed.
+   * Schedules the computation of the checksums that are missing from a stored page.
    */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
@@ -529,16 +523,14 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the first page at or after the given page that has changes to store, or -1 if there is
-   * none.
+   * Returns the next page with changes to store, or -1 if there is none. The search starts at the given page.
    */
   public synchronized int nextPendingPage(int from) {
     return pendingPages.nextSetBit(from);
   }
 
   /**
-   * Returns the first page at or after the given page that has checksums left to compute, or -1 if
-   * there is none.
+   * Returns the next page with checksums left to compute, or -1 if there is none. The search starts at the given page.
    */
   public synchronized int nextPageToCompute(int from) {
     return uncomputedPages.nextSetBit(from);
@@ -588,9 +580,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Advances the timer that tracks how long pages have been waiting for their checksums. Each call
-   * ends one timer period. A page {@linkplain #isOverdue becomes overdue} if it still lacks some
-   * checksums after a whole period.
+   * Records which pages are still waiting for their checksums. Any of them that is still waiting at the next call {@linkplain #isOverdue becomes overdue}.
    */
   public synchronized void age() {
     overduePages.or(agingPages);
@@ -598,8 +588,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page's missing checksums should be computed even though clients keep
-   * writing nearby.
+   * Returns whether the page has waited too long for its missing checksums. If so, they should be computed even while clients are writing nearby.
    */
   public synchronized boolean isOverdue(int page) {
     return overduePages.get(page);

@@ -49,8 +49,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page on disk is still valid for every block that has no newer
-   * checksum in memory.
+   * Returns whether the checksum page on disk is still valid apart from these changes.
    */
   boolean amendsStoredPage() {
     return amendsStoredPage;
@@ -119,7 +118,7 @@ final class PendingChecksumUpdates {
     return stale != null && stale.get(index);
   }
 
-  /** Returns the first stale block at or after the index, or -1. */
+  /** Returns the next block that was written without a known checksum, or -1. The search starts at the given index. */
   int nextStale(int from) {
     return stale == null ? -1 : stale.nextSetBit(from);
   }
@@ -129,9 +128,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page should be stored now, which requires a valid entry for every
-   * block. An entry may say that its block has no checksum yet, so the result can be true before
-   * all checksums have been computed.
+   * Returns whether the checksum page should be stored now. The page on disk must still be valid, or every block must have a new checksum. A page may be stored with some checksums missing, but not if its only changes are invalidations.
    */
   boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);

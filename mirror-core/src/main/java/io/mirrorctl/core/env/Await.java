@@ -66,8 +66,7 @@ public final class Await {
   }
 
   /**
-   * Returns a future's result, waiting without a timeout. Use this method for futures that are
-   * certain to complete by the time this node's membership ends. The thread's interrupt status is
+   * Returns a future's result, waiting without a timeout. The future must be certain to complete, at the latest when this node leaves the cluster. The thread's interrupt status is
    * preserved.
    */
   public static <T> T uninterruptibly(Future<T> future, String what) throws IOException {

@@ -6,8 +6,7 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, for which no caller is waiting. A failure of background work is
- * never lost.
+ * Helpers for background work, for which no caller is waiting. Failures of such work never go unreported.
  *
  * <ul>
  *   <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the
@@ -16,7 +15,7 @@ import java.util.function.Consumer;
  *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. If a task
  *       expects failures, it catches them and retries with a {@link Backoff}.
  *   <li><b>Fatal.</b> If a task on a {@link Loop} throws an exception, the loop's owner receives
- *       the exception. The loop's owner halts if it can no longer trust its own state.
+ *       the exception. It halts if it can no longer trust its own state.
  * </ul>
  *
  * <p>Use this class instead of calling {@code thenAccept} or {@code whenComplete} and discarding

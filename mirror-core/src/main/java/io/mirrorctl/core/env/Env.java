@@ -102,7 +102,7 @@ public record Env(
   }
 
   /**
-   * Runs a task on {@link #io} as soon as a thread is available, for callers that must not block.
+   * Runs a task on {@link #io} as soon as a thread is available. The caller never blocks.
    */
   public void ioWhenPossible(Runnable task) {
     try {

@@ -15,8 +15,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The area on a member disk that stores a note; see docs/reference/formats.md. A note is a text
- * that the array's user supplies. The area is located before the array's data, just ahead of the
+ * The area on a member disk that stores a note, which is text supplied by the array's user. See docs/reference/formats.md. The area is located before the array's data, just ahead of the
  * space reserved for the ownership records (claim blocks). The area has two locations for the note,
  * which are written alternately, so the previous note survives a power failure during a write.
  *
@@ -66,8 +65,7 @@ public record ArrayNoteArea(long startSector) {
     }
 
     /**
-     * Returns a copy of this note that is sealed with the given event count. The seal records the
-     * array's event count at a clean stop. On disk, the copy differs from the original only in the
+     * Returns a copy of this note that records the array's event count at a clean stop. On disk, the copy differs from the original only in the
      * first sector.
      */
     public Note withSeal(long events) {
@@ -97,14 +95,13 @@ public record ArrayNoteArea(long startSector) {
     return isFree ? Optional.of(area) : Optional.empty();
   }
 
-  /** Returns the device sectors of both locations. */
+  /** Returns the device sectors of the whole area. */
   public SectorRange range() {
     return SectorRange.ofLength(startSector, SECTORS);
   }
 
   /**
-   * Reads the array's current note, or returns empty if there is none. A bad sector invalidates
-   * only the location that contains it.
+   * Reads the array's current note, or returns empty if there is none. If a bad sector destroys one of the two stored versions, the other is used.
    */
   public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);

@@ -27,7 +27,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   /** A log without bad sectors. */
   public static final BadBlockLog EMPTY = new BadBlockLog(ImmutableList.of());
 
-  /** The maximum length of one entry, in units. */
+  /** The maximum length of one entry, in units of 2 to the power of {@code bblog_shift} sectors. */
   static final int MAX_ENTRY_UNITS = 512;
 
   private static final int LENGTH_BITS = 10;
@@ -131,7 +131,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return parts.stream().flatMap(part -> part.ranges().stream()).toList();
   }
 
-  /** Returns the same ranges, widened to whole units of the given number of sectors. */
+  /** Returns the same ranges, rounded outwards to multiples of the given number of sectors. */
   public BadBlockLog alignedTo(long sectors) {
     return of(
         ranges.stream()
@@ -205,7 +205,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /**
-   * Converts a range to units of the log. The range is rounded outwards, because marking too much
+   * Converts a range from sectors to the block size that the log uses on disk. The range is rounded outwards, because marking too much
    * is safe and marking too little is not.
    */
   private static SectorRange toUnits(SectorRange range, int shift) {

@@ -13,8 +13,7 @@ import java.util.Optional;
  * matches its superblock.
  *
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
- * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
- * member keeps the temporary log until it is empty again. A temporary log is recognized by its
+ * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The log is removed once it is empty. A temporary log is recognized by its
  * position, just before the space that a permanent log would occupy. Like a permanent log, a
  * temporary log alternates between two locations. Earlier releases treat a temporary log like any
  * other log.
@@ -34,8 +33,7 @@ public final class BadBlockLogLayout {
   private BadBlockLogLayout() {}
 
   /**
-   * Returns the offset of the first bad-block log location on a new member, which has two such
-   * locations.
+   * Returns the initial offset of the bad-block log on a new member. Updates alternate between this location and a second one.
    */
   static long firstOffset(long dataOffset, int slots) {
     long end = dataOffset - OwnershipClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;

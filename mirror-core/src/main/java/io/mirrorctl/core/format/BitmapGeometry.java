@@ -50,7 +50,7 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
     return Math.ceilDiv(syncSizeSectors, chunkSectors());
   }
 
-  /** Returns the size of the bits in bytes, excluding the header. */
+  /** Returns the size of the bitmap in bytes, excluding the header. */
   public long bitmapBytes() {
     return Math.ceilDiv(chunks(), BITS_PER_BYTE);
   }

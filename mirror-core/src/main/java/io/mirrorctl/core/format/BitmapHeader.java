@@ -94,7 +94,7 @@ public record BitmapHeader(
     return new Builder();
   }
 
-  /** Returns a builder for an internal bitmap with a daemon sleep of 5 s. */
+  /** Returns a builder for an internal bitmap that is scanned for idle chunks every 5 seconds. */
   public static Builder builder() {
     return ZERO.toBuilder().version(VERSION_INTERNAL).daemonSleep(5);
   }

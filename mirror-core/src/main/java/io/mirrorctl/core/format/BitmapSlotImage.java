@@ -62,7 +62,7 @@ public final class BitmapSlotImage {
     return count;
   }
 
-  /** Returns the non-adjacent ranges of dirty chunks, in ascending order. */
+  /** Returns the ranges of dirty chunks in ascending order. Adjacent chunks are merged into one range. */
   public ImmutableList<ChunkRange> dirtyRanges() {
     var ranges = ImmutableList.<ChunkRange>builder();
     long chunks = geometry.chunks();

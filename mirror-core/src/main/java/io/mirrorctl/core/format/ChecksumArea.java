@@ -23,8 +23,7 @@ import io.mirrorctl.core.block.SectorRange;
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
-   * The number of data bytes that one checksum covers. Every block in the checksum area has the
-   * same size: the label, each checksum page, and each block of an invalid-page bitmap.
+   * The number of data bytes that one checksum covers. This is also the size of the area's label, checksum pages and bitmap blocks.
    */
   public static final int BLOCK_BYTES = 4096;
 
@@ -87,7 +86,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return Math.ceilDiv(arrayBytes, BLOCK_BYTES) * BLOCK_BYTES;
   }
 
-  /** Returns the area of the same array at another size. */
+  /** Returns the layout that results from resizing the array to the given size. */
   public ChecksumArea resized(long bytes) {
     return new ChecksumArea(bytes, slots, valuesPerPage);
   }
@@ -137,7 +136,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** Returns one more than the index of the last checksum page that covers the given range. */
+  /** Returns the end index, exclusive, of the checksum pages that cover the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);

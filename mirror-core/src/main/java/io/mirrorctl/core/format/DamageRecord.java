@@ -13,7 +13,7 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * A persistent record of the damage that checks, reads and recoveries have found. All positions are
+ * A persistent record of the damage found while checking, reading or recovering an array. All positions are
  * sectors of the array.
  *
  * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the closest ranges are
@@ -41,7 +41,7 @@ public record DamageRecord(
    */
   public static final int MAX_COUNTERS = 128;
 
-  /** The record of an array without findings. */
+  /** The record of an array in which no damage has been found. */
   public static final DamageRecord EMPTY =
       new DamageRecord(
           BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.EMPTY, ImmutableMap.of(), 0);
@@ -96,7 +96,7 @@ public record DamageRecord(
     return new DamageRecord(damaged, differing, uncertain, wrongBlocks, sector);
   }
 
-  /** Returns the lists of damaged, differing and uncertain sectors, in their on-disk order. */
+  /** Returns the sector lists in their on-disk order: {@code damaged}, {@code differing} and {@code uncertain}. */
   public List<BadBlockLog> lists() {
     return List.of(damaged, differing, uncertain);
   }

@@ -159,8 +159,7 @@ public record MemberMetadata(
   }
 
   /**
-   * Reads the trace of a bitmap slot. The trace is a counter that reveals a disk that was rolled
-   * back. A slot has no trace if its header is not valid.
+   * Reads a bitmap slot's rollback detection counter. A slot with an invalid header has no counter.
    *
    * @param device the device from which this metadata was read
    */

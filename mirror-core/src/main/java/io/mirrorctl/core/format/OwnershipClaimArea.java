@@ -14,8 +14,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the ownership record on a member. It consists of one claim block for each slot.
- * The claim blocks are stored immediately before the data, in the gap after the bitmap. Linux and
+ * The location of the ownership record on a member. The record has one block for each bitmap slot, in which a node claims the array. These blocks are stored immediately before the data, in the gap after the bitmap. Linux and
  * mdadm do not use this gap.
  *
  * @param startSector the device sector at which slot 0's block starts
@@ -23,7 +22,7 @@ import java.util.Set;
  */
 public record OwnershipClaimArea(long startSector, int slots) {
   /**
-   * The size of a claim block. With this size, one node's write never touches another node's block,
+   * The size of each node's block in the ownership record. With this size, one node's write never touches another node's block,
    * even on disks with large sectors.
    */
   public static final int BLOCK_BYTES = 4096;
@@ -119,7 +118,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
     }
   }
 
-  /** Overwrites all claim blocks with zeroes, without flushing. */
+  /** Overwrites the ownership records of all slots with zeroes, without flushing. */
   public void clear(BlockDevice device) throws IOException {
     for (int slot = 0; slot < slots; slot++) {
       ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);

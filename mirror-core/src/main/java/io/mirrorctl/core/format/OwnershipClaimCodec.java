@@ -10,7 +10,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The encoder and decoder of a claim block; see docs/reference/formats.md. All content is in the
+ * The encoder and decoder of the disk block that holds a node's ownership record; see docs/reference/formats.md. All content is in the
  * first 512 bytes, which every disk writes atomically.
  */
 public final class OwnershipClaimCodec {

@@ -1,18 +1,17 @@
 package io.mirrorctl.core.format;
 
-/** The result of reading the claim block of a slot. */
+/** The result of reading a slot's ownership record. */
 public sealed interface OwnershipClaimReadResult {
 
   /** A block whose fields are all in range. */
   record Valid(OwnershipRecord block) implements OwnershipClaimReadResult {}
 
   /**
-   * The result for a location to which no claim block was written. The location contains zeroes, or
-   * other data that does not begin like a claim block.
+   * No ownership record was written here. The block contains zeroes or unrelated data.
    */
   record Absent() implements OwnershipClaimReadResult {}
 
-  /** Data that begins like a claim block but is invalid. */
+  /** A block that has the signature of an ownership record but invalid contents. */
   record Corrupt(String field, String expected, String found) implements OwnershipClaimReadResult {
     @Override
     public String toString() {

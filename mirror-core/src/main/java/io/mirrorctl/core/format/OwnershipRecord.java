@@ -29,7 +29,7 @@ public record OwnershipRecord(
     int intervalMillis,
     long counter,
     long writtenMillis) {
-  /** The shortest interval that a block may record. */
+  /** The shortest renewal interval that an ownership record may specify. */
   public static final int MIN_INTERVAL_MILLIS = 100;
 
   /** The longest renewal interval that an ownership record may specify. */

@@ -11,7 +11,7 @@ import java.nio.ByteOrder;
  * <p>The counter is stored at the end of the slot's last page, in bytes that neither the bitmap nor
  * Linux uses. The counter increases with every write of that page. Each page write reaches all
  * members before the next write begins. A crash can therefore leave a member's counter at most one
- * write behind the others. If a member's counter is further behind than one write, the member holds
+ * write behind the others. A member that lags by more than one write holds
  * an older state of the array.
  *
  * @param number the sequence number of the page write; 0 if the slot has no trace

@@ -130,9 +130,7 @@ public record Superblock(
   /**
    * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that hold
    * the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
-   * superblock. If the flag has disappeared, Linux must therefore have written the superblock. Only
-   * {@code utime} can reveal that Linux has written the superblock. The padding cannot hold the
-   * flag, because Linux rejects a disk with nonzero padding. The event count cannot reveal a write
+   * superblock. A flag that has disappeared therefore reveals such a write. No other field can serve this purpose. The padding cannot hold the flag, because Linux rejects a disk with nonzero padding. The event count cannot reveal a write
    * by Linux, because the count can rise and then fall back to its old value.
    */
   private static final long KEEPS_REDO = 1L << 60;
@@ -249,8 +247,7 @@ public record Superblock(
   /**
    * Returns whether the given member is leaving, which means that it is being removed. This
    * superblock records the removal, but the superblocks on other disks may not record it yet. A
-   * leaving member keeps its role. While a member is leaving, no node has started to use the array
-   * without it. The leaving members are stored in {@code recoveryOffset}, as one bit for each
+   * leaving member keeps its role. No node has used the array without that member yet. The leaving members are stored in {@code recoveryOffset}, as one bit for each
    * device number below 64. Linux reads and preserves {@code recoveryOffset} only on a disk that is
    * being rebuilt.
    */
@@ -262,9 +259,7 @@ public record Superblock(
    * Returns whether this member has all data. The result depends on how far the member's event
    * count lags behind the freshest superblock. A member lags by one event if a node died in the
    * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. In that case, the member that is flagged as leaving must be this disk, and
-   * not a newer disk that reuses its device number. Reassigning the device number and then starting
-   * to remove the new disk would take more than two events.
+   * trying to remove it. This lag is accepted only if the freshest superblock marks the member's device number as being removed. The mark cannot refer to a newer disk with the same number. Reassigning the number and starting another removal would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -280,7 +275,7 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock that marks every member that is being removed as faulty. The
+   * Returns a copy of this superblock that completes all pending removals by marking those members as faulty. The
    * copy is written once all nodes have applied the removal.
    */
   public Superblock settled() {
