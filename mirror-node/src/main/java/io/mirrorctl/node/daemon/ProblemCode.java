@@ -255,7 +255,7 @@ public enum ProblemCode {
     this.remedy = remedy;
   }
 
-  /** Returns the code of a problem, or empty if a later release has introduced it. */
+  /** Returns the code of a problem, or empty if the code comes from a later release and is unknown here. */
   public static Optional<ProblemCode> of(Problem problem) {
     return Arrays.stream(values()).filter(code -> code.matches(problem)).findFirst();
   }
@@ -275,7 +275,7 @@ public enum ProblemCode {
     return scope;
   }
 
-  /** Returns the dedicated event that reports this condition, if there is one. */
+  /** Returns the kind of event that reports this particular problem, if it has its own kind. */
   public Optional<EventKind> event() {
     return Optional.ofNullable(event);
   }

@@ -36,7 +36,7 @@ public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<
     return new ScanConfig(disks, arrays, Optional.of(file));
   }
 
-  /** Returns a copy without the arrays that have the same names as the given requests. */
+  /** Returns a copy without the arrays named in the given requests. */
   public ScanConfig without(List<NodeRequest.Assemble> others) {
     Set<String> names = others.stream().map(NodeRequest.Assemble::array).collect(toSet());
     return new ScanConfig(

@@ -29,8 +29,7 @@ public record WantedArray(
     boolean requiresAllDisks) {
 
   /**
-   * Creates an entry for an array that may start degraded if the cluster proves that the available
-   * disks are current.
+   * Creates an entry that does not insist on all disks. The array may start degraded if the cluster can prove that the available disks are up to date.
    */
   public WantedArray(
       String name,

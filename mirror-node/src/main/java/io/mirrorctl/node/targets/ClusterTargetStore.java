@@ -206,8 +206,7 @@ public final class ClusterTargetStore implements TargetStore {
   // The active head of the failover targets
 
   /**
-   * Returns whether this node was the last node to serve the targets, and crashed or lost its lease
-   * instead of stopping cleanly.
+   * Returns whether this node was the last to serve the targets and did not stop cleanly. That happens if it crashed or lost its lease.
    */
   public boolean wasInterrupted(String name) throws IOException {
     return activeHead().filter(last -> last.name().equals(name)).isPresent();
@@ -228,7 +227,7 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * A node that has announced that it serves the targets. The node may have died since the
+   * A node that has announced itself as the server of the targets. The node may have died since the
    * announcement.
    */
   record ActiveHead(String name, long incarnation) {}
@@ -299,8 +298,7 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * A record in the cluster that only this node writes, because it holds the lock that protects the
-   * record.
+   * A cluster record whose lock this node holds, so no other node writes it.
    *
    * <p>Threading: one thread at a time.
    */

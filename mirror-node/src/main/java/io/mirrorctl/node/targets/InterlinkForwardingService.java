@@ -126,8 +126,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   }
 
   /**
-   * Adds an explanation to the status if this head has no interlink because two other heads already
-   * use it. The interlink connects only two heads.
+   * Explains in the status why this head is not connected, if the interlink already connects two other heads. An interlink cannot connect more than two.
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();

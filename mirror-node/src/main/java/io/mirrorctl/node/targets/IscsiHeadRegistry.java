@@ -27,8 +27,7 @@ final class IscsiHeadRegistry {
   }
 
   /**
-   * Returns the current snapshot of the heads. Every SCSI command checks whether the heads have
-   * changed, so this method returns the same object until they do.
+   * Returns the current snapshot of the heads. The same object is returned until the heads change. This keeps the check for changes cheap, which matters because every SCSI command performs it.
    */
   IscsiHeadsSnapshot heads() {
     return heads;
@@ -42,7 +41,7 @@ final class IscsiHeadRegistry {
     return heads.withLiveness(store::isGone);
   }
 
-  /** Adopts the entries that the other heads have published. */
+  /** Updates this registry with the registrations that the other heads have published. */
   synchronized void updateOthers(IscsiHeadsSnapshot snapshot) {
     IscsiHeadsSnapshot.Head own = heads.all().get(group);
     update(own == null ? snapshot : snapshot.with(own.entry()));

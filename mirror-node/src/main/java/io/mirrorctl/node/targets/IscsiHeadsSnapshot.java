@@ -174,7 +174,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
 
   /**
    * Chooses a new master for a LUN that has none. The LUN's preferred head is chosen if it is
-   * eligible; otherwise, the best of the remaining heads is chosen.
+   * eligible; otherwise, the first of the {@link #candidates} is chosen.
    *
    * @param viaInterlink whether the other heads can reach the master only through an interlink
    */
@@ -186,7 +186,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
         .or(() -> candidates(array, viaInterlink).findFirst());
   }
 
-  /** Returns the heads that can be the master of a LUN, best first. */
+  /** Returns the heads that can be the master of a LUN. If the LUN depends on the interlink, the two linked heads come first. */
   Stream<Head> candidates(UUID array, boolean viaInterlink) {
     return all.values().stream()
         .filter(head -> head.runsArray(array))

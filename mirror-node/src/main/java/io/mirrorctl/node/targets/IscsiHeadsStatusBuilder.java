@@ -105,8 +105,7 @@ final class IscsiHeadsStatusBuilder {
   }
 
   /**
-   * Returns a warning that names the heads without an explicit address. A head without an explicit
-   * address cannot be advertised to hosts by the other heads.
+   * Returns a warning that names the heads without an explicit address. The other heads cannot tell initiators how to reach such a head.
    */
   private Optional<String> unadvertisedHeads() {
     List<String> nodes = IscsiHeadsSnapshot.of(liveHeads().toList()).headsWithoutAddress();

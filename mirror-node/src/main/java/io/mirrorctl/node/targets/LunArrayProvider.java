@@ -68,15 +68,14 @@ public interface LunArrayProvider {
   LunLabelStore labels();
 
   /**
-   * Makes the array read-only for the NBD clients of this node, even after the array is assembled
-   * again.
+   * Makes the array read-only for the NBD clients of this node. The restriction persists if the array is reassembled.
    *
    * @throws IOException if a client with write access is connected, in which case nothing changes
    */
   void claim(UUID array) throws IOException;
 
   /**
-   * Makes a claimed array read-only for the NBD clients of all nodes.
+   * Makes the array read-only for the NBD clients of all nodes. Call {@link #claim} first.
    *
    * @throws IOException if a client with write access is connected to another node
    */

@@ -27,8 +27,7 @@ final class LunLabelImporter {
   private final Optional<LunLabel> label;
 
   /**
-   * Whether this node already knows the label, because this node mapped the array earlier and then
-   * unmapped it.
+   * Whether the label is left over from an earlier mapping that this node created and then removed.
    */
   private final boolean labelKnown;
 
@@ -47,8 +46,7 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map} command. An interrupted
-   * {@code target map} command leaves the LUN record behind, whereas unmapping the LUN removes the
+   * Returns whether a crash interrupted an earlier {@code target map} command. Such a crash leaves the LUN record behind, whereas unmapping the LUN removes the
    * record.
    */
   private boolean isInterruptedMap() throws IOException {

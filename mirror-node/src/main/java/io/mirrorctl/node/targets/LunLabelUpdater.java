@@ -9,7 +9,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps a LUN's on-disk label consistent with its record. It also stops the LUN from using an array
+ * Keeps the label on a LUN's disks consistent with the LUN state that the node has stored. It also stops the LUN from using an array
  * whose label names another node as the owner. Using another node's array would be unsafe, because
  * this node does not know the reservations that initiators made there.
  *
@@ -41,7 +41,7 @@ final class LunLabelUpdater {
   }
 
   /**
-   * Returns the label of the array if the array is in use on this node but belongs to another node.
+   * Returns the label of the running array if it names another node as the owner.
    */
   Optional<LunLabel> foreignLabel() {
     return foreignLabel;
@@ -118,7 +118,7 @@ final class LunLabelUpdater {
   }
 
   /**
-   * Checks the label of an array that has just come into use, before the LUN uses the array.
+   * Checks the label of a newly available array before the LUN starts to use it.
    *
    * @param identity the identity of a LUN whose record is not stored on the disks
    * @return false if the array belongs to another node

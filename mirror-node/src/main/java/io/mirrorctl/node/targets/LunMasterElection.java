@@ -18,7 +18,7 @@ import java.util.function.UnaryOperator;
 /**
  * Ensures that each LUN has a master. The LUN record alone determines which head is the master. A
  * new master can be recorded only when two conditions hold. First, every head must have finished
- * the commands that it admitted under the old LUN record. Second, if a head has died, a surviving
+ * the SCSI commands that it accepted under the old record. Second, if a head has died, a surviving
  * head must have taken over its unfinished work.
  *
  * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
@@ -34,8 +34,7 @@ final class LunMasterElection {
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
   /**
-   * How long the designated successor has to take over a LUN. After this timeout, any head may take
-   * over the LUN.
+   * How long a LUN without a master is reserved for the head that is next in line. Afterwards, any head may take it over.
    */
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
@@ -88,8 +87,7 @@ final class LunMasterElection {
   }
 
   /**
-   * The failback state of this head, which determines whether it may become a LUN's master again
-   * while the current master is healthy. Times are ticker readings.
+   * The state that determines whether this head may take a LUN back from a working master. Times are ticker readings.
    */
   private sealed interface FailbackState {
     /** This head cannot be the master, for example because it does not have the array in use. */
@@ -156,8 +154,7 @@ final class LunMasterElection {
     }
 
     /**
-     * Returns this head's next failback state, given that the head is currently able to be the
-     * master. The failback state determines whether this head may take the LUN back from a working
+     * Returns the next failback state. Called only while this head is eligible to be the master. The failback state determines whether this head may take the LUN back from a working
      * master.
      */
     private FailbackState nextFailbackState(long time, boolean isMaster, boolean newlyPreferred) {
@@ -292,8 +289,7 @@ final class LunMasterElection {
 
   /**
    * Makes a head the master of a LUN, unless another head has become the master in the meantime.
-   * The update of the LUN record may have to wait until a node is declared dead, so the set of
-   * heads can change during the call.
+   * Heads may join or leave during the call, because updating the LUN record can block until a failed node is declared dead.
    *
    * @param expectedMaster the current master according to the record
    * @return the reason why the head cannot become the master now; empty on success

@@ -73,7 +73,7 @@ public final class MultiHeadTargetService implements Closeable {
 
   private final Env env;
 
-  /** The lock that a thread holds while it publishes this head's entry. */
+  /** The lock that a thread holds while it publishes this head's registration. */
   private final ReentrantLock publishLock = new ReentrantLock();
 
   private volatile List<String> portals = List.of();
@@ -285,7 +285,7 @@ public final class MultiHeadTargetService implements Closeable {
 
   /**
    * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
-   * head. A LUN whose record is lost also counts as ready, because only an operator can fix it.
+   * head. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting would not help.
    */
   public boolean isReady() {
     return served.units().values().stream()
@@ -293,7 +293,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Returns whether this head is in reserve, meaning that the interlink connects two other heads.
+   * Returns whether the interlink connects two other heads and therefore excludes this one.
    */
   public boolean isOutsideLinkedPair() {
     return heads().isOutsideLinkedPair(group);
@@ -343,8 +343,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Advertises the targets, so that connecting initiators find them and their disks through this
-   * head.
+   * Advertises the targets, so that initiators can discover them and their LUNs through this head.
    */
   private void advertise(List<Endpoint> addresses) {
     portals = addresses.stream().map(TargetLoginHandler::advertisedAddress).toList();
@@ -368,7 +367,7 @@ public final class MultiHeadTargetService implements Closeable {
   // Heads
 
   /**
-   * Reads the entries that all heads have published so far. Does nothing if this head has lost its
+   * Reads the registrations that all heads have published so far. Does nothing if this head has lost its
    * lease.
    */
   void catchUp() throws IOException {
@@ -380,7 +379,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Publishes this head's entry and ensures that each LUN has a master. Must be called
+   * Publishes this head's registration and ensures that each LUN has a master. Must be called
    * periodically.
    */
   public void refresh() throws IOException {
@@ -444,7 +443,7 @@ public final class MultiHeadTargetService implements Closeable {
     return operations;
   }
 
-  /** Forgets a head; see {@link TargetOperations#forget}. */
+  /** Removes a head that will not return; see {@link TargetOperations#forget}. */
   String forget(String head) throws IOException {
     return clusterChangeLock.runExclusively(() -> {
       IscsiHeadRegistration removed = operations().findHead(head).entry();

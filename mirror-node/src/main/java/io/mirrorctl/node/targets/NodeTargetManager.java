@@ -80,7 +80,7 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Creates the targets of a standalone node.
+   * Creates the manager for a standalone node.
    *
    * @param directory the directory in which the targets are stored
    */
@@ -92,7 +92,7 @@ public final class NodeTargetManager implements Closeable {
     registry.setHead(() -> Optional.of(node));
   }
 
-  /** Creates the targets of a node that belongs to a cluster. */
+  /** Creates the manager for a cluster node. */
   public NodeTargetManager(String node, LunArrayProvider arrays, LoginListener listener, Env env) {
     this(new TargetRegistry(node, true, arrays), arrays, listener, env);
   }
@@ -174,8 +174,7 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Returns whether the arrays of all failover targets are available. A LUN whose record is lost is
-   * ignored, because only an operator can fix it.
+   * Returns whether the arrays of all failover targets are available. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting would not help.
    */
   public boolean isReady() {
     return registry.list().stream()
@@ -213,7 +212,7 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * Stops serving the failover targets on this node. This method reverses {@link
-   * #startFailoverTargets}. No initiator may still be connected.
+   * #startFailoverTargets}. All initiators must already be disconnected.
    */
   public void stopFailoverTargets() throws IOException {
     changeLock.lock();

@@ -143,8 +143,7 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock is
-   * not left in the requested mode, even if the grant arrives late.
+   * Converts the lock to the given mode and waits for the grant. If the wait fails and the grant arrives later, the lock is converted back to its previous mode.
    *
    * @param currentMode the mode in which the lock is currently held
    */
@@ -253,8 +252,7 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the target changes that other heads make. After this call, another head that
-   * changes a target is blocked until this head calls {@code close}.
+   * Stops applying the target changes that other heads make. Any further change on another head blocks until this head calls {@code close}.
    */
   void stopFollowing() {
     closed = true;

@@ -112,7 +112,7 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Drops a pending LUN if an operator has mapped its array or deleted its target. */
+  /** Stops waiting to map a configured LUN if an operator has mapped its array or deleted its target. */
   public void onTargetChanged(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
@@ -121,7 +121,7 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Returns the configuration that reproduces all current targets, including pending LUNs. */
+  /** Returns the configuration that reproduces all current targets, including the configured LUNs that could not be mapped yet. */
   public List<WantedTarget> current() {
     return registry.all().stream().map(this::current).toList();
   }
@@ -216,8 +216,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the LUN number that each array had before, for the arrays that are about to be mapped
-   * again. This method reads from the disks of each array.
+   * Returns the previous LUN numbers of the arrays that are about to be mapped again. This method reads from the disks of each array.
    */
   private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget entry)
       throws IOException {
@@ -301,10 +300,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the command that maps the array at its previous LUN number. An array without a previous
-   * number is numbered by its position in the configured list. Using the list position gives each
-   * array the same number, no matter which array starts first. A node that has lost its state must
-   * assign the same LUN numbers as before.
+   * Adds a LUN number to the request, unless it specifies one or the array had one before. The number follows from the array's position in the configuration, so it does not depend on which array starts first. Even a node that has lost its state therefore assigns the same numbers as before.
    */
   private TargetChangeRequest.Map withLunNumber(
       WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
@@ -332,7 +328,7 @@ public final class TargetConfigApplier {
     return number > TargetRecord.MAX_LUN ? map : map.withLun(number);
   }
 
-  /** Maps the pending LUNs of a previously missing array, which may now be running. */
+  /** Tries again to map the configured LUNs of an array that was not running earlier. */
   public synchronized void mapPendingLuns(String array) throws IOException {
     for (WantedTarget entry : configured) {
       for (TargetChangeRequest.Map map : entry.luns()) {

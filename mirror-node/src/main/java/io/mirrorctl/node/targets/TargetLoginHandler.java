@@ -138,8 +138,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * Returns a hint on how to allow the initiator, if the initiator is not allowed to log in to any
-   * target.
+   * Returns advice on granting access, if no target allows the initiator to log in.
    */
   private Optional<String> advice(String initiator) {
     List<String> targets =
@@ -174,8 +173,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * A rate-limited reporter for one kind of incident, such as refused logins. It reports an
-   * incident at most once a minute for each initiator, and only for a limited number of initiators.
+   * A rate-limited reporter for one kind of incident, such as refused logins. It tracks a limited number of initiators, and reports each at most once a minute.
    * Incidents of any further initiators are counted but not reported individually. The number of
    * suppressed incidents is reported within a minute.
    *

@@ -180,8 +180,7 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the initiators that may be using the target. The result includes the {@link
-   * #connectedInitiators} initiators and all initiators that the target's access list names. A
+   * Returns the initiators that may be using the target. The result includes the {@linkplain #connectedInitiators connected initiators} and those in the target's access list. A
    * listed initiator is included even if it is not connected, because its host may have lost the
    * connection only briefly.
    */
@@ -255,7 +254,7 @@ public final class TargetOperations {
     return initiator.equals(TargetChangeRequest.ANY);
   }
 
-  /** Replaces the allowed initiators of a target that this node serves with the given entries. */
+  /** Replaces a target's list of allowed initiators. This node must be serving the target. */
   void allowOnly(String name, List<TargetRecord.Initiator> entries) throws IOException {
     Optional<TargetRecord> multiHead = registry.localRecord(name).filter(TargetRecord::hasMode);
     if (multiHead.isEmpty()) {
@@ -343,8 +342,7 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators. If a LUN
-   * preferred the removed head, the LUN now prefers its current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators. If it was a LUN's preferred master, the preference passes to the current master.
    */
   public String forget(String head) throws IOException {
     return registry.requireMultiHeadService().forget(head);

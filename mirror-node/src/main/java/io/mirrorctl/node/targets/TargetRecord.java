@@ -94,8 +94,7 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN can be served from the instance of its array that runs under the
-     * given name. The same array can run twice under different names. An instance that was
+     * Returns whether this LUN may use the named instance of its array. The same array can run twice under different names. An instance that was
      * assembled with {@code --readonly} may have older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {

@@ -43,7 +43,7 @@ public final class TargetRegistry {
   private volatile boolean hasBeenHead;
 
   /**
-   * Checks whether the lease under which this node last served targets is still valid. It is kept
+   * Tests whether this node's most recent lease for serving targets is still valid. The supplier is kept
    * after the targets are closed, because sessions and logins may still be running.
    */
   private volatile BooleanSupplier hasLease = () -> true;
@@ -352,8 +352,7 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the heads that serve multi-head targets and do not advertise their own address. iSCSI
-   * discovery through another node does not reveal the paths through these heads.
+   * Returns the heads of multi-head targets that advertise no address. An initiator cannot discover these heads through another node.
    */
   public List<String> headsWithoutAddress() {
     return heads().headsWithoutAddress();

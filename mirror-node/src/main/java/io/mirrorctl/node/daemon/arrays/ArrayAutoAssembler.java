@@ -69,8 +69,7 @@ public final class ArrayAutoAssembler {
       new ConcurrentSkipListMap<>();
 
   /**
-   * The remembered arrays, which were recorded for automatic start. The node starts these arrays in
-   * the same way as configured arrays.
+   * The arrays that were recorded for automatic start. The node starts them as if its configuration listed them.
    */
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
@@ -156,8 +155,7 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Returns the configured arrays, each with the options that currently apply to an automatic
-   * start. During the startup grace period, a writable array requires all its disks.
+   * Adjusts the options of the given arrays for an automatic start. During the node's first 30 s, a writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return isInGracePeriod()
@@ -245,8 +243,7 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Scans the disks and assembles the configured arrays or, if none is configured, the arrays that
-   * are found.
+   * Scans the disks and assembles the configured arrays. If none is configured, it assembles the arrays that it finds.
    */
   public DiskScanResult scan() throws IOException, InterruptedException {
     if (!catalog.scanner().hasPatterns() && config.arrays().isEmpty()) {
@@ -382,8 +379,7 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Returns the arrays that were in use and will be reassembled, followed by the configured arrays
-   * that are not in use yet.
+   * Returns the arrays that should be running but are not. Those awaiting reassembly come first, followed by those that have never started.
    */
   public List<NotRunningArray> notRunningArrays() {
     return Stream.concat(

@@ -271,8 +271,7 @@ public final class ArrayStarter {
   }
 
   /**
-   * Returns the detector of conflicting array names in the node's cluster, if the node is in a
-   * cluster.
+   * Returns a detector for array name conflicts between nodes, or empty on a standalone node.
    */
   Optional<ArrayNameConflictDetector> newNameConflictDetector(
       Supplier<Collection<RunningArray>> arrays) {

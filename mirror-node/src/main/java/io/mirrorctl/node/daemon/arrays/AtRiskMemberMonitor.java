@@ -23,8 +23,7 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
- * A monitor for an array's members that still work but would not survive a restart, such as deleted
- * files. The monitor reports members at risk but never marks them as failed, because they may hold
+ * Detects members that still work but would be lost at a restart, such as a file that was deleted while open. The monitor reports members at risk but never marks them as failed, because they may hold
  * the only copy of the data.
  *
  * <p>Threading: any thread. No method waits for a disk.
@@ -72,7 +71,7 @@ public final class AtRiskMemberMonitor {
 
   /**
    * A member that still works but would be lost at a restart, such as a deleted file. The {@code
-   * fault} text is the rest of a sentence that begins with the disk's name.
+   * fault} text is worded to follow the disk's name.
    */
   public record Risk(String disk, String fault, String advice) {}
 
@@ -102,7 +101,7 @@ public final class AtRiskMemberMonitor {
         .toList();
   }
 
-  /** Returns the notices of the arrays that have any, by array name. */
+  /** Returns the notices by array name, omitting arrays without notices. */
   public static Map<String, List<String>> notices(Collection<RunningArray> arrays) {
     Map<String, List<String>> notices = new TreeMap<>();
     arrays.forEach(array -> notices.put(array.name(), array.risks().notices()));

@@ -18,8 +18,7 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * An archive of the data that is overwritten during the recovery of an array. Recovery archives a
- * copy before overwriting it, unless the copy is proven to be wrong. Each file is named {@code
+ * An archive of the data that is overwritten during the recovery of an array. When members differ, the data to be overwritten is saved first, unless it is proven to be wrong. Each file is named {@code
  * FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain client
  * data, so only the user that runs the node can access the directory.
  *

@@ -18,7 +18,7 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: any thread.
  */
 public interface ProtocolFrontEnd extends Closeable {
-  /** Loads stored state that must be in effect before any array is offered. */
+  /** Loads the stored state that must be in effect before clients can reach any array. */
   default void load() throws IOException {}
 
   /** Applies the parts of the node's configuration that refer to its arrays. */

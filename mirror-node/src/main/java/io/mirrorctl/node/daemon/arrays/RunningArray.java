@@ -121,8 +121,7 @@ public final class RunningArray {
   }
 
   /**
-   * Returns whether the given disk was a candidate when the array was assembled. A disk was a
-   * candidate if the request listed the disk or the search covered it.
+   * Returns whether the given disk was considered when the array was assembled, because the request listed it or the disk scan covered it.
    */
   boolean wasAssemblyCandidate(String disk, MemberDiskScanner scanner) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
@@ -192,7 +191,7 @@ public final class RunningArray {
   }
 
   /**
-   * Returns the interface for changing the array's disks, the number of disks and the array's size.
+   * Returns the interface for changing the array's members, member count and size.
    */
   public Members members() {
     return mirror.array().members();

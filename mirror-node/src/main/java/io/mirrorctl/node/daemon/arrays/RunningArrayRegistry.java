@@ -169,8 +169,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Updates the age tracking for the requests in flight on all arrays and disks, so that
-   * long-running requests can be detected.
+   * Updates the estimated age of the in-flight requests of every array and disk, so that slow requests can be detected.
    */
   public void advanceInFlightGenerations() {
     running.values().forEach(array -> array.clientDevice().inFlight().advanceGeneration());
@@ -253,7 +252,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     }
   }
 
-  /** Records that an operator has stopped an array that this node was waiting to start. */
+  /** Records an operator's stop command for an array that was still waiting to start on this node. */
   void recordOperatorStop(UUID uuid) {
     starter.degradedStartPolicy().onStoppedByOperator(uuid, false);
   }
@@ -350,9 +349,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Loads the record of damaged sectors for an array that has no checksums, so that overwriting a
-   * sector still removes it from the record. Otherwise, sectors that have since been overwritten
-   * would be listed as damaged when checksums are turned on again.
+   * Loads the record of damaged sectors if the array's checksums are off. Writes must still remove sectors from that record. Otherwise, overwritten sectors would be listed as damaged when checksums are turned on again.
    */
   private static void loadDamage(RunningArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -612,8 +609,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Stops one of several arrays, and returns the earliest failure so far. Returns null if no stop
-   * has failed.
+   * Stops one of several arrays. Returns {@code firstFailure} if it is set, and otherwise the failure of this stop, or null on success.
    */
   private static IOException stopCollectingFailure(RunningArray array, IOException firstFailure) {
     try {

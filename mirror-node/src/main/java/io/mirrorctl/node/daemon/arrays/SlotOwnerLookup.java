@@ -25,8 +25,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Finds which node occupies each bitmap slot of an array, and which resyncs, rebuilds and checks
- * other nodes are running.
+ * Finds the node that occupies each bitmap slot of an array. It also finds any resync, rebuild or check that is running on another node.
  *
  * @param self the name of this node
  */

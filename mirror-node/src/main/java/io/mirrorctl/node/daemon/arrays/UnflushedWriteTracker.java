@@ -20,8 +20,7 @@ final class UnflushedWriteTracker<T> {
   private long reportedLosses;
 
   /**
-   * The device that was last asked how often it has lost writes, or null if there is none. Its
-   * response is stored in {@link #sampledLosses}.
+   * The device whose count of write losses was read most recently, or null if there is none. The count is stored in {@link #sampledLosses}.
    */
   private T sampledDevice;
 

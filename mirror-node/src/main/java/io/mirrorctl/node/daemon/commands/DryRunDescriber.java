@@ -19,8 +19,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Human-readable descriptions of what changes would do. If a change would be refused, the
- * describing method throws the same exception as the real change.
+ * Describes what a command would do, without making the change. If a change would be refused, the dry run throws the same exception as the real command.
  *
  * <p>Threading: may be called from any thread; the methods open and read disks.
  */

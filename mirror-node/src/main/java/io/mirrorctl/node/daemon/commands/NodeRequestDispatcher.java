@@ -268,8 +268,7 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Returns the node incarnations that are waiting to be declared dead. Each map value describes
-   * what must happen before the incarnation is declared dead.
+   * Returns the node incarnations that the cluster has yet to declare dead. Each map value describes what must happen first.
    */
   private Map<Long, String> pendingDeaths() throws IOException {
     Map<Long, String> pending = new HashMap<>();

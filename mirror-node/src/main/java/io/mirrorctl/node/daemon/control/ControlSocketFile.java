@@ -82,7 +82,7 @@ public final class ControlSocketFile implements Closeable {
     return home.resolve(".mirrorctl").resolve("node.sock");
   }
 
-  /** Returns the socket path that this process uses as a node if none is configured. */
+  /** Returns the default socket path for a node that runs in this process. */
   public static Path defaultPath() {
     return defaultPath(System.getenv(), isRoot(), Path.of(System.getProperty("user.home")));
   }

@@ -17,8 +17,7 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * A catalog of the locations in which a node searches for the disks of its arrays, together with
- * the node's records of those disks. The catalog never writes.
+ * Tells a node where to search for the disks of its arrays, and which disks they used before. The catalog never writes.
  *
  * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
@@ -77,8 +76,7 @@ public record DiskCatalog(
   /**
    * The probe results from which the disks for one assemble request are selected. The disks named
    * in the request are read immediately. Other sets of disks are read only when the selection first
-   * needs them, and at most once. Lazy reading ensures that a complete array is not delayed by
-   * another array's unresponsive disk.
+   * needs them, and at most once. An array that has all its disks therefore does not wait for an unresponsive disk of another array.
    */
   final class Survey {
     private final List<String> names;
@@ -114,15 +112,14 @@ public record DiskCatalog(
       return siblings.get();
     }
 
-    /** Returns the members found on the disks that the given startup entry lists. */
+    /** Returns the members among the disks listed in an entry of the startup configuration. */
     ScannedDiskSet membersOf(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }
 
     /**
      * Returns the reasons why the array's candidate disks cannot be used. This method first checks
-     * the disks that the array had when it last ran on this node. If none of those disks is found
-     * to be unusable, the method checks the disks that the node is configured to scan.
+     * the disks that the array had when it last ran on this node. If that yields no reason, it checks the disks that the node is configured to scan.
      */
     List<String> exclusionReasons(UUID array) {
       List<String> reasons =

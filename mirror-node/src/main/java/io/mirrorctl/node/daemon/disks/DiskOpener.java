@@ -32,8 +32,7 @@ public final class DiskOpener {
   private static final String HOST = HostName.local();
 
   /**
-   * The largest minimum request size that a disk may have, because the superblock and each bitmap
-   * page must be writable individually.
+   * The upper limit for a disk's minimum I/O size. With a larger minimum, the superblock and the bitmap pages could not be written individually.
    */
   private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
@@ -44,7 +43,7 @@ public final class DiskOpener {
   private final String clientDescription;
 
   /**
-   * Creates an instance with the default user description.
+   * Creates an opener that identifies itself to disk servers as "mirrorctl".
    *
    * @param tls the TLS settings for disks at {@code nbds://} URLs
    */
@@ -88,8 +87,7 @@ public final class DiskOpener {
   }
 
   /**
-   * Opens a disk. The access mode limits what other processes may do with the disk, provided that
-   * it is a file, a block device or the export of a mirrorctl disk server. Third-party NBD servers
+   * Opens a disk. The access mode limits what other processes may do with the disk. It is enforced for files, block devices and the exports of mirrorctl disk servers. Third-party NBD servers
    * let any client write.
    *
    * @param disk the name as {@link #canonicalName} returns it
@@ -161,8 +159,7 @@ public final class DiskOpener {
   }
 
   /**
-   * Converts a disk name to a path. File names are bytes, and a search may have found names that
-   * are not valid text.
+   * Converts a disk name to a path. This can fail, because a scan may find file names that the current locale cannot represent.
    */
   private static Path path(String disk) throws IOException {
     try {

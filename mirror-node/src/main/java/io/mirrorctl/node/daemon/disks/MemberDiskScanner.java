@@ -128,9 +128,7 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether this disk has missed writes that the other disk has received. The comparison
-     * uses only the traces, which are counters in the bitmap slots that advance while the array is
-     * written. Event counts are not compared, because a crash can leave an up-to-date disk without
+     * Returns whether this disk has missed writes that the other disk has received. It compares only the write counters (traces) in the bitmap slots. Event counts are not compared, because a crash can leave an up-to-date disk without
      * the latest superblock update.
      */
     boolean lacksWritesOf(FoundMember other) {
@@ -249,7 +247,7 @@ public final class MemberDiskScanner {
             .collect(toImmutableList()));
   }
 
-  /** Returns whether this disk is among the configured or remembered ones. */
+  /** Returns whether a scan would include the given disk. */
   public boolean covers(String disk) {
     return DiskSearchPatterns.isAmong(disk, disks());
   }
@@ -268,7 +266,7 @@ public final class MemberDiskScanner {
     remembered = List.copyOf(disks);
   }
 
-  /** Returns whether any disks are configured or remembered. */
+  /** Returns whether the scanner has any locations to search, from the configuration or from {@link #setRememberedDisks}. */
   public boolean hasPatterns() {
     return !patterns.isEmpty() || !remembered.isEmpty();
   }

@@ -155,7 +155,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
             .isPresent();
   }
 
-  /** Returns whether a disk that was added after the array's creation is expected but absent. */
+  /** Returns whether this set lacks a member that was added after the array was created. */
   boolean lacksAddedDisks() {
     return missingDevNumbers().stream()
         .anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
@@ -265,8 +265,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Returns members of the array that the request did not name, for example because a reboot
-   * renamed the block devices. No operator has confirmed these disks, so a disk is returned only if
-   * there is evidence that it is not a clone of a member. A clone that was mistaken for the member
+   * renamed the block devices. No operator has confirmed these disks, so each needs evidence that it is the original and not a clone. A clone that was mistaken for the member
    * would be overwritten, or served as if it were up to date. Clones go undetected if all original
    * disks are missing and each has a clone on this host.
    *
@@ -291,9 +290,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the scan found more local disks than the array had when it last ran. If so, the
-   * extra disk is normally exported by a disk server on this host, and that server has not started
-   * yet. If the node opened that disk directly, the disk server could no longer open it.
+   * Returns whether the scan found more local disks than the array had when it last ran. If so, the extra disk presumably belongs to a disk server on this host that has not started yet. If the node opened that disk directly, the disk server could no longer open it.
    */
   private boolean includesServedDisk(List<String> recordedDisks) {
     long served = recordedDisks.stream().filter(NbdUri::hasNbdScheme).count();

@@ -27,7 +27,7 @@ public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
 
   /**
-   * The name of the logger that describes incidents from start to end. The INFO lines of this
+   * The name of the logger that records when incidents begin, change and end. The INFO lines of this
    * logger are shown by default.
    */
   public static final String INCIDENT_LOG = "io.mirrorctl.incidents";

@@ -78,7 +78,7 @@ final class AsyncProbeResultCache<T> {
     }
   }
 
-  /** Returns a finding if the result is too old to be trusted. */
+  /** Returns a health finding if the cached result is too old to be trusted. */
   Optional<HealthFinding> overdue() {
     Exception cause = failure;
     return env.millis() - succeededMillis < interval.toMillis() + OVERDUE_MILLIS

@@ -21,11 +21,7 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> offlineNodes, boolean hasSharedArrays) {
   /**
-   * Returns a copy of the new snapshot that still lists the nodes that are being removed from the
-   * cluster. While a regroup (a membership change) pauses I/O, the unresponsive nodes from the
-   * previous snapshot are kept in the result. Otherwise a dead node would be missing from reports
-   * during the regroup. The node is removed from the view when the regroup starts, but is recorded
-   * as lost only when the regroup ends.
+   * Adds the nodes that are being removed from the cluster to the new snapshot. A dead node leaves the node list when the membership change starts, but is recorded as lost only when the change ends. In between, it would be missing from reports. While the change pauses I/O, this method therefore carries over the unresponsive nodes from the previous snapshot.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -111,7 +107,7 @@ record ClusterHealthCheck(
         .or(() -> cluster.hold().map(_ -> "the nodes are agreeing on a membership change"));
   }
 
-  /** Returns a sentence for each node whose problems are unknown or outdated. */
+  /** Returns a message for each node whose health report is missing or outdated. */
   List<String> stalenessNotes(Set<Long> reporting) {
     if (!isConnected()) {
       return List.of(

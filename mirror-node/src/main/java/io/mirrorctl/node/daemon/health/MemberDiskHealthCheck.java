@@ -34,7 +34,7 @@ final class MemberDiskHealthCheck {
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
   /**
-   * The result of the disk checks that run in the background because their system calls can block.
+   * The result of inspecting one disk. The inspection runs in the background, because its system calls can block.
    */
   private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
@@ -97,7 +97,7 @@ final class MemberDiskHealthCheck {
   }
 
   /**
-   * Updates the probes of all open disks of the array. Faulty disks are included, because a full
+   * Starts a background inspection of each open disk of the array, if one is due. Faulty disks are included, because a full
    * file system may be the reason for their failure.
    */
   private void refreshProbes(ArrayStatus status) {

@@ -27,8 +27,7 @@ import java.util.TreeMap;
 
 /**
  * A directory of the NBD addresses and disk servers of a cluster's nodes. Each node publishes its
- * own record when it starts. A record remains even when its node is down, so that a host that
- * attaches an array learns the addresses of all nodes.
+ * own record when it starts. The record remains while the node is down, so a host always learns the addresses of all nodes when it attaches an array.
  */
 public final class NodeAddressRegistry {
   private static final System.Logger LOG = System.getLogger(NodeAddressRegistry.class.getName());
@@ -86,8 +85,7 @@ public final class NodeAddressRegistry {
   }
 
   /**
-   * Returns the address at which other hosts reach the given listening address. Returns empty for a
-   * local address, such as loopback, which would lead another host to a different server.
+   * Converts a listening address to one that other hosts can connect to. Returns empty if the address is valid only on this host, such as a loopback address.
    */
   static Optional<Endpoint> advertisedAddress(Endpoint address) {
     if (!(address instanceof Endpoint.Tcp(String host, int port)) || host.equals("localhost")) {

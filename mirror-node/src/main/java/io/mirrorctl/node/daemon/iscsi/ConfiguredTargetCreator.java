@@ -22,7 +22,7 @@ final class ConfiguredTargetCreator {
 
   /**
    * Creates the configured targets. An array that is not running yet is mapped as a LUN when it
-   * starts. Closing the returned handle stops waiting for missing arrays.
+   * starts. Close the returned handle to stop waiting for such arrays.
    */
   static Closeable create(TargetConfigApplier configApplier, EventFeed events, Env env)
       throws IOException {

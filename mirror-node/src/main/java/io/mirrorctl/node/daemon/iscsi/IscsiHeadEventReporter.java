@@ -31,7 +31,7 @@ final class IscsiHeadEventReporter {
   private final Map<String, String> masters = new HashMap<>();
 
   /**
-   * The peer whose interlink has been reported as down, or empty if no reported outage is ongoing.
+   * The peer that was reported as unreachable over the interlink. Empty if no outage was reported, or if it has ended.
    */
   private Optional<String> reportedDown = Optional.empty();
 

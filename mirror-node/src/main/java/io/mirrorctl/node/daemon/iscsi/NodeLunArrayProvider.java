@@ -36,7 +36,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   private final Optional<ClusterMembership> membership;
   private final Env env;
 
-  /** The admission checks of all LUNs of this node. */
+  /** The checks that decide whether this node's LUNs may use their arrays. */
   private final Set<AdmissionCheck> admissionChecks = ConcurrentHashMap.newKeySet();
 
   NodeLunArrayProvider(
@@ -55,7 +55,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * Maintains the LUN label of an array. An array may have a label even if this node does not serve
+   * Updates the LUN label of a newly assembled array, so that the label stays valid even if this node crashes. An array may have a label even if this node does not serve
    * it as a LUN. The label is needed if the array is later mapped with {@code target map}.
    */
   private static void maintainLabel(RunningArray array) {
@@ -215,8 +215,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * The LUN labels of the arrays that this node uses. Each label is stored on the array's disks, in
-   * the note area.
+   * The LUN labels of the arrays that this node uses. Each label is stored in a metadata area on the array's disks.
    */
   private record DiskLabels(
       String node, RunningArrayRegistry arrays, Optional<ClusterMembership> membership)

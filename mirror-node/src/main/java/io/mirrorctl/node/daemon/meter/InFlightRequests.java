@@ -78,8 +78,7 @@ public final class InFlightRequests {
   }
 
   /**
-   * Returns the number of in-flight requests in a generation. The result is never too low, because
-   * this method reads the completion count before the start count.
+   * Returns the number of in-flight requests in a generation. The count of completed requests is read before the count of started ones, so a race can only make the result too high.
    */
   private long count(int generation) {
     long completedCount = completed[generation].sum();

@@ -174,7 +174,7 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /**
-   * Performs the update. The update is counted as a write if it changed the data, and as a read
+   * Forwards a read-modify-write request. It counts as a write if it changed the data, and as a read
    * otherwise.
    */
   @Override

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The causes of a device's failed requests, which are kept until there is evidence that the device
+ * Remembers why a device's requests failed, until there is evidence that the device
  * works again. A period without errors is not sufficient evidence, because a client that has
  * received an error often stops sending requests.
  *
@@ -23,9 +23,7 @@ public final class RequestFailureTracker {
   private static final Duration QUIET_PERIOD = Duration.ofSeconds(10);
 
   /**
-   * The latest failure of each kind of request (read, write or flush). Each key is the latency
-   * histogram for one kind of request; the histogram also counts the successful requests of that
-   * kind.
+   * The latest failure of each kind of request (read, write or flush). The key is that kind's latency histogram, whose count shows whether a request has succeeded since.
    */
   private final Map<LatencyHistogram, LastFailure> latest = new ConcurrentHashMap<>();
 

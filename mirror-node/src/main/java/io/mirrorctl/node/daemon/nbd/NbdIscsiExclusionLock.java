@@ -20,11 +20,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.IntFunction;
 
 /**
- * The cluster lock that prevents NBD clients and iSCSI initiators from writing to the same array.
- * The lock is named {@code users} in the array's lockspace. A node holds the lock in CW mode if its
- * NBD clients may write. A node holds the lock in PR mode if it knows that the array is a LUN. PR
- * is incompatible with CW. After a node's clients have disconnected, the node keeps CW until
- * another node requests PR, so that the clients can reconnect without a lock request.
+ * The cluster lock that prevents NBD clients and iSCSI initiators from both writing to the same array.
+ * The lock is named {@code users} in the array's lockspace. A node holds it in concurrent write (CW) mode if its NBD clients may write. It uses protected read (PR) mode if it knows that the array is a LUN. The two modes are incompatible. An idle node keeps CW until another node requests PR, so its clients can reconnect without a lock request.
  *
  * <p>Threading: safe to call from any thread. Only {@link #acquire}, {@link #awaitReserved} and
  * {@link #release} block.
@@ -32,7 +29,7 @@ import java.util.function.IntFunction;
 final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private static final String RESOURCE = "users";
 
-  /** How long other nodes have to release a CW lock that their clients do not need. */
+  /** How long to wait for other nodes to release their unused concurrent write (CW) locks. */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
@@ -112,7 +109,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Waits until it is known whether an NBD client may write to the array. The answer is NO only if
+   * Waits until it is known whether an NBD client may write to the array. Access is denied only if
    * this node knows that the array is a LUN. A protected read (PR) lock on another node does not
    * prove that the array is a LUN. The node that holds that lock may have died, or its attempt to
    * create the LUN may still fail.

@@ -8,8 +8,7 @@ import java.util.Map;
 import java.util.regex.Pattern;
 
 /**
- * A builder for the command line that starts another {@code mirrorctl} process with the same Java
- * runtime and class path as this process.
+ * Builds the command line for another {@code mirrorctl} process. That process uses the same Java runtime and class path as this one.
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */

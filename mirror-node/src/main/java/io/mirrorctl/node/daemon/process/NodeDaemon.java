@@ -414,7 +414,7 @@ public final class NodeDaemon implements Closeable {
   /**
    * Terminates the node without leaving the cluster. To the other nodes, and on the disks of
    * clustered arrays, it looks as if the process had been killed. The node's I/O has ended when
-   * this method returns. This method stops the arrays that are not shared with other nodes.
+   * this method returns. Arrays that are not shared with other nodes are stopped normally.
    */
   public synchronized void kill() {
     if (closed) {

@@ -31,7 +31,7 @@ final class NodeStarter {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * The time after which no new attempt begins, in milliseconds since startup began. The last
+   * How long the node keeps making new attempts to start, in milliseconds. The last
    * attempt takes at most one more minute to join the cluster or fail.
    */
   private static final long RETRY_WINDOW_MILLIS = 60_000;
@@ -68,7 +68,7 @@ final class NodeStarter {
   }
 
   /**
-   * Returns the final startup failure. A node that never began serving is not restarted
+   * Wraps the last startup failure in an error that tells the operator to start the node again. A node that never began serving is not restarted
    * automatically.
    */
   private static IOException finalFailure(IOException failure) {

@@ -36,7 +36,7 @@ public final class SystemdNotifier {
   private static final int MAX_NAME_BYTES = 107;
 
   /**
-   * The message that moves the stop deadline to 150 seconds after the message is received. Repeated
+   * The message that gives this process 150 seconds to stop, counted from when systemd receives it. Repeated
    * extensions do not add up.
    */
   private static final String EXTEND_TIMEOUT =

@@ -108,8 +108,7 @@ final class HttpConnection {
   /**
    * Returns whether the server is waiting for the client. The server waits when the request is
    * incomplete or the client is not reading the response. The server also waits when a client, such
-   * as a streaming client, stays connected after the response. This method returns false if the
-   * client's data has arrived but is still unread because this host is busy.
+   * as a streaming client, stays connected after the response. If a busy server has not yet read a request that has arrived, the result is false.
    */
   boolean isWaitingForClient() {
     if (streaming) {

@@ -55,8 +55,7 @@ public final class HttpEndpoint implements Closeable {
       Response.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
-   * How long a new connection is protected from eviction, because its request may still be in
-   * transit.
+   * The minimum age at which a connection may be closed to make room for another. The request of a younger connection may still be in transit.
    */
   private static final long EVICTION_GRACE_MILLIS = 100;
 

@@ -20,8 +20,7 @@ import java.util.Map;
 final class MetricSampleCollector {
   /**
    * The samples, keyed by metric and then by labels. An array that goes offline during collection
-   * may produce two samples with the same labels. If two samples have the same labels, the map
-   * keeps the later one.
+   * may produce two samples with the same labels. The map keeps the later one.
    */
   private final Map<Metric, Map<Labels, Double>> values = new LinkedHashMap<>();
 

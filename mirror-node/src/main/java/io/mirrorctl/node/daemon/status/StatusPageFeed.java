@@ -132,7 +132,7 @@ final class StatusPageFeed {
       }
     }
 
-    /** Returns the hash of the contents of the only element with the given tag. */
+    /** Hashes the contents of an HTML element for the content security policy. The tag must occur only once in the page. */
     private static String hash(String html, String tag) {
       String begin = "<" + tag + ">";
       String inside =

@@ -11,7 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A snapshot of the node state from which wait chains are built. Times are in milliseconds.
+ * A snapshot of a node's state, used to explain why operations are blocked. Times are in milliseconds.
  *
  * @param self the name of the node
  * @param cluster the state of the cluster, or empty if the node is standalone or its membership
@@ -70,7 +70,7 @@ record BlockedIoStateSnapshot(
       List<SlotAwaitingTakeover> pendingTakeovers) {}
 
   /**
-   * A slot that is waiting for a takeover.
+   * A dead node's bitmap slot that another node has yet to take over.
    *
    * @param node the node that held the slot
    * @param minWaitMillis the time since this node first saw the slot waiting

@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Builds the wait chains that concern the node as a whole and therefore affect all its arrays; see
+ * Explains the waits that affect the whole node, and therefore all its arrays; see
  * {@link WaitChainBuilder}.
  */
 record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
@@ -115,7 +115,7 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   }
 
   /**
-   * Returns a blocked operation for each node that is presumed down but has not been declared dead
+   * Returns a report entry for each node that is presumed down but has not been declared dead
    * yet.
    */
   private static List<BlockedOperation> pendingTakeover(ClusterSnapshot cluster) {
