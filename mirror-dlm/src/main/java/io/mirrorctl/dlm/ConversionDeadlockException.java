@@ -6,7 +6,7 @@ import java.io.IOException;
 /**
  * Thrown when a lock conversion would deadlock. The conversion would have to queue behind an
  * earlier request, which is itself waiting for this handle's lock. For example, this deadlock
- * occurs when two readers both upgrade. The handle keeps its mode.
+ * occurs when two readers both upgrade. The lock remains held in its previous mode.
  */
 public final class ConversionDeadlockException extends IOException {
   private static final long serialVersionUID = 1;

@@ -47,7 +47,7 @@ final class LocalLockQueue {
   private final Env env;
   private final Set<LockHandle> holders = new HashSet<>();
 
-  /** Conversions, value updates and NL requests, which overtake the waiting requests. */
+  /** The requests that are served first: mode conversions, value updates and null (NL) mode requests. */
   private final Deque<LocalLockRequest> priority = new ArrayDeque<>();
 
   private final Deque<LocalLockRequest> waiting = new ArrayDeque<>();
@@ -63,8 +63,7 @@ final class LocalLockQueue {
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that this node will retry later, because waiting for it now would deadlock. The
-   * deadlock would involve another process that is waiting for this node to downgrade its lock.
+   * A request that this node will retry later, because waiting for it now would deadlock. The request would wait for another process, which is itself waiting for this node to downgrade the lock.
    */
   private @Nullable LockRequest deferred;
 
@@ -143,8 +142,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Returns a future that completes when all earlier releases and withdrawals are visible to other
-   * processes.
+   * Returns a future that completes once other processes can see all lock releases and request cancellations made so far.
    */
   synchronized CompletableFuture<Void> settled() {
     return settled;
@@ -290,9 +288,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The new request never asks
-   * for less than the mode that this node already holds. If the lock is granted too late to be
-   * used, a downgrade can therefore restore the previous mode.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode always includes the one that this node already holds. If the grant arrives after the caller has given up, a simple downgrade can therefore undo it.
    */
   private LockRequest toClusterRequest(LocalLockRequest request) {
     return new LockRequest(
@@ -359,8 +355,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Admits a request, together with any new requests directly behind it in the queue whose modes
-   * are compatible.
+   * Grants a request. Compatible new requests directly behind it in the queue are granted too.
    */
   private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);

@@ -50,8 +50,7 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token, which is greater than that of every earlier holder that held this
-   * lock in an incompatible mode. Send the token with each request to the protected resource. The
+   * Returns the fencing token. It is greater than the token of every earlier, conflicting grant of this lock. Send the token with each request to the protected resource. The
    * resource should reject tokens lower than the highest token that it has seen. A conversion may
    * increase the token.
    */
@@ -86,8 +85,7 @@ public final class LockHandle implements AutoCloseable {
 
   /**
    * Returns whether the lock's value is valid. The value becomes invalid if a process dies while it
-   * holds the lock in mode PW or EX, and stays invalid until the value is set again. An invalid
-   * value is still intact, but the operation that it describes may be incomplete.
+   * holds the lock in mode PW or EX, and stays invalid until the value is set again. The bytes of an invalid value are not corrupted, but the dead process may not have finished the work that they describe.
    */
   public boolean isValueValid() {
     return value.valid();

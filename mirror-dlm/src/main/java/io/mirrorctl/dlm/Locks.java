@@ -149,8 +149,7 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Releases all locks. Open handles are notified that their locks are lost, and waiting calls of
-   * {@link #acquire} throw {@link IllegalStateException}. Further calls have no effect.
+   * Releases all locks. Open handles are notified that their locks are lost. Any blocked call to {@link #acquire} throws {@link IllegalStateException}. Further calls have no effect.
    */
   @Override
   public void close() {

@@ -34,8 +34,7 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The application counts as idle only from the last
-   * reply onward, so time spent waiting for ZooKeeper is excluded.
+   * Records the time of a reply from ZooKeeper. The gap before the next lock request is measured from this time, so a slow reply does not make the application look idle.
    */
   void onReply(long nowMillis) {
     lastActivityMillis = nowMillis;

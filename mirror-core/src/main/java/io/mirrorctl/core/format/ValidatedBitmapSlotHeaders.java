@@ -6,7 +6,7 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The headers of all slots of a member, validated against its superblock and against each other.
+ * The headers of all bitmap slots on a member disk, validated against its superblock and against each other.
  *
  * @param reads the result for each slot, by slot number
  * @param area the location of the slots, if the header of slot 0 is valid
@@ -59,7 +59,7 @@ record ValidatedBitmapSlotHeaders(
     return new ValidatedBitmapSlotHeaders(kind, reads.build(), Optional.of(area));
   }
 
-  /** Returns whether any known slot overlaps the given device sectors. */
+  /** Returns whether the given device sectors overlap a bitmap slot whose location is known. */
   boolean overlaps(SectorRange sectors, Superblock s) {
     if (!reads.isEmpty()
         && MdLocklessBitmapDetector.isLockless(reads.getFirst())
@@ -129,8 +129,7 @@ record ValidatedBitmapSlotHeaders(
   /**
    * Returns whether the bitmap slots are at the same locations for both array sizes. A crash during
    * a resize can leave some slot headers with the old size and others with the new one. If the
-   * slots have not moved, a header with either size is accepted. An accepted header is valid only
-   * for the chunks within the smaller size.
+   * slots have not moved, a header with either size is accepted. It then applies only to the chunks that exist at both sizes.
    */
   private static boolean haveSameLayout(long sectors, long otherSectors, long chunkBytes) {
     return sectors == otherSectors

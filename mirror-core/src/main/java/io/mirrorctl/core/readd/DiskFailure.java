@@ -11,8 +11,7 @@ package io.mirrorctl.core.readd;
  */
 public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
-   * The maximum amount by which a member's event count can trail the array's after interrupted
-   * membership changes.
+   * How far a disk's event count can lag behind the array's. The lag arises when changes to the array's members are interrupted.
    */
   public static final int MAX_LAG = 2;
 

@@ -30,7 +30,7 @@ public enum DiskFailureCause {
     this.description = description;
   }
 
-  /** Returns the cause that corresponds to the I/O error for which a member is marked as faulty. */
+  /** Classifies the I/O error that made a member fail. */
   public static DiskFailureCause of(IOException error) {
     return switch (DeviceException.kindOf(error)) {
       case GONE, TIMEOUT, VOLATILE_LOSS -> UNREACHABLE;
@@ -50,7 +50,7 @@ public enum DiskFailureCause {
     return compareTo(other) >= 0 ? this : other;
   }
 
-  /** Returns a human-readable clause in which "it" is the disk. */
+  /** Describes the cause for use in a message. The text refers to the disk as "it". */
   public String description() {
     return description;
   }

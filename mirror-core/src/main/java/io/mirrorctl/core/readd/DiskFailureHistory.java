@@ -74,7 +74,7 @@ public record DiskFailureHistory(
 
   /**
    * Returns whether the disk is flapping, which means that it has become unreachable too often.
-   * Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
+   * Flapping matters because clients stall until the disk times out. A planned restart or a full disk causes no timeout, so neither is treated as flapping.
    */
   private boolean isFlapping() {
     return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RE_ADDS;
@@ -122,9 +122,7 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Returns a copy in which the failure also covers event counts up to the given one. An
-   * interrupted re-add may leave that event count on the disk, and the recorded failure must still
-   * match the disk afterwards.
+   * Returns a copy that extends the failure's range of event counts up to {@code events}. An interrupted re-add may leave that count in the disk's superblock. Without the wider range, the disk would appear to have been used since it failed.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

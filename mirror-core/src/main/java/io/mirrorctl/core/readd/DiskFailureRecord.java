@@ -45,7 +45,7 @@ public record DiskFailureRecord(
     return disks.stream().filter(entry -> entry.disk().uuid().equals(device)).findFirst();
   }
 
-  /** Returns the disk that had this number most recently, or a placeholder. */
+  /** Returns the disk that last had this device number, or a placeholder if none is recorded. */
   public DiskId diskWithNumber(int number) {
     return disks.stream()
         .filter(entry -> entry.disk().number() == number)
@@ -85,8 +85,7 @@ public record DiskFailureRecord(
   }
 
   /**
-   * Applies a change to a disk's entry. If the entry now describes a different failure or cause
-   * than the caller saw, it is left unchanged.
+   * Applies a change to a disk's entry. Does nothing if the entry's failure or cause has changed since the caller read it.
    */
   public DiskFailureRecord update(
       DiskFailureHistory seen, UnaryOperator<DiskFailureHistory> change) {

@@ -20,7 +20,7 @@ public record DiskId(UUID uuid, int number, String name) {
     return new DiskId(superblock.deviceUuid(), superblock.devNumber(), name);
   }
 
-  /** Returns a placeholder for a missing member of which only the number is known. */
+  /** Returns a placeholder for a missing disk that is known only by its device number. */
   public static DiskId unidentified(int number) {
     return new DiskId(new UUID(0, number), number, "disk number " + number);
   }

@@ -8,21 +8,19 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A monitor that watches one disk after it has failed. Each failure has its own monitor. The
- * monitor tracks how long the disk has been readable since it came back, and the earliest time for
- * the next re-add attempt. Probes run in the background, one at a time, so that a hung disk does
+ * A monitor that watches one disk after it has failed. Each failure has its own monitor. It tracks how long the disk has been readable again, and when the next re-add attempt is due. Probes run in the background, one at a time, so that a hung disk does
  * not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */
 public final class FailedDiskMonitor {
-  /** The probe interval for a disk that is stable but cannot be re-added yet. */
+  /** How often to recheck a disk that responds reliably but cannot be re-added yet. */
   private static final long RECHECK_INTERVAL_MILLIS = 10_000;
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
   /**
-   * The backoff for a full disk. A full disk is retried more often, because nothing signals that
+   * The backoff for a full disk. It is retried more often than other failed disks, because nothing signals that
    * space was freed.
    */
   private static final Backoff NO_SPACE_BACKOFF =

@@ -23,9 +23,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node computes checksums before it releases the cluster's resync permit (the
-   * exclusive right to copy data). Without this limit, other nodes would never get to compute their
-   * checksums, because checksum work cannot preempt the permit's holder.
+   * How long this node may hold the cluster's resync lock to compute checksums. Other nodes need the same lock for their own checksums, and cannot interrupt this node to get it. Without a limit, they would starve.
    */
   private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 

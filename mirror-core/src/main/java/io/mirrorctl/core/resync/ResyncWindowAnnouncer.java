@@ -13,13 +13,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An announcer that notifies other nodes of the resync windows of one sync action. A resync window
+ * Notifies the other nodes of each resync window as a sync action advances through the array. A resync window
  * is the range that this node is copying, and other nodes do not write in it. While the current
  * window is being copied, the next window is announced in advance (decision 9).
  *
  * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
- * call to the announcer. Those ranges are protected even if announcing them in advance failed, or
- * if different ranges were announced. As soon as this node starts on one window, a background task
+ * call to the announcer. This guarantee holds even if the advance announcement failed or named different ranges. As soon as this node starts on one window, a background task
  * announces the next one. Any further announcement waits for that background task, so at most one
  * announcement is in flight.
  *
@@ -47,8 +46,7 @@ sealed interface ResyncWindowAnnouncer {
 
   /**
    * Prepares for a pause that the rate limiter requires, and returns how long to pause. After the
-   * pause, copying continues at {@code position}. The resync window is released before a pause, so
-   * that other nodes do not wait for an idle window.
+   * pause, copying continues at {@code position}. The resync window is released before a pause, so that it does not block other nodes' writes while nothing is being copied.
    */
   long prepareToPause(long nanos, long position) throws IOException;
 
@@ -106,8 +104,7 @@ sealed interface ResyncWindowAnnouncer {
     private boolean consecutive = true;
 
     /**
-     * The announcement in flight, whose result is its duration in nanoseconds; null if there is
-     * none.
+     * The announcement in flight, or null if there is none. The future returns how many nanoseconds it took.
      */
     private CompletableFuture<Long> pendingAnnouncement;
 

@@ -92,7 +92,7 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Passes the scrub position to the damage log, which saves it within seconds or when the array
+   * Records how far the scrub has progressed. The position is saved in the array's log of damaged data within seconds or when the array
    * stops.
    */
   private void checkpoint() {

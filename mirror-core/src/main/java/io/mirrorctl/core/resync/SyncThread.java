@@ -35,8 +35,7 @@ public final class SyncThread implements AutoCloseable {
   private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * How often the sync thread, while it is throttled, checks whether a repair on any node is
-   * waiting for the resync permit.
+   * How often a throttled sync thread wakes up to check whether it is holding up a repair on any node.
    */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 

@@ -42,8 +42,7 @@ import java.util.stream.Collectors;
  * one event at a time, on threads that may block.
  *
  * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its
- * answer. If only this node loses a disk server at that moment, it keeps waiting for the server and
- * is ejected after 35 s.
+ * answer. If it alone loses its connection to a disk server at that moment, it keeps waiting for the server. It then fails to answer and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ArrayMessageHandler.class);
@@ -78,15 +77,12 @@ final class ArrayMessageHandler implements MessageListener {
   private int holderSlot = -1;
 
   /**
-   * Whether this node is no longer a cluster member. A halted node answers no messages, because its
-   * I/O may still be in flight.
+   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight. It answers no messages, because an answer could be taken to mean that its I/O has stopped.
    */
   private volatile boolean halted;
 
   /**
-   * Whether another node has completed a change of members since this node closed the array. In the
-   * course of that change, all nodes learn that this node's writes may not have reached every
-   * member. Accessed only on the sequential executor.
+   * Whether all nodes have learned that this node's writes may have missed a disk. After this node closes the array, they learn it during the next change of member disks. Accessed only on the sequential executor.
    */
   private boolean lossReported;
 

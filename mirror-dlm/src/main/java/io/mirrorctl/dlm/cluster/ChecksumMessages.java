@@ -18,9 +18,9 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
+ * Encodes and handles the messages that nodes exchange about checksums; see docs/reference/formats.md.
  *
- * <p>The proposals are sent as {@link Application} messages, because earlier releases can decode
+ * <p>They are sent as {@link Application} messages, because earlier releases can decode
  * and refuse that message type. A new message type would be unsafe in a cluster that still has
  * nodes of an earlier release. If a sender dies, any node may have to finish delivering its
  * message, and an older node would halt on an unknown type. The reply to a query is encoded as a

@@ -286,8 +286,7 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. A loss is counted immediately, even if the
-   * flush that failed is still waiting for the disks to be probed.
+   * Returns the number of times that writes were lost. The count rises immediately, although the failed flush may not return until the disks have been probed.
    */
   @Override
   public long losses() {

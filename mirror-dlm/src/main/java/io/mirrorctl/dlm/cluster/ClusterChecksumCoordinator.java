@@ -162,7 +162,7 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns whether a proposed change would reach every member of the lockspace. A node that has
+   * Returns whether a proposed change would reach every node in the lockspace. A node that has
    * just joined starts to receive proposals only after it has held the {@code token} lock once.
    */
   private boolean allMembersListen(ArrayTokenLock.Handle held) throws IOException {

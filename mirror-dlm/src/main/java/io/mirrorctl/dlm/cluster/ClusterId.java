@@ -15,7 +15,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The UUID by which the nodes of a cluster recognize each other on the disks. The first node
+ * The UUID that identifies a cluster in on-disk records. It lets a node recognize the records of its own cluster. The first node
  * creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses
  * other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
  */

@@ -18,8 +18,7 @@ import java.util.function.UnaryOperator;
 
 /**
  * A counter of how often nodes have joined the cluster. A join is counted only if the joining node
- * maintains the {@link InSyncDisksRecord}. Every join gets the next incarnation number, so
- * comparing the count with these numbers reveals joins that were not counted. An uncounted join may
+ * maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments the cluster's incarnation number. The gap between that number and the count therefore reveals uncounted joins. An uncounted join may
  * come from a node that runs an earlier release. Earlier releases can change an array's members
  * without updating the record of in-sync disks.
  *
@@ -47,8 +46,7 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes a node's stored join count. A damaged entry is treated as empty, which is also the
-     * state of a node that has only ever run an earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had only ever run an earlier release.
      */
     static JoinCount decode(ClusterTextRecord stored) {
       try {
@@ -84,7 +82,7 @@ final class ClusterJoinCounter {
     this.records = new ClusterTextRecordStore(node, "joins");
   }
 
-  /** Counts this incarnation, unless it has been counted already. */
+  /** Counts this node's latest join, unless it has been counted already. */
   void register() throws IOException {
     long own = standing.incarnation();
     update(

@@ -270,7 +270,7 @@ public final class ClusterNode implements AutoCloseable {
     return new Incarnation(standing.node(), standing.incarnation());
   }
 
-  /** Returns the UUID by which the nodes of this cluster recognize each other on the disks. */
+  /** Returns the UUID that identifies this cluster in on-disk records. */
   public UUID clusterId() {
     return owner.orElseThrow().ensemble();
   }
@@ -408,7 +408,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Stops all arrays and then calls the membership service. Returns the failure, if there was one.
+   * Stops all arrays, and then announces this node's departure through the given membership call. Returns the failure, if there was one.
    */
   private Optional<IOException> depart(
       Supplier<CompletableFuture<ServiceResult>> service, String what) throws IOException {
@@ -455,17 +455,17 @@ public final class ClusterNode implements AutoCloseable {
     return loop;
   }
 
-  /** Registers the fence of an array, so that dead nodes are fenced on its disks from now on. */
+  /** Registers an array's fencer, so that dead nodes are fenced on its disks from now on. */
   void registerFencer(DiskServerNodeFencer fence) {
     fencers.add(fence);
   }
 
-  /** Unregisters the fence of an array. */
+  /** Unregisters an array's fencer. */
   void unregisterFencer(DiskServerNodeFencer fence) {
     fencers.remove(fence);
   }
 
-  /** Returns the late writes of this node's earlier incarnations. */
+  /** Returns the registry of writes that completed after an earlier lease of this node had expired. */
   LateWriteRegistry lateWriteRegistry() {
     return context.lateWrites();
   }

@@ -53,7 +53,7 @@ final class ClusterRangeLock {
   private static final int HANDOVER_COST_POINTS = 64;
 
   /**
-   * The number of transferred bytes that add one point to the estimated cost of a request. For
+   * A request's estimated cost rises by one point each time it transfers this many bytes. For
    * comparison, executing a small request on behalf of another node costs one point.
    */
   private static final int BYTES_PER_POINT = 16 << 10;
@@ -142,7 +142,7 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Enters the range if that is possible without waiting. If this method returns true, the caller
+   * Obtains access to the range if that is possible without waiting. If this method returns true, the caller
    * must call {@link #exit}.
    */
   boolean tryEnter(LockMode mode, long bytes) {
@@ -215,7 +215,7 @@ final class ClusterRangeLock {
     }
   }
 
-  /** Returns whether a request can enter immediately. The caller must hold the guard. */
+  /** Returns whether a request can access the range immediately. The caller must hold the {@code guard} lock. */
   private boolean canEnter(LockMode mode) {
     return requestedMode.isEmpty()
         && blockedPeerMode.isEmpty()
@@ -281,8 +281,7 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Rechecks for unfinished atomic writes after a dead node's slot has been taken over, and admits
-   * waiting threads if there are none.
+   * Called when a dead node's slot has been taken over. Lets waiting threads proceed if the range no longer contains an unfinished atomic write.
    */
   void onSlotTakenOver() {
     guard.lock();
@@ -309,8 +308,7 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Starts the next lock operation, or admits each waiting thread whose mode is covered by the held
-   * lock. The caller must hold the {@code guard} lock.
+   * Requests the next change of lock mode, or lets the waiting threads proceed if the current mode is sufficient. The caller must hold the {@code guard} lock.
    */
   private void advance() {
     if (requestedMode.isPresent()) {

@@ -50,7 +50,7 @@ final class ClusteredArrayJoiner {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusteredArrayJoiner.class);
 
   /**
-   * The version of the data that nodes exchange in messages and on the members. Different versions
+   * The protocol version. It covers both the messages between nodes and the data that they share on disk. Different versions
    * are incompatible.
    */
   private static final String PROTOCOL = "2";
@@ -179,8 +179,7 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace and waits until that has completed. The wait is needed because this node
-   * may rejoin the lockspace without starting a new incarnation.
+   * Leaves the lockspace and waits until that has completed. This node stays in the cluster and may join the lockspace again, which is allowed only after it has fully left.
    */
   private void leave() {
     try {

@@ -15,8 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If
- * the record is complete, the array may start degraded without an operator's consent. A disk can be
+ * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If the check passes, the array may start degraded without an operator's consent. A disk can be
  * out of date even if its superblock matches the record of in-sync disks. For example, another
  * program may have failed one disk and written to the others without updating the record. The check
  * covers three cases:
@@ -70,13 +69,13 @@ public final class DegradedStartSafetyCheck {
     }
   }
 
-  /** Records that an operator has stopped the array on its last node. */
+  /** Records that an operator has stopped the array on the last node that was using it. */
   public void recordOperatorStop() throws IOException {
     inSyncStore.unseal();
   }
 
   /**
-   * Checks that the record of in-sync disks is complete.
+   * Checks that the record of in-sync disks has not missed any change to the array's members.
    *
    * @return the device UUIDs of the disks that hold the current data
    * @throws ArrayException if the record may be incomplete; the message gives the reason

@@ -26,7 +26,7 @@ import java.util.concurrent.RejectedExecutionException;
 final class DiskPathFailureDiagnoser {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskPathFailureDiagnoser.class);
 
-  /** How long a probe result is cached if the probe did not reach every member. */
+  /** How long a diagnosis is cached. Nothing is cached if every disk responded on the first attempt. */
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);
 
   /**
@@ -58,8 +58,7 @@ final class DiskPathFailureDiagnoser {
   private Optional<RetryDiagnosis> cachedDiagnosis = Optional.empty();
 
   /**
-   * The time at which this node began asking clients to retry the requests that failed during a
-   * brief disk outage. Guarded by this.
+   * When this node first asked clients to retry because of a brief disk outage. Guarded by this.
    */
   private long firstRetryMillis;
 
@@ -162,8 +161,7 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. Returns the future of the next queued probe if the result of the
-   * finished probe can also complete it.
+   * Records the end of a probe. If a queued probe can reuse the result, returns that probe's future for the caller to complete.
    */
   private synchronized Optional<CompletableFuture<RetryDiagnosis>> finishProbe(
       Optional<RetryDiagnosis> diagnosis) {

@@ -40,7 +40,7 @@ final class DiskServerNodeFencer {
   private final Executor io;
 
   /**
-   * Creates a fence for the given disks.
+   * Creates a fencer for the given disks.
    *
    * @param highestNode the highest possible node number
    */
@@ -53,7 +53,7 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Registers a new disk and fences all departed nodes on the disk before it is used.
+   * Registers a new disk before its first use, and makes it reject all nodes that have left the cluster.
    *
    * @throws IOException if the nodes could not be fenced yet
    */
@@ -116,8 +116,7 @@ final class DiskServerNodeFencer {
 
   /**
    * Fences every node incarnation that has ended, including those that were fenced before. Fencing
-   * is repeated because a disk may have been unreachable the first time. The node that was
-   * responsible for retrying may have left the cluster since.
+   * is repeated because a disk may have been unreachable the first time. The node that should have retried on that disk may itself have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

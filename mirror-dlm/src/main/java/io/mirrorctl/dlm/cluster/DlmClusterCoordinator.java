@@ -236,7 +236,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Sets the effects that late writes may have had. A late write is a write that completed after
+   * Records what late writes may have damaged. A late write is a write that completed after
    * this node's lease had expired. Must be called before the array is assembled.
    */
   void late(LateWriteImpact effects) {

@@ -99,8 +99,7 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records the members that this node uses to start the array. This method also marks the record
-   * as complete (sealed), unless some node runs an earlier release that does not update the record.
+   * Records the members that this node uses to start the array. It also marks the record as reliable enough for an automatic degraded start. The mark is omitted if any node runs an earlier release, which would not keep the record up to date.
    * The caller must hold the array's cluster-wide lock (the token).
    */
   void recordStart(InSyncMembers members) throws IOException {
@@ -112,8 +111,7 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Marks the record as possibly incomplete until the array is started again. The caller does not
-   * have to hold the lock that serializes changes to the array (the token).
+   * Marks the record as possibly out of date, which rules out an automatic degraded start. The mark lasts until the array is started again. The caller does not have to hold the array's cluster-wide lock.
    */
   void unseal() throws IOException {
     replace(existing -> existing.map(record -> record.withSeal(OptionalLong.empty())));
@@ -128,7 +126,7 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records a membership change that another node has made, but only if its event count is higher
+   * Records another node's change to the member disks, but only if its event count is higher
    * than the stored one.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {

@@ -41,7 +41,7 @@ record InSyncDisksRecord(
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * The maximum amount by which the event count of an up-to-date member can lag behind this record.
+   * How far an up-to-date disk's event count can lag behind this record.
    * A crash can leave a member one event behind the other members. In addition, when the array
    * starts, the record is one event ahead of the superblocks.
    */
@@ -56,7 +56,7 @@ record InSyncDisksRecord(
         members, ImmutableMap.of(), members.events(), OptionalLong.empty());
   }
 
-  /** Returns the record that replaces this one after a membership change. */
+  /** Returns the record that replaces this one after the member disks have changed. */
   InSyncDisksRecord with(InSyncMembers next) {
     Map<UUID, Long> all = new LinkedHashMap<>(dropped);
     members.disks().keySet().forEach(device -> all.put(device, members.events()));
@@ -95,10 +95,9 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. This record is
-   * ignored if no member is missing and its event count is higher than that of every listed disk.
+   * Returns whether starting the array from these disks would serve stale data. This record is ignored if all disks are present and each has a lower event count than the record.
    * The record can be newer than all disks if a start of the array failed, or if the whole array
-   * was restored from a backup. After a failed start or a full restore, no newer disk exists, so
+   * was restored from a backup. In both cases, no newer disk exists, so
    * the superblocks determine which disks are current.
    */
   boolean forbidsStartFrom(AvailableDisks disks) {

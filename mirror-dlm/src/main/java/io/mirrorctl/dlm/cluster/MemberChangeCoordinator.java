@@ -39,8 +39,7 @@ import java.util.function.Supplier;
 final class MemberChangeCoordinator {
   /**
    * The timeout for disk I/O during a change of members. It equals the timeout for replies from
-   * other nodes. Without it, a node with hung I/O could hold the lock that serializes changes to
-   * the array (the token) indefinitely.
+   * other nodes. Without it, a node with hung I/O could keep the array's cluster-wide lock indefinitely.
    */
   private static final Duration IO_TIMEOUT = ClusteredArrayJoiner.REPLY_TIMEOUT;
 
@@ -259,9 +258,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
-   * may reply early to report that a member disk is unresponsive, while its requests to that disk
-   * are still in flight. The unresponsive disk may have to stay in the array, so its requests
+   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node whose requests are stuck on an unresponsive disk may report that disk without waiting for them. The unresponsive disk may have to stay in the array, so its requests
    * cannot simply be ignored. This method therefore repeats the pause request until no node reports
    * another unresponsive disk.
    */
@@ -278,7 +275,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees on the set of members with the other nodes. If no other in-sync member would remain, the
+   * Agrees with the other nodes on which disks remain members of the array. If no other in-sync member would remain, the
    * failing members stay in the array, and all nodes must wait for them to respond.
    */
   private Committed agree(ArrayTokenLock.Handle held, ArrayControl array, Set<Integer> failing)
@@ -302,8 +299,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns the given members if the array can run without them, and an empty set otherwise. The
-   * nodes keep waiting for members that the array needs.
+   * Returns the given members if the array can run without them, and an empty set otherwise. If the array needs an unresponsive disk, the nodes keep waiting for it.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();

@@ -39,8 +39,7 @@ final class NewDiskFencingGuard {
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * How long the result of a disk search is kept, so that the node that is adding the disk can ask
-   * for it again.
+   * How long the result of a disk search is kept, in case the requesting node asks again.
    */
   private static final Duration RESULT_RETENTION = Duration.ofMinutes(1);
 
@@ -50,8 +49,7 @@ final class NewDiskFencingGuard {
   private final PeerAddedDiskFinder finder;
 
   /**
-   * The searches for new disks that are still running after their timeout, or whose late result has
-   * not been collected yet. The key is the disk's UUID.
+   * The disk searches that exceeded their timeout. Each is either still running or has a result that has not been collected yet. The key is the disk's UUID.
    */
   private final ConcurrentMap<UUID, CompletableFuture<PeerAddedDiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
@@ -79,8 +77,7 @@ final class NewDiskFencingGuard {
   }
 
   /**
-   * Wraps a disk so that every access requires a valid lease. Closing the wrapper also removes the
-   * disk from the set of disks on which dead nodes are fenced.
+   * Wraps a disk so that every access requires a valid lease. Once the wrapper is closed, dead nodes are no longer fenced on this disk.
    */
   LeasedDevice withLease(BlockDevice disk) {
     return new LeasedDevice(

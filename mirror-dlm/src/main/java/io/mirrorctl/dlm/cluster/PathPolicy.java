@@ -6,8 +6,7 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * The policy that determines how a node reacts when a member of a clustered array fails on that
- * node (docs/protocols/array.md, A lost path).
+ * Determines what a node does when it can no longer access a disk of a clustered array (docs/protocols/array.md, A lost path).
  *
  * @param leaves whether this node first asks if another node can reach the member. If another node
  *     can reach the member, this node stops using the array instead of failing the member for all
@@ -19,8 +18,7 @@ public record PathPolicy(boolean leaves, Duration limit) {
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
   /**
-   * The policy that makes a node stop using the array when it cannot reach a member that another
-   * node still can.
+   * If a node cannot reach a disk but another node can, the first node stops using the array.
    */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 

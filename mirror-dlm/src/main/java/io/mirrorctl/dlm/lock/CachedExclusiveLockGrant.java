@@ -6,9 +6,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. The
- * cache can be used (is <em>open</em>) only while the stored lock record shows that this node holds
- * EX and that no node is waiting. While the cache is open, any thread may acquire and release the
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. The cache is called <em>open</em> while it can be used. For that, the stored lock record must show this node as the exclusive holder, with no waiters. While the cache is open, any thread may acquire and release the
  * lock without accessing the store. To the other nodes, the lock appears to be held continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #beginBypass} and {@link #isIdle}. The
@@ -17,7 +15,7 @@ import java.util.Optional;
  */
 final class CachedExclusiveLockGrant {
   /**
-   * How soon after its release a lock must be acquired again to count as frequently used. A
+   * A lock counts as frequently used if it is reacquired within this time of its release. A
    * frequently used lock may be cached when it is next released.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
@@ -45,7 +43,7 @@ final class CachedExclusiveLockGrant {
   private long version = NO_VERSION;
 
   /**
-   * The version of the lock record after this node's last commit. This field holds no version if
+   * The version of the lock record after this node's last commit. The value is {@link #NO_VERSION} if
    * that commit was not confirmed, or if it granted the lock to another node.
    */
   private long writtenVersion = NO_VERSION;
@@ -201,8 +199,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether an exclusive (EX) grant now would count as a quick reacquisition; see {@link
-   * #isReacquired}.
+   * Returns what {@link #isReacquired} would return if the lock were granted in exclusive (EX) mode now.
    */
   boolean wouldBeReacquired(LockRecord record, int recordVersion) {
     return isExclusive(record) ? reacquired : isWithinReuseWindow(recordVersion);

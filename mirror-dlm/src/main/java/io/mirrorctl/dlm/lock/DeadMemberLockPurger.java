@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The component that purges the locks of dead members. A purge has three steps: freeze the
+ * The component that removes the locks of dead nodes from a lockspace. A purge has three steps: freeze the
  * lockspace by committing a new view, rewrite the lock records that contain dead members, and thaw
  * the lockspace. The member that freezes the lockspace performs the remaining steps immediately.
  * Another member takes over the purge if the view stays unchanged for too long. Every step is
@@ -33,8 +33,7 @@ final class DeadMemberLockPurger {
   private Optional<Loop.Timer> timer = Optional.empty();
 
   /**
-   * The version of the lockspace view in which this node froze lock grants, in order to purge the
-   * locks of dead members.
+   * The version of the lockspace view that this node committed to start a purge. That view suspends all lock grants.
    */
   private long ownFreezeVersion = NO_VERSION;
 
@@ -175,7 +174,7 @@ final class DeadMemberLockPurger {
   }
 
   /**
-   * Commits the operations, after adding a check of this node's membership in front of them.
+   * Commits the operations. The same commit first checks that this node is still in the cluster.
    *
    * @param ops the operations; the first one must concern the view
    * @param retry runs if the commit's outcome is not known, or if a record has changed since it was

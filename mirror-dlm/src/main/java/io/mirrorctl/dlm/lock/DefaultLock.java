@@ -12,8 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@link Lock}, which holds this node's state of a lock and its cached copy
- * of the resource's record.
+ * The implementation of {@link Lock}, which holds the lock's local state and a cached copy of its stored record.
  */
 final class DefaultLock implements Lock {
   private final DefaultLockspace lockspace;
@@ -77,8 +76,7 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Returns the mode that was last granted. The result ignores the lease and any mode that the node
-   * has cached.
+   * Returns the mode that was last granted. This method does not check whether the lease is valid. A lock that was released but is still cached counts as released.
    */
   Optional<LockMode> mode() {
     return granted;
@@ -289,9 +287,7 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Re-enables the callback that tells the holder when its lock blocks another owner. This method
-   * is called when the lock has no waiters and will next be granted directly, without the event
-   * loop.
+   * Re-enables the callback that tells the holder when its lock blocks another owner. Called when a lock without waiters starts to be granted from this node's cache.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
@@ -419,7 +415,7 @@ final class DefaultLock implements Lock {
 
   /**
    * Reacts to the cached lock record: reports a request that was granted, updates the lock cache
-   * and runs the blocking callback. Does nothing while the lockspace is not delivering grants, for
+   * and runs the blocking callback. Does nothing while grants are suspended, for
    * example during recovery.
    */
   void evaluateRecord() {

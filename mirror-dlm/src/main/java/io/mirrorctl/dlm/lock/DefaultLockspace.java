@@ -391,8 +391,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns this member's rank for taking over the unfinished work of other members. The member
-   * with the lowest rank goes first.
+   * Returns this node's place in line to finish work that another node has left undone. The lowest number goes first.
    */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
@@ -515,7 +514,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     }
   }
 
-  /** Halts this member because its incarnation has been revoked. */
+  /** Halts the lockspace on this node, because the node's cluster membership has been revoked. */
   @Override
   void onMembershipRevoked(String reason) {
     node.standing().membershipRevoked(reason);

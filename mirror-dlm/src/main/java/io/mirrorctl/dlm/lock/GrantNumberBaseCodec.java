@@ -6,7 +6,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The encoder and decoder of the grant number base. A grant number is the sum of this base and a
+ * Encodes and decodes the base value from which lock grants are numbered. A grant number is the sum of this base and a
  * lock record's version. The base increases when records are deleted or recreated, so that no
  * number is used twice; see docs/reference/formats.md.
  */

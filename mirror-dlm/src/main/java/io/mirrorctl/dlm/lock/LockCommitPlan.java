@@ -23,7 +23,7 @@ final class LockCommitPlan {
   private final List<Grant> grants = new ArrayList<>();
 
   /**
-   * The lock, if any, whose request this plan refuses. The commit verifies that this lock's record
+   * The lock whose request will be refused, if any. The commit verifies that this lock's record
    * is unchanged, so that an outdated cache cannot cause a refusal.
    */
   private Optional<DefaultLock> refusedLock = Optional.empty();
@@ -77,7 +77,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the lock might be held only because a node has cached it after use. The result
+   * Returns whether the lock's holder may have finished with it and merely be caching it. The result
    * is false if any request is waiting for the lock.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
@@ -86,8 +86,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Builds this member's {@link Grant} from the lock record, including the value block and the
-   * notes of the other owners.
+   * Builds this member's {@link Grant} from the lock record, including the value block and any data that the other owners have attached.
    */
   static Grant grant(LockRecord record, int version, DefaultLockspace lockspace) {
     LockOwner owner = lockspace.owner();
@@ -112,8 +111,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns this node's previous note (data for other lock owners), which is restored if its probe
-   * request is withdrawn. A probe is a request that only tests whether the lock is in use.
+   * Returns the data that this node had attached to the lock before its request. Some requests only test whether the lock is in use. Withdrawing such a request restores this data.
    */
   Bytes noteBefore() {
     return noteBefore;

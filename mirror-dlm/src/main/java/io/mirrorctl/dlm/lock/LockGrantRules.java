@@ -218,8 +218,7 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether the held mode blocks a conversion that another owner has queued. If the holder
-   * queued its own conversion behind a conversion that it blocks, the two owners would deadlock.
+   * Returns whether the held mode blocks a conversion that another owner has queued. If so, the holder must not queue behind that conversion, or each owner would wait for the other.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

@@ -28,7 +28,7 @@ final class LockOperationBatch {
   private static final int MAX_BACKOFF_MILLIS = 16;
 
   /**
-   * How long this node waits for another node to report whether a possibly cached lock is in use.
+   * How long to wait for another node to report whether it is using a lock or only caching it.
    */
   private static final Duration PROBE_TIMEOUT = Duration.ofMillis(500);
 
@@ -54,8 +54,7 @@ final class LockOperationBatch {
   private Optional<LockOutcome> abandonOutcome = Optional.empty();
 
   /**
-   * This node's note (the data attached for other lock owners) as it was before the request was
-   * queued.
+   * The data that this node had attached to the lock before it queued the request.
    */
   private Bytes noteBefore = Bytes.EMPTY;
 
@@ -284,8 +283,7 @@ final class LockOperationBatch {
   }
 
   /**
-   * Records new grants. If one of the granted locks is already waiting for its next mode, this node
-   * keeps watching that lock's record.
+   * Records new grants. A granted lock may already have its next request queued. In that case, this node keeps watching its record.
    */
   private void recordGrants(List<Grant> newGrants) {
     int first = next;

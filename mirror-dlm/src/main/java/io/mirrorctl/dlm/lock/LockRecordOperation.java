@@ -19,8 +19,7 @@ sealed interface LockRecordOperation {
   }
 
   /**
-   * Cancels the queued request. If a canceled conversion carried a note, the owner's entry keeps
-   * that note.
+   * Cancels the queued request. Any data that a cancelled conversion attached to the lock stays in the owner's entry.
    */
   record Cancel() implements LockRecordOperation {}
 

@@ -18,7 +18,7 @@ import java.util.Optional;
  */
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {
-  /** The maximum size of a note. */
+  /** The maximum size of a note, the data that a request attaches to a lock for other owners to read. */
   public static final int NOTE_BYTES = 40;
 
   public LockRequest {
@@ -34,7 +34,7 @@ public record LockRequest(
   }
 
   /**
-   * Creates a request that may be granted ahead of earlier lock conversions that are still waiting.
+   * Creates a request that may overtake queued lock conversions.
    */
   public LockRequest(LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue) {
     this(mode, value, note, noQueue, false);

@@ -36,8 +36,7 @@ final class LockRequestIdFlags {
   }
 
   /**
-   * Returns whether the entry holds an exclusive (EX) lock that its owner may only be caching,
-   * without using it.
+   * Returns whether the entry's exclusive (EX) lock might be cached rather than in use.
    */
   static boolean mayBeCached(Entry entry) {
     return (entry.request() & CACHEABLE) != 0
@@ -45,8 +44,7 @@ final class LockRequestIdFlags {
   }
 
   /**
-   * Returns whether another owner has an exclusive (EX) grant that it may merely have cached after
-   * releasing the lock.
+   * Returns whether another owner holds an exclusive (EX) lock that might be cached rather than in use.
    */
   static boolean mayBeCached(LockRecord record, LockOwner requester) {
     return record.entries().stream()

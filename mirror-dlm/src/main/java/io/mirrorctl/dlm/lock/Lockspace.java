@@ -122,8 +122,7 @@ public interface Lockspace {
 
   /**
    * Changes a lockspace parameter like {@link #agree}, but does so even if other nodes have joined.
-   * The nodes that have already joined are not notified. The caller must ensure that those nodes
-   * can work with nodes that join later and use the new value.
+   * The nodes that have already joined are not notified. Nodes that join later use the new value, so the caller must ensure that both groups can work together.
    *
    * @return whether the change was made; false if this node is no longer a member
    */
@@ -144,7 +143,7 @@ public interface Lockspace {
    * another node requests it or it becomes idle. To other nodes, a cached lock appears to be held
    * in EX. If this node dies, the value block of a cached lock therefore becomes invalid.
    *
-   * <p>A lock is cached only if its value block is zero and it has no notes attached.
+   * <p>A lock is cached only if its value block is all zeroes and no owner has attached data to it.
    */
   default void keepLocks() {}
 

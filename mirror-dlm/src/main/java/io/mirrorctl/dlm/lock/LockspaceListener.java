@@ -2,8 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 /**
  * A listener that is notified when members join or leave a lockspace. All members receive the same
- * events in the same order. A member receives only the events that follow its own join. From the
- * call of {@link #prep} until the call of {@link #done}, no grants or blocking callbacks are
+ * events in the same order. A member receives only the events that follow its own join. Between {@link #prep} and {@link #done}, no grants or blocking callbacks are
  * delivered, and new requests wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
@@ -12,7 +11,7 @@ public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
    * called. If the result is false, a joining node may reuse a dead member's slot when no other
-   * slot is free. Among the slots of dead members, the joining node picks the one that has waited
+   * slot is free. It picks the slot that has waited
    * longest for a takeover. This method is called once, during the join. The default implementation
    * returns true if {@link #slot} is overridden.
    */

@@ -19,8 +19,7 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version of the lockspace view for which the cached grant number base is valid. Grant
-   * numbers are computed from a base value, which changes only when the view changes.
+   * The version of the lockspace view to which the cached {@link #grantBase} belongs. The base changes only when the view does.
    */
   private long grantBaseViewVersion = UNKNOWN;
 

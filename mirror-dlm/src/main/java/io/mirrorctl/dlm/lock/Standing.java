@@ -5,7 +5,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The information about this node's cluster membership that the lock manager needs. The membership
+ * What the lock manager needs to know about this node's cluster membership. The membership
  * layer provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
@@ -74,7 +74,7 @@ public interface Standing {
   }
 
   /**
-   * Reports that {@link #check} has found that this node is no longer a member of the cluster. The
+   * Called when {@link #check} finds that this node is no longer in the cluster. The
    * node's incarnation has therefore ended, and the node halts.
    *
    * @param found a description of the evidence, for the message
@@ -82,9 +82,7 @@ public interface Standing {
   void membershipRevoked(String found);
 
   /**
-   * Reports that this node has dropped out of a lockspace although its incarnation (its current
-   * period of cluster membership) has not ended. This call halts the node, because its locks in
-   * that lockspace cannot be purged until the incarnation ends.
+   * Reports that this node has dropped out of a lockspace but is still in the cluster. This call halts the node, because its locks cannot be purged while it remains in the cluster.
    */
   default void lockspaceFailed(String why) {}
 }

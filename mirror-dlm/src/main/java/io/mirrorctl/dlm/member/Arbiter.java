@@ -29,12 +29,10 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A losing node
-   * halts if it and the winner cannot reach each other.
+   * the first of these nodes becomes the winner. If all nodes lose, they all halt. Otherwise, a losing node halts if it is cut off from the winner.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
-   * exception means that this node loses. If further failures occur before the arbiter has
-   * answered, this method is called again immediately, and the result of the earlier call is
+   * exception means that this node loses. If further failures occur before the arbiter has answered, this method is called again immediately. The result of the earlier call is
    * ignored.
    */
   CompletionStage<Boolean> decide(Question question);

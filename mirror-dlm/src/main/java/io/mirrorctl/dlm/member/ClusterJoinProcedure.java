@@ -41,7 +41,7 @@ final class ClusterJoinProcedure {
   record Entered(
       Incarnation id, MembershipSession session, Heartbeat heartbeat, DualClockTimestamp sentAt) {}
 
-  /** The outcome of one attempt to enter the view. */
+  /** The outcome of one attempt to add this node to the cluster view. */
   private sealed interface Step {
     record Admitted(Incarnation id) implements Step {}
 
@@ -149,8 +149,7 @@ final class ClusterJoinProcedure {
   }
 
   /**
-   * Handles the expiry of the join timeout. If the node later learns that it entered the view
-   * despite the timeout, the node must leave.
+   * Handles the expiry of the join timeout. If the join later turns out to have succeeded anyway, the node must leave the cluster.
    */
   void onTimeout(Duration limit) {
     timeLimit = Optional.of(limit);
@@ -340,7 +339,7 @@ final class ClusterJoinProcedure {
     tryEnter();
   }
 
-  /** Attempts to enter the view, unless an attempt is in progress. */
+  /** Attempts to add this node to the cluster view, unless an attempt is in progress. */
   void tryEnter() {
     if (finished || !open || attemptInProgress) {
       return;

@@ -110,8 +110,7 @@ record ClusterView(
   }
 
   /**
-   * Returns whether the arbitration was already won in the previous regroup (the agreement on a new
-   * view). The arbiter is not consulted again while that winner is carried over.
+   * Returns whether this view reuses the arbitration winner from the previous membership change. If so, the arbiter is not consulted again.
    */
   boolean hasCarriedOverWinner() {
     return arbitrationWinner()
@@ -143,8 +142,7 @@ record ClusterView(
   }
 
   /**
-   * Returns a copy of this view with a new arbitration state. The state consists of whether the
-   * arbiter commands are consulted, and the winning node, if there is one.
+   * Returns a copy of this view that records whether arbitration is required and which node, if any, has won.
    */
   ClusterView withArbitration(boolean required, Optional<Incarnation> node) {
     return copyWith(draft -> draft.arbitrate = required).withWinner(node);

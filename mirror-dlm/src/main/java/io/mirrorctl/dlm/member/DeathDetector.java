@@ -15,7 +15,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when an unreachable member is declared dead and may be removed from
+ * The component that decides when an unreachable cluster node is declared dead and may be removed from
  * the view. A member is declared dead only after its lease has certainly expired
  * (docs/protocols/membership.md, The lease). In addition, a fence agent or an operator must have
  * confirmed that the member is fenced. This class also decides how a membership change (regroup)
@@ -38,10 +38,7 @@ final class DeathDetector {
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The delay before a member is fenced after an outage that affected several nodes. The delay
-   * gives the member time to come back and confirm that its earlier incarnation can no longer
-   * write. Nodes without a fence agent skip the delay. Without a fence agent, the disk servers do
-   * the fencing, and they block only the member's earlier incarnation.
+   * How long fencing is delayed after an outage of several nodes. The delay gives each node time to rejoin and confirm that none of its old writes are still in flight. Nodes without a fence agent skip the delay. They rely on fencing by the disk servers, which blocks only the old incarnation and so does not harm a returning node.
    *
    * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that
    * their own earlier incarnations have stopped writing, but they accept such confirmations from
@@ -49,7 +46,7 @@ final class DeathDetector {
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
-  /** The progress that this node has made in fencing a member. */
+  /** The progress that this node has made in fencing a lost node. */
   private enum FenceState {
     /**
      * The fence agent has not been called. Every member is in this state until its lease has
@@ -86,12 +83,12 @@ final class DeathDetector {
   }
 
   /**
-   * Whether a cluster member that ran earlier in this same process still has disk requests in
+   * Whether an earlier incarnation of a node in this process still has disk requests in
    * flight.
    */
   private enum LocalIo {
     /**
-     * As far as this process knows, the cluster member is not one of its own earlier incarnations.
+     * The incarnation is not known to have run in this process.
      */
     UNKNOWN,
 
@@ -103,7 +100,7 @@ final class DeathDetector {
   }
 
   /**
-   * The evidence that one member can no longer write. A member can no longer write once it is
+   * What is known about whether one node can still write to the disks. It can no longer write once it is
    * {@link FenceState#FENCED} or its I/O is {@link LocalIo#ENDED}. The fencing state and the I/O
    * state change independently of each other.
    */
@@ -206,11 +203,10 @@ final class DeathDetector {
   }
 
   /**
-   * Returns a copy of the view in which the members that can no longer write are flagged as fenced.
+   * Returns a copy of the view that flags nodes as fenced if they can no longer write.
    * A member is flagged when this node's fence agent has confirmed the fence. This node's own
    * earlier incarnations are flagged without a fence agent, because the node knows that they have
-   * stopped writing. The flag saves the other nodes, which may have no fence agent, from fencing
-   * the same member again.
+   * stopped writing. Other nodes then need not repeat the fencing, for which they may have no agent.
    */
   ClusterView withConfirmedFences(ClusterView view) {
     ClusterView next = view;
@@ -267,8 +263,7 @@ final class DeathDetector {
 
   /**
    * Records that an earlier incarnation can no longer write. This method is called only after a
-   * safety delay that lets the incarnation's I/O drain. The delay is needed because a disk may
-   * still execute a request that was reported as failed when its path broke.
+   * safety delay that lets the incarnation's I/O drain. When a path breaks, its requests are reported as failed, but the disk may still execute them.
    */
   private void markIoEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -414,8 +409,7 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether a confirmation from this node's fence agent is sufficient. The confirmation is
-   * sufficient if this node has a real fence agent, or if the cluster does not require fencing.
+   * Returns whether this node's fence agent can be trusted when it confirms a fence. It can if it is a real agent rather than a placeholder, or if the cluster does not require fencing.
    */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();
@@ -438,8 +432,7 @@ final class DeathDetector {
   }
 
   /**
-   * Rereads the view (the agreed list of the cluster's nodes), and then calls the fence agent if
-   * the member still needs fencing. Fencing is unnecessary if another node has already confirmed
+   * Rereads the cluster view, and then calls the fence agent if the node still needs fencing. Fencing is unnecessary if another node has already confirmed
    * that the member cannot write. The view is reread because this node may have been paused while
    * another node confirmed the fencing.
    */
@@ -526,7 +519,7 @@ final class DeathDetector {
         && !isFenced(member.id());
   }
 
-  /** Returns whether the member is still in its grace period. */
+  /** Returns whether fencing is being delayed to give the node time to rejoin after an outage. */
   private boolean isInGracePeriod(Incarnation id) {
     return fenceState(id) == FenceState.GRACE_PERIOD;
   }

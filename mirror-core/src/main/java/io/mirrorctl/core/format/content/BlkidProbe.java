@@ -13,8 +13,7 @@ import java.util.Optional;
  */
 final class BlkidProbe {
   /**
-   * The types that mirrorctl ignores in libblkid's results, because libblkid detects them by looser
-   * criteria than mirrorctl does. For these types, libblkid may report an empty partition table or
+   * The signature types for which libblkid's result is ignored, because its checks are less strict than mirrorctl's. For these types, libblkid may report an empty partition table or
    * a coincidental match.
    */
   private static final ImmutableSet<String> UNRELIABLE_TYPES =
@@ -94,8 +93,7 @@ final class BlkidProbe {
   }
 
   /**
-   * Searches a member's unused ranges, and returns a signature that may be newer than the member's
-   * superblock.
+   * Searches the unused areas of a member disk for a signature that may have been written after the superblock.
    */
   static Optional<String> findOnMember(UnusedMemberRanges free, AlignedReader reader)
       throws IOException {

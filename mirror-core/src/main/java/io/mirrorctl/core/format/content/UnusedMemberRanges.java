@@ -19,7 +19,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The ranges near both ends of a disk in which a member stores neither metadata nor data. If other
+ * The areas near the start and end of a member disk that hold neither md metadata nor array data. If other
  * software has reused the disk, its signature is in these ranges.
  *
  * @param ranges the ranges in their order on the disk
@@ -29,7 +29,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
   private static final long TAIL_SECTORS = (2 << 20) / SectorRange.SECTOR_BYTES;
   private static final int STEP_SECTORS = (512 << 10) / SectorRange.SECTOR_BYTES;
 
-  /** Returns the complete ranges at both ends of a disk that is not a member. */
+  /** Returns the ranges at both ends of a disk that is not a member, with nothing excluded. */
   static UnusedMemberRanges ofDisk(long deviceSectors) {
     return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
   }
