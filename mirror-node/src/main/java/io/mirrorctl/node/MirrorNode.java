@@ -36,7 +36,7 @@ import java.util.function.Consumer;
  *
  * <p>A process can run several nodes, which share nothing but threads. If a node has a control
  * socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for
- * example to monitor it. Where a message recommends {@code --force}, use the method that has
+ * example to monitor it. If an error message recommends {@code --force}, use the method that has
  * "Force" in its name.
  *
  * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one
@@ -299,7 +299,7 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #serveNbd}, but returns the type of the first release.
+   * Works like {@link #serveNbd}, but returns the deprecated address type.
    *
    * @deprecated {@link Endpoint} has moved
    */
@@ -342,7 +342,7 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #detail}, but returns the type of the first release.
+   * Works like {@link #detail}, but returns the deprecated version of {@code ArrayDetail}.
    *
    * @deprecated {@link ArrayDetail} has moved
    */
@@ -361,7 +361,7 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #cluster}, but returns the type of the first release.
+   * Works like {@link #cluster}, but returns the deprecated version of {@code ClusterMembers}.
    *
    * @deprecated {@link ClusterMembers} has moved
    */

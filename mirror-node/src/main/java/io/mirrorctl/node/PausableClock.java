@@ -33,8 +33,7 @@ final class PausableClock {
   }
 
   /**
-   * Returns an environment with the system's clock, threads and randomness, under the control of
-   * this clock.
+   * Returns an environment with the system's clock, threads and randomness. Reading its time blocks while this clock is paused.
    */
   Env env() {
     return new Env(

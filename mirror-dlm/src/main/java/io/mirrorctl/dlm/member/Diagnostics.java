@@ -39,7 +39,7 @@ public record Diagnostics(
   }
 
   /**
-   * The state of one member.
+   * The state of one node in the cluster.
    *
    * @param reached the last stage of the regroup that the member has passed; empty if none
    * @param sinceRenewal the time since the member last renewed its lease; a lower bound if this
@@ -59,12 +59,12 @@ public record Diagnostics(
       Agent fenceAgent,
       Agent arbiter) {}
 
-  /** An indication of whether a member has a given kind of agent: a fence agent or an arbiter. */
+  /** Whether a node has a fence agent. The same values also report whether it has an arbiter. */
   public enum Agent {
     YES,
     NO,
     /**
-     * The member runs the first release, which does not report whether it has a fence agent or an
+     * The node runs the first release of mirrorctl, which does not report whether it has a fence agent or an
      * arbiter.
      */
     NOT_TOLD,
@@ -84,7 +84,7 @@ public record Diagnostics(
         .toList();
   }
 
-  /** Returns a human-readable description of several lines. */
+  /** Returns this snapshot as multi-line, human-readable text. */
   public String text() {
     var text = new StringBuilder();
     text.append(

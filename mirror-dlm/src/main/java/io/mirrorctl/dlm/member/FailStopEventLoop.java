@@ -9,7 +9,7 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * A wrapper around the event loop that handles unexpected exceptions for one membership. If a task
+ * An event loop wrapper that stops this node's cluster membership on an unexpected exception. If a task
  * or continuation throws, the wrapper ends the membership and passes the exception to the loop's
  * own handler. Without this wrapper, a future would swallow the exception.
  */

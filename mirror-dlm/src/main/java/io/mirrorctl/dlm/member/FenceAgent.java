@@ -12,7 +12,7 @@ public interface FenceAgent {
 
   /** The result of a fencing attempt. */
   sealed interface Answer {
-    /** The victim can no longer write. */
+    /** The node has been fenced and can no longer write. */
     record Fenced() implements Answer {}
 
     /**
@@ -32,7 +32,7 @@ public interface FenceAgent {
 
   /**
    * Returns whether this object is only a placeholder for a node that has no fence agent. If the
-   * cluster requires fencing, a success reported by the placeholder does not count.
+   * cluster requires fencing, the placeholder cannot confirm a fence, even though it reports success.
    */
   default boolean isNone() {
     return false;

@@ -89,7 +89,7 @@ final class FencingPolicy {
     return !stale && !reading;
   }
 
-  /** Returns whether fencing is required. Fencing counts as required until the setting is known. */
+  /** Returns whether fencing is required. Until the setting has been read from the store, the result is true. */
   boolean isRequired() {
     return !isKnown() || required;
   }

@@ -9,8 +9,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A request to change whether the cluster requires fencing. The change makes the nodes agree on a
- * new view (a regroup), so that all of them apply the same setting to any node failure.
+ * A request to change whether the cluster requires fencing. The change takes effect together with a new membership view, so all nodes handle any given failure under the same setting.
  *
  * <p>Threading: confined to the event loop.
  */

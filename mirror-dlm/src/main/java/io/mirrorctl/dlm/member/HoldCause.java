@@ -4,7 +4,7 @@ package io.mirrorctl.dlm.member;
 public enum HoldCause {
   /** The node has not been admitted to the cluster yet. */
   JOINING,
-  /** A regroup is in progress. */
+  /** The nodes are agreeing on a membership change. */
   REGROUP,
   /** The lease has expired. I/O resumes when the lease is renewed. */
   LEASE,

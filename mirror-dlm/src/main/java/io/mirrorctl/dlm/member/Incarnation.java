@@ -13,7 +13,7 @@ import java.util.regex.Pattern;
 public record Incarnation(int node, long number) implements Comparable<Incarnation> {
   private static final Pattern IN_TEXT = Pattern.compile("node (\\d+) \\(incarnation \\d+\\)");
 
-  /** Returns the text with each incarnation replaced by the name of its node. */
+  /** Replaces each incarnation ID in the text with the node's name. */
   public static String named(String text, IntFunction<String> names) {
     return IN_TEXT
         .matcher(text)

@@ -5,7 +5,7 @@ import java.time.Duration;
 /** The result of an attempt to join a cluster. */
 public sealed interface JoinResult {
 
-  /** Returns the status with which a program can exit for this result. */
+  /** Returns the result code, from which a program can take its exit status. */
   default MembershipResultCode status() {
     return switch (this) {
       case Joined _ -> MembershipResultCode.JOINED;
@@ -20,8 +20,7 @@ public sealed interface JoinResult {
   String text();
 
   /**
-   * The node is in the view, every member knows about it, and the regroup that admitted it is
-   * complete.
+   * The node has joined. The membership change is complete, and all other nodes know about it.
    *
    * @param sessionTimeout the session timeout that the ZooKeeper servers granted
    */

@@ -67,7 +67,7 @@ public final class Lease {
     length = leaseLength;
   }
 
-  /** Records that a renewal that was sent at the given time has been acknowledged. */
+  /** Records an acknowledged renewal. The lease now runs from the time at which the renewal was sent. */
   void recordRenewal(DualClockTimestamp sent) {
     lastRenewal = sent;
   }

@@ -14,8 +14,7 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * The component that renews this node's lease periodically. A renewal writes the node's lease
- * entry, and succeeds only if the node's member entry is unmodified. At most one renewal is in
+ * The component that renews this node's lease periodically. A renewal is a write to the node's lease entry in ZooKeeper. It fails if the node's membership entry has been modified, as happens when the node is ejected. At most one renewal is in
  * flight at a time.
  *
  * <p>Threading: confined to the event loop.
@@ -37,8 +36,7 @@ final class LeaseRenewer {
     void onLeaseExpired();
 
     /**
-     * Called when the member entry has changed, or when the member entry or the lease entry has
-     * been deleted.
+     * Called when the lease can no longer be renewed. Either the node's membership entry was changed or deleted, or its lease entry was deleted.
      */
     void onLeaseRevoked();
   }
@@ -115,7 +113,7 @@ final class LeaseRenewer {
         (result, failure) -> onCommitResult(sent, result, failure));
   }
 
-  /** Returns the number of renewal commits that have been requested. */
+  /** Returns how many renewals have been attempted. */
   long requestedCommits() {
     return requestedCommits;
   }

@@ -73,8 +73,7 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Records that a member has renewed its lease. The store always delivers the notification of a
-   * renewal before any read returns the renewed entry.
+   * Records that a member has renewed its lease. The store always reports a renewal before any read can see it.
    */
   void onRenewed(Incarnation id) {
     observations.computeIfPresent(
@@ -93,7 +92,7 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Returns for how long the member is known not to have renewed its lease. Returns zero if this
+   * Returns how long the given node has certainly gone without renewing its lease. Returns zero if this
    * node may have missed a renewal.
    */
   Duration unchangedFor(Incarnation id) {

@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 
 /**
- * The dependencies of a membership.
+ * The services and callbacks that a node needs to take part in a cluster.
  *
  * @param loop the event loop on which the membership runs; the caller closes it after the
  *     membership has ended
@@ -33,7 +33,7 @@ public record MemberPorts(
   }
 
   /**
-   * Returns dependencies that have no fence agent and use the ZooKeeper majority as the arbiter.
+   * Returns the default dependencies: there is no fence agent, and the ZooKeeper majority acts as the arbiter.
    */
   public static MemberPorts of(
       Loop loop, Env env, CoordinationStoreConnector connector, MembershipListener listener) {

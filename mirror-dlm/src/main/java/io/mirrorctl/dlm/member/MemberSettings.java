@@ -44,7 +44,7 @@ public record MemberSettings(
     Duration fenceRetry) {
 
   /**
-   * The version of the records and protocols of this package and of the packages that build on it.
+   * The version of the stored records and the protocols between nodes. It also covers the packages that build on this one.
    */
   public static final int CURRENT_VERSION = 1;
 
@@ -119,7 +119,7 @@ public record MemberSettings(
     return copyWith(draft -> draft.parameters = new TreeMap<>(other));
   }
 
-  /** Returns a copy with the given I/O margin. */
+  /** Returns a copy with the given I/O margin, which is how long I/O may still take effect after the lease expires. */
   public MemberSettings withIoMargin(Duration other) {
     return copyWith(draft -> draft.ioMargin = other);
   }
@@ -138,7 +138,7 @@ public record MemberSettings(
   }
 
   /**
-   * Returns how long the membership still needs its event loop after {@link Membership#close}. The
+   * Returns how long the event loop must keep running after {@link Membership#close}. The
    * membership uses the loop to end its session.
    */
   public Duration lastTasks() {

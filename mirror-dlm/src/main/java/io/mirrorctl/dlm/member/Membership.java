@@ -24,7 +24,7 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Membership extends AutoCloseable {
 
-  /** Specifies whether an operation may wait for the end of a regroup. */
+  /** Specifies whether an operation may wait for a membership change (regroup) to finish. */
   enum Wait {
     /**
      * The result is delayed until any membership change (regroup) in progress has finished, and
@@ -83,8 +83,7 @@ public interface Membership extends AutoCloseable {
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
    * lease. The cluster removes the ejected node from the view once its lease has certainly expired
    * and the fence agent has confirmed the fence. The future completes as soon as the node can no
-   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. If the node is
-   * already down, this method only records the operator's fence confirmation, if one is given.
+   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. For a node that is already down, this method only records any confirmation from the operator that it is fenced.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */
@@ -98,8 +97,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason);
 
   /**
-   * Halts this incarnation with {@link HaltCode#CALLBACK_FAILED}, because the application cannot
-   * follow the state of the cluster. Does nothing if the incarnation has already ended.
+   * Halts this incarnation with {@link HaltCode#CALLBACK_FAILED}, because the application can no longer stay consistent with the other nodes. Does nothing if the incarnation has already ended.
    *
    * @param reason the text to include in the halt message
    */
@@ -114,7 +112,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
   /**
-   * Forces a regroup although the view has not changed. The request is rejected with {@link
+   * Makes the nodes agree on the membership again (a regroup), even though no node has joined or left. The request is rejected with {@link
    * ServiceResult.Transient} if a member is unreachable but not yet declared dead. A regroup would
    * have to wait for the unreachable member, and all I/O would be paused during that wait.
    *
@@ -134,7 +132,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * Returns the reason why this incarnation ended, if the end was not requested. A failed join also
+   * Returns why this node lost its membership, if it did so involuntarily. A failed join also
    * has a halt code if the node lost its session or was removed from the view.
    */
   Optional<HaltCode> haltCode();
@@ -146,7 +144,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ClusterInfo> clusterInfo();
 
   /**
-   * Returns whether the given node is an active member that shows signs of life, as far as this
+   * Returns whether the given node is in the cluster and is still renewing its lease, as far as this
    * node knows.
    */
   CompletableFuture<Boolean> isNodeUp(int node);
@@ -166,16 +164,13 @@ public interface Membership extends AutoCloseable {
    * Makes a node the quorum owner, which is the node that wins an arbitration in case of a tie. If
    * there is no owner, any member can assign ownership to itself or to another active member. Once
    * there is an owner, only the owner can transfer ownership. If an arbitration takes place while
-   * this request is pending, only its winner can become the owner. A request that names a node
-   * other than the arbitration winner is then rejected, and the result names the winner.
+   * this request is pending, only its winner can become the owner. A request for any other node is then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
    * Releases ownership of the quorum. Afterwards, the quorum has no owner until a member claims it.
-   * If this node is not the owner, the request is rejected and the result names the owner. The
-   * request is also rejected while the nodes are renegotiating their membership (a regroup) and
-   * arbitration has not chosen a winner yet.
+   * If this node is not the owner, the request is rejected and the result names the owner. During a membership change, the request is also rejected until arbitration has chosen a winner.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 

@@ -53,7 +53,7 @@ final class MembershipChangeStageRunner {
   }
 
   /**
-   * Performs the work of the view's current stage.
+   * Performs this node's work for the current stage of the membership change.
    *
    * @return a stage that completes, on any thread, when this node has finished the work
    */
@@ -86,7 +86,7 @@ final class MembershipChangeStageRunner {
     };
   }
 
-  /** Handles a new view, which may end a wait in the current stage. */
+  /** Passes a new membership view to any arbitration in progress, which may then stop waiting. */
   void onViewChanged(ClusterView newer) {
     arbitration.onViewChanged(newer);
   }

@@ -29,8 +29,7 @@ public interface MembershipListener {
   default void nodeDown(Incarnation node, boolean clean, long epoch) {}
 
   /**
-   * Called with all nodes that one regroup removed, after {@link #nodeDown} has been called for
-   * each of them.
+   * Reports all nodes that one membership change removed. This call follows the individual {@link #nodeDown} calls.
    */
   default void nodesDown(Set<Incarnation> nodes, long epoch) {}
 
@@ -75,9 +74,8 @@ public interface MembershipListener {
   }
 
   /**
-   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. The callback therefore runs only after
-   * every other node has stopped the writes that belong to an earlier membership view. If two nodes
+   * Lets the surviving nodes resolve the operations that dead nodes left unfinished. I/O is still
+   * paused, but this callback may write to shared disks. It therefore runs only after all other nodes have stopped writing under earlier membership views. If two nodes
    * could write concurrently, they might write different superblocks with the same event count.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {

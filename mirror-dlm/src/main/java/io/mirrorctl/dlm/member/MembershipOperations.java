@@ -212,7 +212,7 @@ final class MembershipOperations {
   }
 
   /**
-   * Marks the entry of the given member as ejected, so that the member can no longer renew its
+   * Marks the given node as ejected in the store, so that it can no longer renew its
    * lease.
    */
   CompletableFuture<ServiceResult> markEjected(Incarnation victim, String why) {
@@ -322,8 +322,7 @@ final class MembershipOperations {
   }
 
   /**
-   * Returns a rejection if the nodes must not renegotiate the cluster's membership (regroup) now.
-   * They must wait until every unreachable node has returned or been declared dead.
+   * Returns a rejection if an unreachable node would stall a membership change (regroup). That node must first return or be declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector detector = member.session().deathDetector();

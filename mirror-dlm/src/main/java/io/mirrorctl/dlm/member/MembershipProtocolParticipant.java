@@ -15,7 +15,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
 
 /**
- * This node's participant in the cluster membership protocol. This class renews the node's lease
+ * This node's side of the cluster membership protocol. This class renews the node's lease
  * and ejects members that fall behind. It performs the node's part of each stage of a regroup, in
  * which the nodes agree on a new member list (view). It also removes members from the view once
  * they are confirmed dead or have left.
@@ -116,7 +116,7 @@ final class MembershipProtocolParticipant implements Standing {
     return stageRunner.whenSettled();
   }
 
-  /** Returns the number of commits that were requested to renew the lease. */
+  /** Returns how many lease renewals have been attempted. */
   long renewalCount() {
     return renewer.requestedCommits();
   }
@@ -161,10 +161,7 @@ final class MembershipProtocolParticipant implements Standing {
 
   /**
    * Ejects the members that are late in renewing their lease or in completing a stage of a regroup.
-   * Deadlines are compared not with the current time, but with the time at which this node sent its
-   * last successful lease renewal. When ZooKeeper replies to a renewal, this node has already
-   * received all events from before the renewal was sent. If this node was paused, more recent
-   * events may still be waiting in the event loop's queue.
+   * Lateness is judged as of the moment this node sent its last successful renewal. ZooKeeper's reply guarantees that this node has seen all events up to that moment. Using the current time could eject a healthy node, because newer events may still be queued after a process pause.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = session.viewStore().view();
@@ -211,8 +208,7 @@ final class MembershipProtocolParticipant implements Standing {
 
   /**
    * Updates the recorded progress of each member through the stages of a membership change
-   * (regroup). If the regroup restarts, a member that has made no progress does not get a new
-   * timeout.
+   * (regroup). A stalled node's timeout keeps running even if the regroup restarts.
    */
   private void recordProgress(ClusterView newer, boolean sameEpoch) {
     long now = now();

@@ -7,7 +7,7 @@ import java.util.TreeMap;
 import java.util.function.Function;
 
 /**
- * Encoding and parsing helpers that the membership's stored records share, in addition to those in
+ * Helpers for encoding and parsing the stored membership records. They supplement
  * {@link TextRecordReader}.
  */
 final class MembershipRecordFormat {

@@ -14,7 +14,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class MembershipSession {
 
-  /** A listener for the events that occur until the session is closed. */
+  /** A listener that receives this session's events until the session is closed. */
   interface Listener {
     void onViewChanged(ClusterView view);
 
@@ -77,7 +77,7 @@ final class MembershipSession {
     return deathDetector;
   }
 
-  /** Returns whether the ZooKeeper servers are currently known not to respond. */
+  /** Returns whether the ZooKeeper servers have stopped responding, as far as this node knows. */
   boolean isSuspended() {
     return suspended;
   }
@@ -108,7 +108,7 @@ final class MembershipSession {
   }
 
   /**
-   * Waits until the store reads that earlier change notifications started have completed. Because
+   * Waits for any reads that were triggered by earlier change notifications. Because
    * reads complete in order, this method only has to send one more read and wait for it.
    */
   private void awaitReads(CompletableFuture<Void> done) {

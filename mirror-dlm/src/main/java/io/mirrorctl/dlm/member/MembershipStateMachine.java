@@ -383,8 +383,7 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Arranges to record that this incarnation has stopped writing, once its lease has ended and its
-   * last I/O has completed. This method does not block. When the node rejoins, it uses the record
+   * Records that this incarnation has stopped writing, as soon as its last I/O completes. The caller is responsible for ending the lease. This method does not block. When the node rejoins, it uses the record
    * to confirm that its previous incarnation no longer writes. The record is made even if this
    * incarnation's event loop has already been closed.
    */
@@ -407,7 +406,7 @@ final class MembershipStateMachine {
     }
   }
 
-  /** Ends this incarnation without a halt. */
+  /** Ends this node's membership without reporting a halt to the listener. */
   void terminate(String text) {
     lease.end();
     phase = Phase.ENDED;
@@ -498,7 +497,7 @@ final class MembershipStateMachine {
     return lease;
   }
 
-  /** Returns this node's membership in the view. May be called from any thread. */
+  /** Returns the component that runs the membership protocol for this node. May be called from any thread. */
   MembershipProtocolParticipant participant() {
     Invariant.check(participant != null, "node %d is not in the view yet", settings.node());
     return participant;

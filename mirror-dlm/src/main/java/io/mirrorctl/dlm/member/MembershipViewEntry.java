@@ -5,7 +5,7 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The entry for one member in a view.
+ * One node's entry in the cluster's agreed member list (the view).
  *
  * @param session the ID of the store session, by which a member recognizes its own entry
  * @param timeoutMillis the session timeout that the servers granted when the member joined
@@ -22,18 +22,17 @@ record MembershipViewEntry(
     Vote vote,
     boolean fenceConfirmed) {
 
-  /** The state of a member with respect to regroups. */
+  /** The state of a node, which determines whether it takes part in membership changes (regroups). */
   enum State {
     /**
      * The member is joining. It takes part in the current regroup, and enters the state {@link #UP}
      * when that regroup has finished.
      */
     JOINING,
-    /** The member takes part in regroups. */
+    /** The node is a full member and takes part in membership changes. */
     UP,
     /**
-     * The member is still listed in the cluster view, but performs no more I/O and must not take
-     * part in agreeing on new views (regroups).
+     * The node is shutting down but is still listed as a member. It performs no more I/O and must not take part in membership changes.
      */
     STOPPING,
     /**
@@ -82,7 +81,7 @@ record MembershipViewEntry(
     return leaseLength(timeoutMillis);
   }
 
-  /** Returns whether the stages of a regroup wait for this member. */
+  /** Returns whether the cluster waits for this node at each stage of a membership change. */
   boolean isParticipating() {
     return state == State.JOINING || state == State.UP;
   }

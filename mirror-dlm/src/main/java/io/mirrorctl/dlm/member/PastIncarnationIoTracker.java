@@ -16,8 +16,7 @@ public final class PastIncarnationIoTracker {
   private static final int MAX_INCARNATIONS = 100;
 
   /**
-   * The key that identifies an incarnation. The session ID distinguishes incarnations that have the
-   * same numbers in different ZooKeeper ensembles.
+   * The key that identifies an incarnation. It includes the session ID, because node and incarnation numbers can repeat across ZooKeeper ensembles.
    */
   private record IncarnationKey(Incarnation id, long session) {}
 
@@ -33,7 +32,7 @@ public final class PastIncarnationIoTracker {
       };
 
   /**
-   * Records that the incarnation starts no more I/O.
+   * Records that the given incarnation of this node will submit no more I/O.
    *
    * @return a future that the caller must complete when the incarnation has no more I/O in flight
    */

@@ -193,7 +193,7 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the
+   * Returns why a node was ejected according to its membership entry, or empty if it was not ejected. If the
    * entry has been modified and cannot be decoded, its owner counts as ejected.
    */
   static Optional<String> ejectionReason(String path, StoreEntry entry) {
@@ -216,7 +216,7 @@ final class PeerLivenessTracker {
 
   /**
    * Returns the time since this node noticed that the given member can no longer renew its lease.
-   * Anything that this node noticed before its last reconnection is ignored.
+   * The measurement restarts when this node reconnects to ZooKeeper.
    */
   Duration sinceUnableToRenew(Incarnation id) {
     return Optional.ofNullable(peers.get(id))
@@ -227,8 +227,7 @@ final class PeerLivenessTracker {
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. An outage is assumed if a second node, possibly this one, has missed lease renewals
-   * since the member last renewed its lease. An outage is also assumed if this node has seen no
+   * nodes. An outage is assumed if any other node has also missed lease renewals since the member fell silent. This node's own missed renewals count too. An outage is also assumed if this node has seen no
    * renewal from the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {

@@ -5,7 +5,7 @@ import java.util.Optional;
 /** The result of a request that concerns the arbitration winner or the quorum owner. */
 public sealed interface QuorumResult {
 
-  /** Returns the general status of this result, which provides an exit status. */
+  /** Returns the result code, from which a program can take its exit status. */
   default MembershipResultCode status() {
     return switch (this) {
       case Chosen _ -> MembershipResultCode.DONE;

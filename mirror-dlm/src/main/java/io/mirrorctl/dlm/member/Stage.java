@@ -22,7 +22,7 @@ public enum Stage {
   CLEAN_UP_1,
   /** The members end all operations that were waiting for the dead nodes. */
   CLEAN_UP_2,
-  /** The members agree on the operations that the dead nodes left unfinished. */
+  /** The surviving nodes resolve the operations that dead nodes left unfinished. */
   SETTLE,
   /** I/O resumes. */
   RESUME,

@@ -35,8 +35,7 @@ final class ThreadSafeMembership implements Membership {
   }
 
   /**
-   * Catches up with the cluster and then runs a request. Catching up prevents the request from
-   * being refused on the basis of outdated state.
+   * Runs a request once this node has seen all earlier cluster changes. Otherwise, outdated state could cause the request to be refused.
    */
   private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> operation) {
     return callOnLoop(() -> {

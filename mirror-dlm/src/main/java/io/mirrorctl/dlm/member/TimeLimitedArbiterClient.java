@@ -37,7 +37,7 @@ final class TimeLimitedArbiterClient {
   }
 
   /**
-   * Returns this node's vote in the regroup of the given view. The vote is meaningless if the
+   * Returns the arbiter's decision on whether this node keeps running after the given membership change (regroup). The decision is meaningless if the
    * regroup has restarted since.
    */
   CompletableFuture<Vote> vote(ClusterView view, Incarnation self) {

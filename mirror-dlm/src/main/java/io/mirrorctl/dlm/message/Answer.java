@@ -8,8 +8,7 @@ import java.nio.ByteOrder;
 
 /**
  * The response of a receiver that has processed a message. The response is encoded in at most 36
- * bytes. The receiver holds a lock on its {@code ack} resource, and stores the response in that
- * lock's note field; see docs/reference/formats.md.
+ * bytes. It travels in a small data field (the note) of the receiver's {@code ack} lock; see docs/reference/formats.md.
  */
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
@@ -44,8 +43,7 @@ public sealed interface Answer {
    */
   record Lost(MemberFailureReport losses) implements Answer {
     /**
-     * A departing node's report that its writes may have missed unspecified member disks. The node
-     * either does not know those disks or cannot report them.
+     * Reports that a departing node's writes may not have reached every disk. The node either does not know which disks are affected or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 
@@ -115,7 +113,7 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of an encoded answer when a write has missed at least one member disk. The
+   * The first byte of an encoded answer if a write did not reach every member disk. The
    * answer's list of failing members may be empty.
    */
   byte MISSED = 2;

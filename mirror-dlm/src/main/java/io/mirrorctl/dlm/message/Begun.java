@@ -4,7 +4,7 @@ package io.mirrorctl.dlm.message;
 public sealed interface Begun {
 
   /**
-   * The transaction has begun. This node holds the token, so no other node can send until {@link
+   * The transaction has begun. This node holds the {@code token} lock, so no other node can send until {@link
    * Transaction#end} is called.
    */
   record Open(Transaction transaction) implements Begun {}

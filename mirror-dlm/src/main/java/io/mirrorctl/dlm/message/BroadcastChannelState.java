@@ -15,7 +15,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state that the sending and receiving sides of a node's channel share. It is accessed only on
+ * The state shared by the sending and receiving sides of a node's broadcast channel. It is accessed only on
  * the event loop.
  */
 final class BroadcastChannelState {
@@ -59,9 +59,7 @@ final class BroadcastChannelState {
   }
 
   /**
-   * Returns whether this node has checked that dead senders left no half-delivered message. The
-   * result becomes false when a member dies, and stays false until this node has acquired the token
-   * lock and checked again.
+   * Returns whether this node has ruled out a partly delivered message from a dead sender. The death of a node resets the result to false. This node must then acquire the {@code token} lock and check again.
    */
   boolean verified() {
     return verified;

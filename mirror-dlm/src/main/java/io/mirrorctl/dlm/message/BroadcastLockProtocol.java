@@ -37,8 +37,7 @@ interface BroadcastLockProtocol {
   void collectAnswers(RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback);
 
   /**
-   * Returns the lock requests with which the sender releases its own locks on the receivers'
-   * resources.
+   * Returns the requests that release the sender's locks once the receivers have answered.
    */
   List<ResourceRequest> releaseRequests();
 

@@ -10,7 +10,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The interface through which a broadcast channel uses the locks of its message protocol. Futures
+ * The lock operations that a broadcast channel needs to send and receive messages. Futures
  * complete on the event loop.
  */
 interface BroadcastProtocolLocks {

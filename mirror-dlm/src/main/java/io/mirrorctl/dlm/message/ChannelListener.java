@@ -7,8 +7,7 @@ package io.mirrorctl.dlm.message;
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * Requests the ejection of a member that does not answer, or that cannot apply a message that all
-   * members must accept (a {@link ClusterMessage.Fact}). The channel calls this method repeatedly
+   * Requests the ejection of a node that does not answer or cannot apply a mandatory message (a {@link ClusterMessage.Fact}). The channel calls this method repeatedly
    * as long as the member does not answer. The node that sent the message waits until the member
    * has been removed from the lockspace.
    */

@@ -53,8 +53,7 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits its name for
-   * the new disk in one or more parts.
+   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits the name by which it knows the disk, in one or more parts.
    *
    * @param part the index of this part, counted from 0
    * @param parts the total number of parts
@@ -119,10 +118,7 @@ public sealed interface ClusterMessage {
 
   /**
    * Reports that the sender has lost its session with a member's disk server. Each receiver asks
-   * the disk server to terminate the lost session. To confirm success, a receiver replies with a
-   * refusal whose reason is {@code cut}. Success means that the server has terminated the session
-   * and that the receiver can reach the member. A receiver that cannot confirm success accepts the
-   * message.
+   * the disk server to terminate the lost session. A receiver succeeds if the server terminates the session and the disk is reachable. Because an acceptance carries no text, success is encoded as a refusal with the reason {@code cut}. Accepting the message means that the receiver could not confirm success.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -145,7 +141,7 @@ public sealed interface ClusterMessage {
     }
 
     /**
-     * Returns the member number from a refusal reason that reports a member as too small. Returns
+     * Parses a refusal reason and returns the number of the disk that is too small. Returns
      * an empty result for any other reason.
      */
     public static OptionalInt tooSmall(String reason) {
@@ -219,7 +215,7 @@ public sealed interface ClusterMessage {
     /** Any other change: members are added, become active or change roles. */
     OTHER,
     /**
-     * A node died in the middle of changing the members, and this change makes the superblocks
+     * A node died while changing the set of member disks. This change makes the superblocks
      * consistent again.
      */
     REGROUPED
@@ -282,8 +278,7 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that stale data may have overwritten the array's metadata on the members. Each
-   * receiver rewrites its own slot, and one receiver also rewrites the superblocks.
+   * Announces that stale data may have overwritten the array's metadata on the members. Each receiver rewrites its own bitmap slot, and one receiver also rewrites the superblocks.
    *
    * @param slot the slot of the node that rewrites the superblocks, from 0 to 65535
    */

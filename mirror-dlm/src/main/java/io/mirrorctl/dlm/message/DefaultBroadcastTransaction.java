@@ -6,8 +6,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The implementation of {@link Transaction}. A transaction holds the channel's token across several
- * messages.
+ * The implementation of {@link Transaction}. A transaction keeps the exclusive right to send (the {@code token} lock) across several messages.
  */
 final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRequest {
   private final MessageSender sender;
@@ -36,7 +35,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
     return begun;
   }
 
-  /** Opens the transaction once this node has acquired the token. */
+  /** Opens the transaction once this node has acquired the {@code token} lock, which grants the right to send. */
   void open() {
     interrupted = sender.interrupted();
     begun.complete(new Begun.Open(this));
@@ -105,8 +104,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Runs the task as soon as the locks used for sending messages are idle. The locks may still be
-   * in use for the previous message, because a delivery is reported before its locks are released.
+   * Runs the task once the previous message's locks have been released. They may still be held when its delivery is reported.
    */
   private void whenIdle(Runnable task) {
     if (busy) {
@@ -118,8 +116,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Records that the locks for sending a message are idle again, although this node still holds the
-   * token (the lock that serializes broadcasts). Also runs the next waiting task.
+   * Records that the previous message's locks have been released, and runs the next waiting task. This node keeps the {@code token} lock, and with it the right to send.
    */
   void onLocksIdle() {
     busy = false;
@@ -128,7 +125,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
     }
   }
 
-  /** Completes the transaction after this node has released the token. */
+  /** Completes the transaction after this node has released the {@code token} lock. */
   void onTokenReleased() {
     ended.complete(null);
   }

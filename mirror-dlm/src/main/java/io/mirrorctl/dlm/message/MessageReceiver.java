@@ -51,8 +51,7 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for the sender to finish delivering the current message. The wait ends only if
-   * this node's answer was a plain acceptance. After any other answer, this node keeps waiting so
+   * Stops waiting for the sender to finish delivering the current message. This applies only if this node accepted the message and had nothing to report. After any other answer, this node keeps waiting so
    * that the sender can read the answer.
    */
   void stopWaiting() {

@@ -35,8 +35,7 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether this node has requested the {@code token} lock and submitted its message in a single
-   * request. Combining the two lets one commit both grant the lock and publish the message.
+   * Whether a combined request to acquire the {@code token} lock and send a message is pending. Combining the two lets one commit both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -125,9 +124,7 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a lockspace member. The dead node may have been sending a message that has
-   * reached only some of the receivers. This node can rule that out only if it holds the {@code
-   * token} lock itself, because every sender needs that lock.
+   * Handles the death of a lockspace member. The dead node may have left a message partly delivered, so this node must check before it sends again. No check is needed if this node holds the {@code token} lock, because no other node can have been sending.
    */
   void onMemberDeath() {
     if (joined && (!holdsToken || releasingToken)) {

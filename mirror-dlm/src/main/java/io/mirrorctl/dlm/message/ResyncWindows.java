@@ -51,8 +51,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given resync windows. The announcement's bit mask shows which
-   * parts of the last window will be copied. One mask bit covers a fixed range (a granule), so each
+   * Creates the announcement for the given resync windows. A bit mask shows which parts of the last window will be copied. One mask bit covers a fixed range (a granule), so each
    * part is widened to whole granules. The first window needs no mask, because an earlier
    * announcement already described it.
    */
@@ -80,9 +79,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Returns the size of a granule, which is the number of sectors that one mask bit covers in a
-   * range of the given length. The size is the smallest power of two for which 256 granules cover
-   * the range.
+   * Returns how many sectors each mask bit covers in a range of the given length. The result is the smallest power of two that lets 256 bits cover the whole range.
    */
   public static long granuleSectors(long rangeSectors) {
     long least = Math.ceilDiv(rangeSectors, (long) Bits256.SIZE);

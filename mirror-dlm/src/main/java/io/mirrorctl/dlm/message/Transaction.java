@@ -11,7 +11,7 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Transaction {
   /**
-   * Returns whether a node died in the middle of a transaction that may still be incomplete. The
+   * Returns whether a dead node may have left an earlier transaction incomplete. The
    * result stays true until some node calls {@link #settled}.
    */
   boolean interrupted();

@@ -30,7 +30,7 @@ import java.util.function.Consumer;
  *
  * <p>A change succeeds only if the record has the expected version and the writer is still in the
  * cluster. The record's version and the writer's membership are checked in the same commit.
- * Removing a record resets its version number. To remove a record safely, a node must therefore
+ * Removing a record resets its version number, so a version check cannot distinguish a recreated record from the original. To remove a record safely, a node must therefore
  * hold a lock that excludes other writers.
  *
  * <p>Threading: methods may be called from any thread. The store completes its futures and reports
@@ -224,8 +224,7 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Checks whether a refused change is in fact already stored. A retry is refused if the first
-     * attempt succeeded.
+     * Checks whether an earlier attempt already stored the change. If only its response was lost, the retry is refused although the change succeeded.
      */
     private void checkAlreadyCommitted(int index, Reason reason) {
       BackgroundTasks.onCompletion(

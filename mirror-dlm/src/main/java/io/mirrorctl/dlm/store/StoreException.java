@@ -20,12 +20,12 @@ public class StoreException extends Exception {
     /** The store was created by another version of this program. */
     OTHER_FORMAT(true),
     /**
-     * This node and a majority of the servers do not trust each other, or only one side uses TLS.
+     * TLS connections to a majority of the servers fail. Either a certificate is not trusted, or only one side uses TLS.
      */
     TLS_REFUSED(true),
     /** The servers run a version that lacks a required feature. */
     TOO_OLD(true),
-    /** A local file that contains this node's user or keys cannot be used. */
+    /** A local file that contains this node's credentials or keys cannot be used. */
     FILE_UNUSABLE(true),
     /** A commit may or may not have been applied; see {@link OutcomeUnknownException}. */
     OUTCOME_UNKNOWN(false),

@@ -149,8 +149,7 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. The order matters because an older znode may reserve the
-   * names of newer ones, and so must outlive them.
+   * Deletes znodes from newest to oldest. An older znode may act as a reservation for the names of newer ones, so it must be deleted after them.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

@@ -66,7 +66,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
     curator = builder.build();
   }
 
-  /** A retry policy that also retries requests that overloaded servers have throttled. */
+  /** A retry policy that also retries a request if an overloaded server throttled it. */
   private static final class ThrottleAwareRetryPolicy extends RetryUntilElapsed {
     ThrottleAwareRetryPolicy(int millis) {
       super(millis, RETRY_DELAY_MILLIS);

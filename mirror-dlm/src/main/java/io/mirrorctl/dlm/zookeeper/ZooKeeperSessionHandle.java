@@ -18,7 +18,7 @@ interface ZooKeeperSessionHandle {
   /** Returns the client, which is bound to one session. */
   ZooKeeper session();
 
-  /** Returns the connect string, for messages. */
+  /** Returns the connect string, for use in log and error messages. */
   String servers();
 
   /** Sends a transaction once, without retrying it. */

@@ -430,8 +430,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a barrier: a transaction that always succeeds, but that the whole ZooKeeper ensemble has
-   * to process. After a lost connection, the barrier is sent before any other request.
+   * Sends a barrier transaction. It always succeeds, but the whole ZooKeeper ensemble has to process it. After a lost connection, the barrier is sent before any other request.
    */
   private void sendBarrier() {
     if (state == State.SUSPENDED) {

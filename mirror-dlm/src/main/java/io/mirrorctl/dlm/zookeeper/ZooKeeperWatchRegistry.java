@@ -17,8 +17,7 @@ import org.apache.zookeeper.Watcher;
 /**
  * The table of a session's watches. The ZooKeeper servers keep one watch for each path and depth,
  * regardless of the number of listeners. All listeners with the same path and depth must therefore
- * share one watcher. With several watchers on a path, removing one would not remove the watch on
- * the servers, which would keep sending events.
+ * share one watcher. If each listener had its own watcher, the servers would keep sending events after that watcher was removed.
  *
  * <p>Threading: the table is confined to the event loop.
  */
@@ -74,7 +73,7 @@ final class ZooKeeperWatchRegistry {
 
   /**
    * Removes a listener. Removing the last listener of a path removes the path's watches from the
-   * servers. Servers before 3.9 cannot remove the watch for a single depth.
+   * servers. They are removed together, because ZooKeeper before 3.9 cannot remove a path's recursive and non-recursive watches separately.
    */
   void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);

@@ -18,8 +18,7 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
 /**
- * A load generator that keeps the requests of one workload in flight on a device, as a node does
- * for its clients. Requests that can start without blocking are submitted together, and the others
+ * A load generator that runs one workload against a device. It submits requests in the same way as a node does for its clients. Requests that can start without blocking are submitted together, and the others
  * run on threads.
  *
  * <p>Threading: one thread calls {@link #run}, once.
@@ -41,12 +40,11 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for I/O completions. Another thread takes over waiting for
-   * the few requests that take longer.
+   * How long the calling thread waits for I/O completions. If no request completes in this time, another thread handles the completions.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** Whether the batch has completions left to report. */
+  /** Whether this thread still has to collect the completions of submitted requests. */
   private boolean hasPendingCompletions;
 
   /**

@@ -105,7 +105,7 @@ record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
     return repaired;
   }
 
-  /** Runs a repairing check, and returns the number of blocks that it has repaired. */
+  /** Runs {@code check --mend}, and returns the number of blocks that it has repaired. */
   private long repairByCheck(DemoNode node, long corrupted, long before)
       throws IOException, InterruptedException {
     ScrubResult result = node.client().call(NodeRequest.Scrub.checking(ARRAY).withMend(true));

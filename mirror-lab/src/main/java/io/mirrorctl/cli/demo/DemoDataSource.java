@@ -51,8 +51,7 @@ interface DemoDataSource {
   }
 
   /**
-   * Reads the data in whole units, and passes its first {@code length} bytes to the consumer in
-   * order.
+   * Passes the first {@code length} bytes to the consumer, piece by piece and in order. Reads are rounded up to a multiple of {@link #UNIT_BYTES}.
    */
   default void forEachPiece(long length, PieceConsumer consumer) throws IOException {
     ByteBuffer block = ByteBuffer.allocateDirect(PIECE_BYTES);

@@ -52,8 +52,7 @@ final class DemoDataWriter {
   }
 
   /**
-   * Writes all unacknowledged blocks, and runs {@code killer}, which kills a node, while other
-   * writes are in flight.
+   * Writes all unacknowledged blocks. Partway through, {@code killer} kills a node while writes are in flight.
    *
    * @param killAt the number of acknowledged bytes at which {@code killer} runs
    */

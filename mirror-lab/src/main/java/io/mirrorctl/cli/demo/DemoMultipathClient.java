@@ -13,8 +13,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. A
- * command that is unanswered when its path breaks is retried on another path, as often as
+ * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. If a path breaks, its unanswered command is retried on another path, as often as
  * necessary.
  *
  * <p>Threading: safe to call from any thread. Each path executes one command at a time.
@@ -202,7 +201,7 @@ final class DemoMultipathClient implements Closeable {
     path.commands--;
   }
 
-  /** Logs in again if all paths have broken. Returns false if no head accepts the login. */
+  /** Logs in again if all paths have broken. Returns false if no node accepts the login. */
   private boolean ensurePath() {
     boolean connected = paths.stream().anyMatch(path -> path.session.isPresent());
     if (!connected) {

@@ -34,8 +34,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. The steps set up a mirror and its nodes. When a scenario
- * kills a node, the last node keeps running.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. A scenario may kill the first node, but the last one keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");
@@ -246,7 +245,7 @@ final class DemoSteps {
     return String.format(Locale.ROOT, "%.1f s", millis / 1000.0);
   }
 
-  /** Prints a numbered step that describes what has just been shown. */
+  /** Prints a numbered description of the step that the demo has just completed. */
   @FormatMethod
   void printStep(@FormatString String text, Object... arguments) {
     stepNumber++;

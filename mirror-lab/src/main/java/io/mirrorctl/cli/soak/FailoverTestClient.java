@@ -10,8 +10,7 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. If its requests fail on one node, it waits until the
- * other nodes report that the failed node has left the cluster, and then switches to one of them.
+ * A test client that moves from node to node. When its requests to a node fail, it switches to another node. First, it waits until the cluster reports that the failed node has left.
  * Until the failed node has left, it may still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {

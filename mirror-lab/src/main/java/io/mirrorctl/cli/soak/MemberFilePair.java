@@ -107,8 +107,7 @@ public final class MemberFilePair {
   }
 
   /**
-   * Reads the bitmaps of all nodes and then compares the disks. Reading the bitmaps first ensures
-   * that a concurrent resync cannot cause a false alarm.
+   * Reads the bitmaps of all nodes and then compares the disks. In the opposite order, a concurrent resync could clear a differing chunk's bit between the two steps and cause a false alarm.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());

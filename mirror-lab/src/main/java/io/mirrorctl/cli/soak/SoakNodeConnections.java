@@ -45,7 +45,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Creates the view of the nodes.
+   * Creates an accessor for the nodes that share the given array.
    *
    * @param array the name of the array on all nodes
    */
@@ -141,8 +141,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether another node reports that the given incarnation of a node no longer accesses
-   * the array. A node stops accessing the array when it leaves the cluster or abandons the array.
+   * Returns whether the given node incarnation has stopped accessing the array, according to any other node. A node stops accessing the array when it leaves the cluster or abandons the array.
    */
   public final boolean hasLeft(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
@@ -170,8 +169,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether a node reports that {@code count} nodes share the array and that no slot awaits
-   * a takeover. The count includes the reporting node.
+   * Returns whether the given node sees {@code count} nodes sharing the array, with no takeover pending. The count includes the reporting node.
    */
   public final boolean seesActiveNodes(int node, int count) throws InterruptedException {
     try {

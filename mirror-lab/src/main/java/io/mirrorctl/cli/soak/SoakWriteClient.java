@@ -60,8 +60,7 @@ public final class SoakWriteClient extends FailoverTestClient {
     private final long deadlineMillis;
 
     /**
-     * The pause between two requests, in milliseconds. The pause is zero for a random quarter of
-     * the connections.
+     * The pause between two requests, in milliseconds. One in four connections, chosen at random, does not pause.
      */
     private final int pauseMillis;
 

@@ -29,8 +29,7 @@ public record ClusterMembers(
   public record ArraySlot(String array, int slot) {}
 
   /**
-   * Converts a value from the current type to this deprecated type, which commands from the first
-   * release can read.
+   * Converts the current type to this deprecated one, for programs written against the first release.
    */
   public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers current) {
     return JsonMapper.shared().convertValue(current, ClusterMembers.class);

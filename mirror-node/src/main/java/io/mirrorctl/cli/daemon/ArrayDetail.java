@@ -37,8 +37,7 @@ public record ArrayDetail(
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
 
   /**
-   * Converts array details to this deprecated type, so that commands from the first release can
-   * read them.
+   * Converts array details to this deprecated type, for programs written against the first release.
    */
   public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail current) {
     return JsonMapper.shared().convertValue(current, ArrayDetail.class);

@@ -16,8 +16,7 @@ public record NodeEvent(
     String message) {
 
   /**
-   * Converts a value from the current type to this deprecated type, which commands from the first
-   * release can read.
+   * Converts an event to this deprecated type, for programs written against the first release.
    */
   public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent current) {
     return JsonMapper.shared().convertValue(current, NodeEvent.class);

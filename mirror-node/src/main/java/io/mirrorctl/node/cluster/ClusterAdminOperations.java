@@ -125,7 +125,7 @@ public final class ClusterAdminOperations {
     }
   }
 
-  /** Returns a report on how the nodes agree on the membership. */
+  /** Returns a report on the quorum owner, the arbiters and the latest membership change. */
   public QuorumReport quorum() throws IOException {
     return QuorumReport.of(Await.response(membership.diagnostics(), "the quorum"), names::nameOf);
   }

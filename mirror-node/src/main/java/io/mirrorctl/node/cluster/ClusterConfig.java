@@ -14,7 +14,7 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * The configuration of the cluster that a node belongs to and of how the node connects to it.
+ * The settings that specify which cluster a node belongs to and how it connects.
  *
  * @param cluster the cluster's name
  * @param node the node's name

@@ -31,7 +31,7 @@ record ClusterJoiner(
   private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());
   private static final int POLL_MILLIS = 100;
 
-  /** Obtains the number that belongs to this node's name. */
+  /** Looks up this node's number by its name, or assigns one. */
   NodeNumberAssignment.Claimed claimNumber(BooleanSupplier cancelled) throws IOException {
     return await(
         () ->

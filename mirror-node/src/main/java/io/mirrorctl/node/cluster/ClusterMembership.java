@@ -173,7 +173,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the error message for a failed startup if the node has already lost its membership, or
+   * Returns an error message if the node lost its membership during startup, or
    * empty otherwise. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> startupFailure() {
@@ -186,8 +186,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the reason why this node was expelled from the cluster during its first incarnation, if
-   * it was. A node is expelled when its session expires or the other nodes continue without it.
+   * Returns why this node was expelled after it first joined the cluster, or empty if it was not. A node is expelled when its session expires or the other nodes continue without it.
    * Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
@@ -536,8 +535,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Sets the state to left and returns the previous state, so that only one of several concurrent
-   * callers leaves.
+   * Marks the node as having left, and returns the previous state. Concurrent callers use the result to ensure that only one of them performs the departure.
    */
   private MembershipState markLeft() {
     lock.lock();

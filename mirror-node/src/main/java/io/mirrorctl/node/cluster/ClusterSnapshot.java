@@ -31,7 +31,7 @@ public record ClusterSnapshot(
     List<Peer> peers,
     Optional<View> view) {
   /**
-   * The maximum time that disk servers need to fence a dead node automatically. The value applies
+   * The time allowed for disk servers to fence a dead node before it is reported as unfenced. The value applies
    * to clusters without a fence command.
    */
   private static final long DISK_FENCING_MILLIS = 30_000;

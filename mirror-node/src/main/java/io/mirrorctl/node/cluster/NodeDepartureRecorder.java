@@ -46,8 +46,7 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
       if (recorders.stream().min(Integer::compare).equals(Optional.of(ownNumber))) {
         update(lastSeen -> lastSeen.withLost(number, clock.millis()));
         // Recording a death and recording an ejection both write and then read, so at least one of
-        // the two sees the
-        // other's write.
+        // the two sees the other's write.
         if (Await.response(store.read(ejectionPath(dead)), TIMEOUT, QUERY_DESCRIPTION)
             .isPresent()) {
           var _ = clearLost(number);
@@ -86,7 +85,7 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
     }
   }
 
-  /** Stops expecting a dead node to return. Returns false if the node was not marked as lost. */
+  /** Stops expecting a dead node to return. Returns false if it was not expected back in the first place. */
   boolean clearLost(int number) throws IOException {
     boolean lost = readLastSeen(store).isLost(number);
     if (lost) {

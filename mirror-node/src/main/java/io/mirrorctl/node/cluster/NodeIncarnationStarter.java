@@ -33,8 +33,7 @@ final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
 
   /**
-   * The delays between attempts to rejoin. Even the longest delay is much shorter than the grace
-   * period that the other nodes allow before they fence this node.
+   * The delays between attempts to rejoin. The other nodes fence this node only after a grace period, which is much longer than any of these delays.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
@@ -304,8 +303,7 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Returns a recorder of node departures that writes to the given store of the current
-   * incarnation.
+   * Returns a recorder that saves node departures in the given store. The store must belong to the current session.
    */
   NodeDepartureRecorder departureRecorder(Store store) {
     return new NodeDepartureRecorder(store, number, env.wallClock());

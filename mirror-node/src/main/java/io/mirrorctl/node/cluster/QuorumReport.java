@@ -11,7 +11,7 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * A report on how the nodes of a cluster agree on the membership. The component names are the keys
+ * A report on a cluster's quorum owner, arbiters and latest membership change. The component names are the keys
  * of the report's JSON form.
  *
  * @param stage the stage of the regroup in progress, or {@code STABLE}

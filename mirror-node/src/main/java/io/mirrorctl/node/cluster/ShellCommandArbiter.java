@@ -19,7 +19,7 @@ import java.util.function.IntFunction;
  * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
  * that this node loses.
  *
- * <p>After other nodes were lost, the command decides whether this node keeps running, and {@code
+ * <p>When other nodes are lost, the command decides whether this node keeps running. In that case, {@code
  * MIRRORCTL_QUESTION} is set to "stay". Three more variables then describe the state of the
  * cluster. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code MIRRORCTL_ACCUSED} lists the
  * nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the remaining nodes. The node names

@@ -24,8 +24,7 @@ import java.util.function.IntFunction;
 public record ArrayLockReport(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * A lock that one node holds or has requested on a resource. Durations start on the lock owner's
-   * clock and end on the queried node's clock, so they are subject to clock skew. Durations are
+   * A lock that one node holds or has requested on a resource. Durations are subject to clock skew, because the start time comes from the lock's owner and the current time from the queried node. Durations are
    * never negative.
    *
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned

@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The result of a scan.
+ * The result of scanning disks for arrays to assemble.
  *
  * @param disks the number of disks examined
  * @param arrays the arrays that were configured or found

@@ -95,7 +95,7 @@ public record NodeConfig(
         true);
   }
 
-  /** Creates a configuration without startup settings to report. */
+  /** Creates a configuration with an empty {@code settings} map, which is used only in reports. */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -188,7 +188,7 @@ public record NodeConfig(
     return copyWith(draft -> draft.arrays = List.of(value));
   }
 
-  /** Returns a copy with the given settings for scanning for members. */
+  /** Returns a copy with the given settings for discovering member disks. */
   public NodeConfig withScan(ScanConfig value) {
     return copyWith(draft -> draft.scan = value);
   }

@@ -97,7 +97,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Assembles the configured arrays or, if there are none, the arrays that are found. */
+  /** Assembles the configured arrays. If none are configured, the node assembles those that it finds by scanning disks. */
   @JsonTypeName("scan")
   record Scan() implements NodeRequest<DiskScanResult> {}
 
@@ -156,7 +156,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
       implements Query<List<ArraySummary>> {
-    /** Creates a request whose response every client understands. */
+    /** Creates a request that is compatible with all releases. The response omits the array names stored in the superblocks. */
     public Status() {
       this(false);
     }
@@ -357,8 +357,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Checks an array like {@link Scrub}, but continues an interrupted check and reports recorded
-   * findings too.
+   * Checks an array like {@link Scrub}, but resumes where an interrupted check stopped. The result also includes damage that was recorded earlier.
    *
    * @param restart whether to start at the beginning in any case
    */
@@ -431,8 +430,7 @@ public sealed interface NodeRequest<A> {
     /** The state to wait for. */
     public enum Until {
       /**
-       * No copy or check is running, and nothing remains to be copied. Checksums may still be being
-       * computed.
+       * No copy or check is running, and nothing remains to be copied. The node may still be computing checksums.
        */
       IDLE,
       /** The array is idle, and every role has an in-sync member. */
@@ -486,7 +484,7 @@ public sealed interface NodeRequest<A> {
   record Fencing() implements Query<FencingReport> {}
 
   /**
-   * Reports how the nodes agree on membership. Nodes of the first release do not know this request.
+   * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first release do not know this request.
    */
   @JsonTypeName("quorum")
   record Quorum() implements Query<QuorumReport> {}
@@ -523,7 +521,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Starts a regroup of the cluster. */
+  /** Makes the nodes agree on the cluster's membership again. */
   @JsonTypeName("regroup")
   record Regroup() implements NodeRequest<Outcome> {}
 
@@ -617,7 +615,7 @@ public sealed interface NodeRequest<A> {
   record Problems() implements Query<Health> {}
 
   /**
-   * Returns a notice for each member disk that would not survive a restart. The notices are grouped
+   * Returns a notice for each member disk that would not survive a restart, such as a deleted file. The notices are grouped
    * by array.
    */
   @JsonTypeName("risks")
@@ -664,7 +662,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Forgets a former head that no longer exists, identified by its name or number. */
+  /** Forgets a node that used to serve iSCSI targets and no longer exists. The node is identified by its name or number. */
   @JsonTypeName("forget-head")
   record ForgetHead(String node) implements NodeRequest<Outcome> {
     public ForgetHead {
