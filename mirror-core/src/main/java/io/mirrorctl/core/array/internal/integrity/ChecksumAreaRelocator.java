@@ -30,9 +30,7 @@ import java.util.concurrent.Executor;
  *
  * <p>Clients keep running while the checksum pages are copied. The area also contains a bitmap of
  * outdated checksum pages, which client writes keep changing. That bitmap is therefore copied just
- * before the superblocks are written, while I/O is paused on all nodes. Writing the new array size
- * to the superblocks switches to the new area atomically, because the size determines where the
- * checksum label is read.
+ * before the superblocks are written, while I/O is paused on all nodes. The array size determines where nodes look for the checksum area. Writing the new size to the superblocks therefore switches to the new area atomically.
  *
  * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
  * one. If the areas overlap, an interrupted move can lose checksums, which are then computed again.
@@ -121,7 +119,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
     table.grow(to, true);
   }
 
-  /** Writes the outdated-page marks and the label of the new checksum area. */
+  /** Writes the new checksum area's label and its bitmaps of outdated pages. */
   @Override
   public List<ParallelMemberIo.Failure> beforeResize(MemberSet set) {
 

@@ -97,7 +97,7 @@ final class ChecksumCoverageTracker {
     rescanRequested.set(true);
   }
 
-  /** Examines the next stored pages. */
+  /** Searches the next batch of stored pages for missing checksums. */
   void scan(boolean isShared) throws IOException {
     for (int page : changedPages.stream().limit(MAX_REREADS).toArray()) {
       table.countGaps(page, storage.readPages(page, 1).getFirst().newest());

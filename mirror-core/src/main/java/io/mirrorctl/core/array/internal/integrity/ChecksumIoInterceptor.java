@@ -61,8 +61,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Prepares for a write from a client's buffer, which may be modified during the write. The caller
-   * unpins the bytes when the write has completed.
+   * Prepares for a write from a client's buffer, which may be modified during the write. This method may pin the buffer, so the caller must unpin it when the write has completed.
    */
   @Override
   public Runnable beforeWrite(ParallelMemberIo.Write write) {
@@ -107,8 +106,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Returns whether {@link #verify} would block for a read of this range, regardless of the data
-   * that is read.
+   * Returns whether {@link #verify} would need disk I/O for this range even if the data is correct.
    */
   @Override
   public boolean needsIoToVerify(long offset, int length) {
@@ -152,8 +150,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Replaces the data that was read with the correct data wherever a checksum proves that the data
-   * is corrupt.
+   * Verifies the result of a read, and corrects any part that a checksum proves corrupt.
    *
    * @param rangeHeld whether the caller has locked all blocks that the read touches. On a shared
    *     array, {@link #verifyLocked} verifies such a read instead

@@ -196,7 +196,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads one block of the marks that flag a slot's outdated checksum pages. Returns the union of
+   * Reads one block of a slot's bitmap of outdated checksum pages. Returns the union of
    * the marks on all members. If no member has a valid copy of the block, every page counts as
    * outdated.
    */
@@ -230,7 +230,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of a slot's marks, which are the bits that flag checksum pages as outdated. The
+   * Writes part of a slot's bitmap of outdated checksum pages. The
    * blocks go to each member that receives writes and satisfies the predicate {@code to}.
    *
    * @param into the area to which the marks belong; nothing is written if it is no longer the
@@ -266,8 +266,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Returns the chunks from {@code first} to {@code last}, inclusive, whose bit is set in the given
-   * bitmap slot on any member. Returns all of those chunks if a member cannot read that part of the
+   * Returns the dirty chunks from {@code first} to {@code last}, inclusive. A chunk is dirty if any member has its bit set in the given bitmap slot. Returns all of those chunks if a member cannot read that part of the
    * bitmap.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {

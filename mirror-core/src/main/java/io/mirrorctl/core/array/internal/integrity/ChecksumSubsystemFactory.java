@@ -24,7 +24,7 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 public final class ChecksumSubsystemFactory {
   /**
    * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of
-   * the same size. The budget is lower if the heap is small. With the maximum budget, the cache
+   * the same size. A small heap reduces the budget. With the maximum budget, the cache
    * covers 67 GB of data.
    */
   private static final long BUDGET_BYTES =

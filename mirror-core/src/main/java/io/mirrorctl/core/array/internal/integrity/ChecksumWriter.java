@@ -78,9 +78,7 @@ final class ChecksumWriter {
   private final ReentrantLock marksLock = new ReentrantLock();
 
   /**
-   * The array's event count and lost-write count ({@link Epoch}) when this node last wrote its
-   * outdated-page marks. If either count has changed, a member may have lost some marks, so all of
-   * them must be written again. Guarded by {@code marksLock}.
+   * The {@link Epoch} in which this node last wrote its bitmap of outdated checksum pages. If the epoch has changed, a member may have lost writes, so the whole bitmap must be written again. Guarded by {@code marksLock}.
    */
   private @Nullable Epoch marksEpoch;
 
@@ -185,8 +183,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Clears the flags for outdated checksum pages in the given slots. Before clearing anything, this
-   * method makes this node's own flags durable.
+   * Clears the flags for outdated checksum pages in the given slots. This node's own flags take their place, and are therefore made durable first.
    */
   void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -304,7 +301,7 @@ final class ChecksumWriter {
 
   /**
    * Copies the next batch of checksum pages to the members that are being rebuilt. Once all pages
-   * are copied, this method copies the outdated-page marks of all slots. A member under rebuild may
+   * are copied, this method copies each slot's bitmap of outdated pages. A member under rebuild may
    * have outdated checksums, even if it was re-added using the bitmap.
    *
    * @return the page at which to continue, or -1 if the copy is complete

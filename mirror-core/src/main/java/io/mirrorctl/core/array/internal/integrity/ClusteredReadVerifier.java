@@ -155,8 +155,7 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Later reads of the
-   * blocks that still differ then take no locks. This method is called after a repair attempt,
+   * Temporarily stops verifying the given blocks if their copies still differ. Otherwise, every read of such a block would take cluster locks for another repair. This method is called after a repair attempt,
    * while the cluster locks for the repair are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {

@@ -25,8 +25,7 @@ import java.util.function.UnaryOperator;
  * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so
  * that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. The log saves the change later by applying it to
- * the newest stored record. The log holds the cluster's token lock while it saves, so that nodes do
+ * <p>A change takes effect in memory immediately. It is saved later, by applying it to the newest record on disk. Saving takes the cluster-wide token lock, so that nodes do
  * not undo each other's changes.
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
@@ -64,7 +63,7 @@ public final class DamageLog {
   private volatile DamageRecord current = DamageRecord.EMPTY;
 
   /**
-   * The union of the damaged, differing and uncertain sectors, for a quick test on the write path.
+   * All sectors listed in the damage record, merged into one set so that writes can check it quickly.
    * A published set is never modified.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
@@ -95,16 +94,14 @@ public final class DamageLog {
   }
 
   /**
-   * Returns the collector that archives copies of data before recovery overwrites them. A copy is
-   * archived if it might be the correct one, because recovery cannot prove it wrong.
+   * Returns the collector that archives copies of data before recovery overwrites them. A copy is archived unless recovery can prove that it is wrong.
    */
   public OverwrittenCopyArchiver discarded() {
     return archiver;
   }
 
   /**
-   * Clears the list of uncertain sectors, in which a recovery chose a copy that it could not
-   * verify.
+   * Clears the list of uncertain sectors. A sector is uncertain if recovery had to pick one of its copies without proof that it was correct.
    */
   public void acknowledge() throws IOException {
     refresh();
@@ -165,7 +162,7 @@ public final class DamageLog {
   }
 
   /**
-   * Durably lists sectors as uncertain. This method must be called before the differing copies are
+   * Durably records that it is uncertain which copy of these sectors is correct. This method must be called before the differing copies are
    * overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
@@ -281,9 +278,7 @@ public final class DamageLog {
 
   /**
    * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method
-   * is called after each sweep, the periodic pass that clears idle bits in the bitmap. Saving needs
-   * the array's cluster-wide lock (the token), which a stopping node holds while it waits for the
-   * sweep. To avoid a deadlock, the changes are saved on another thread.
+   * is called after each sweep, the periodic pass that clears idle bits in the bitmap. Saving needs the cluster-wide token lock. A stopping node holds that lock while it waits for the sweep to finish. To avoid a deadlock, the changes are saved on another thread.
    */
   public void tick() throws IOException {
     recentWrites.tick();

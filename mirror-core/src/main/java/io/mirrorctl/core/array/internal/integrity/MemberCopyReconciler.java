@@ -20,8 +20,7 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A reconciler that decides which data survives when in-sync members differ in a range that is
- * about to be copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes
+ * A reconciler that resolves differences between the in-sync members before a range is copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes
  * the selected data to the source member, from which the range is then copied. Unless a valid
  * checksum confirms the selected data, the reconciler first archives the other copies and lists the
  * sectors as uncertain in the {@link DamageLog}.
@@ -45,8 +44,7 @@ public final class MemberCopyReconciler {
   private final boolean isShared;
 
   /**
-   * The checksum pages that have never been written to disk and that cover chunks still awaiting a
-   * resync. Remembering these pages avoids repeated page reads on a new array. Guarded by this
+   * The checksum pages that have never been written to disk. Only pages for chunks that await a resync are included. Remembering these pages avoids repeated page reads on a new array. Guarded by this
    * object's monitor.
    */
   private final BitSet blankPages = new BitSet();
@@ -186,7 +184,7 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Logs a block as uncertain if its checksum matches only the copy on a rebuilding member. The
+   * Handles blocks whose checksum matches only the copy on a rebuilding member. That copy is archived, and the block is listed as uncertain in the damage log. The
    * matching copy must not be used for a repair, because the in-sync members may have newer data
    * rather than corrupt data. Data that was written just before a restart can be correct and still
    * not match its stored checksum.

@@ -41,7 +41,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
     this.range = range;
   }
 
-  /** Reads the images of ranges from the members of one array. */
+  /** A reader that loads each member's copy of a range into memory. */
   public record Reader(
       MemberSetManager members, MemberIoQuiesceGate gate, ReadRepair repair, Executor io) {
     /**
@@ -113,7 +113,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
     return areEqual(List.copyOf(images.values()));
   }
 
-  /** Returns whether all images have the same data for a block, which must lie within the range. */
+  /** Returns whether all members have the same data for a block, which must lie within the range. */
   boolean areEqualAt(long block) {
     return areEqual(images.keySet().stream().map(leg -> blocks(leg, block, 1)).toList());
   }
@@ -145,7 +145,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns the preferred member ({@code preferred}) if the range was read from it. Otherwise,
+   * Returns {@code preferred} if the range was read from it. Otherwise,
    * returns the first member from which the range was read.
    */
   MirrorLeg preferredOrFirst(Optional<MirrorLeg> preferred) {
@@ -155,7 +155,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
         .orElse(images.keySet().iterator().next());
   }
 
-  /** Returns the ranges in which a member's image differs from the given blocks. */
+  /** Returns the ranges in which a member's data differs from the given blocks. */
   List<SectorRange> differingRanges(MirrorLeg leg, Map<Long, ByteBuffer> data) {
     return ChecksumBlockSectorConverter.sectorsWhere(
             range,

@@ -23,7 +23,7 @@ public final class OverwrittenCopyArchiver {
       System.getLogger(OverwrittenCopyArchiver.class.getName());
   private static final int MAX_BACKLOG_BYTES = 4 << 20;
 
-  /** The data that the member with this device UUID held in a range of the array. */
+  /** One member's data for a range of the array. The member is identified by its device UUID. */
   public record Copy(UUID member, SectorRange range, ByteBuffer data) {}
 
   /** Durable storage for discarded copies. Calls do not overlap. */
@@ -39,7 +39,7 @@ public final class OverwrittenCopyArchiver {
 
   OverwrittenCopyArchiver() {}
 
-  /** Sends the waiting copies, and all future ones, to an archive. */
+  /** Sends the buffered copies, and all future ones, to an archive. */
   public void archiveTo(Archive destination) {
     lock.lock();
     try {

@@ -33,9 +33,7 @@ final class PostScrubWriteTracker {
   private static final int MAX_RANGES = 4096;
 
   /**
-   * The activity between two consecutive bitmap sweeps. The record holds the resync windows that
-   * other nodes finished in this interval, and the parts of those windows that this node wrote
-   * afterwards.
+   * The activity between two consecutive bitmap sweeps. The record holds the ranges that other nodes finished checking in this interval. It also holds the parts of those ranges that this node has written since.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -51,7 +49,7 @@ final class PostScrubWriteTracker {
 
   private volatile boolean isWatching;
 
-  /** Records that another node has replaced its resync windows. */
+  /** Records that another node has finished checking or copying the ranges in {@code before}, and is now working on those in {@code after}. */
   synchronized void onWindowsChanged(List<SectorRange> before, List<SectorRange> after) {
     for (SectorRange range : before) {
       intervals.getFirst().examined.add(toRange(range));

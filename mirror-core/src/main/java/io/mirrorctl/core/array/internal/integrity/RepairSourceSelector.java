@@ -23,9 +23,7 @@ import java.util.Optional;
  *       supplies the copy.
  * </ol>
  *
- * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules
- * never lose a flushed write, but only because they choose among in-sync members, which all have
- * that write. These other rules must therefore never be applied to a member that is being rebuilt.
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules are safe only among in-sync members, because each of those holds every flushed write. They must therefore never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}

@@ -44,8 +44,7 @@ public record TransientCorruptionDetector(
   }
 
   /**
-   * Calls {@link ChecksumIoInterceptor#verify}, and reports each misread block against the member
-   * from which it was read.
+   * Calls {@link ChecksumIoInterceptor#verify}, and reports each block that was corrupted in transit. The report names the member that served the read.
    */
   @Override
   public void verify(

@@ -27,7 +27,7 @@ import java.util.concurrent.atomic.LongAdder;
 
 /**
  * The data path for client requests. A write first waits for earlier overlapping writes and for its
- * bitmap bits to become durable. The write then goes to all receiving members in parallel, and is
+ * bitmap bits to become durable. The write then goes to all writable members in parallel, and is
  * acknowledged once any member failures have been recorded. A read goes to the member that {@link
  * ReadMemberSelector} selects.
  *
@@ -150,8 +150,7 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Throws if the array is being stopped. The caller must hold a range lock. If the array starts to
-   * stop after this check, the range lock makes it wait for the caller.
+   * Throws if the array is being stopped. The caller must hold a range lock. A shutdown that begins after this check waits for the caller to release the range lock.
    */
   public void checkNotStopping() throws DeviceException {
     if (stopping) {
@@ -265,7 +264,7 @@ public final class ArrayIoPath {
     return read.flip();
   }
 
-  /** Reads the range, and returns the parts that were read without an error, with their members. */
+  /** Reads the range, and returns which member served each part. Parts that had a read error are omitted from the result. */
   private List<ReadMemberSelector.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     List<ReadMemberSelector.Part> sources = new ArrayList<>(1);

@@ -300,7 +300,7 @@ public final class AsyncArrayIoPath {
     private final ByteBuffer into;
     private final Transfer transfer;
 
-    /** The range lock, if reads lock their ranges. */
+    /** The lock on this read's range, or empty if reads currently take no locks. */
     private final Optional<RangeLock.Hold> rangeHold;
 
     private Read(

@@ -19,8 +19,7 @@ public interface ClientIoResyncHook {
   boolean awaitsResync(SectorRange range);
 
   /**
-   * Returns whether a read that did not lock its range may have seen an incomplete write, and so
-   * must be repeated under the range lock.
+   * Returns whether an unlocked read may have seen an incomplete write. Such a read must be repeated under the range lock.
    */
   boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed);
 

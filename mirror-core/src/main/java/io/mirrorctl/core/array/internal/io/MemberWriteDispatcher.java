@@ -43,8 +43,7 @@ public final class MemberWriteDispatcher {
   private volatile String lastLossReason = "";
 
   /**
-   * The number of write-loss events ({@code losses}) that clients have already been told about
-   * through a failed flush.
+   * How many of the {@code losses} have already been reported to clients by failing a flush.
    */
   private volatile long reportedLosses;
 
@@ -207,7 +206,7 @@ public final class MemberWriteDispatcher {
     return new MirroredWriteOperation(this, context, range, durable, onFailure, operation);
   }
 
-  /** Sends an internal operation of the array to every receiving member. */
+  /** Sends an internal operation of the array to every writable member. */
   public void runOnWritableMembers(ParallelMemberIo.LegOperation operation) throws IOException {
     runOnWritableMembers(Durability.NONE, operation);
   }

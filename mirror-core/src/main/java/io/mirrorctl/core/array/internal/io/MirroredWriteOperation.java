@@ -23,8 +23,7 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A write operation that is sent to all writable members. The operation is retried until each of
- * these members has either completed it or failed and been taken out of use (docs/decisions.md,
+ * A write operation that is sent to all writable members. The operation is retried until every member that is still in use has completed it (docs/decisions.md,
  * decision 2).
  *
  * <p>Threading: used by one thread at a time.
@@ -92,8 +91,7 @@ public final class MirroredWriteOperation {
   private final Set<Member> completedMembers = new HashSet<>(4);
 
   /**
-   * The sectors that are listed in a bad-block log and that this operation has overwritten with
-   * valid data. Only clustered arrays use this field.
+   * For each member, the known bad sectors that this operation has overwritten with valid data. Only clustered arrays use this field.
    */
   private Map<Member, BadBlockLog> overwritten = Map.of();
 
@@ -244,7 +242,7 @@ public final class MirroredWriteOperation {
     }
   }
 
-  /** Sends the operation to the receiving members that have not completed it. */
+  /** Sends the operation to the writable members that have not completed it. */
   private Outcome attempt() throws IOException {
     List<MirrorLeg> targets;
     List<ParallelMemberIo.Failure> failures;

@@ -31,7 +31,7 @@ public final class RangeLock {
   private final List<Hold> queue = new ArrayList<>();
 
   /**
-   * The size of the queue. The field is changed only under the internal lock, but is volatile so
+   * The number of requests that hold or await a range. The field is changed only under the internal lock, but is volatile so
    * that readers can detect an empty queue without locking.
    */
   private volatile int size;

@@ -114,8 +114,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer from a readable member. The caller must hold both the range lock and a resync
-   * window for the range, so that no other node copies or writes the range.
+   * Fills the buffer from a readable member. The caller must hold the range lock, and a resync window that keeps other nodes from copying or writing the range.
    */
   public void readInWindow(ParallelMemberIo.Failure failure, long offset, ByteBuffer into)
       throws IOException {

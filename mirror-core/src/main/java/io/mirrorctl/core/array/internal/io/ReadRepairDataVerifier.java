@@ -6,8 +6,7 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * A hook through which a higher-level feature, such as checksums, verifies the data that {@link
- * ReadRepair} is about to write over unreadable sectors.
+ * A hook that verifies data before {@link ReadRepair} writes it over unreadable sectors. A higher-level feature, such as checksums, implements it.
  */
 public interface ReadRepairDataVerifier {
   /**

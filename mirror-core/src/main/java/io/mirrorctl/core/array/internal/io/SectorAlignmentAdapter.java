@@ -168,8 +168,7 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Discards the range and ensures that later reads return zeroes, regardless of what the members
-   * currently support. Zeroing keeps the members identical. In addition, clients might rely on a
+   * Discards the range. Later reads return zeroes, even if the members' own discard operation does not guarantee that. Zeroing keeps the members identical. In addition, clients might rely on a
    * discarded range reading as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {

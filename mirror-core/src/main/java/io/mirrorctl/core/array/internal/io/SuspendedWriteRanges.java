@@ -19,7 +19,7 @@ import java.util.function.BiConsumer;
 /**
  * A list of resync windows, which are the ranges that other nodes are copying. This node must not
  * write inside another node's resync window (invariant I3). The list also tracks this node's writes
- * in flight, so that this node can report when the writes have completed. A write checks for resync
+ * in flight, because those inside a new window must finish before the copy starts. A write checks for resync
  * windows and registers itself in one atomic step. With two separate steps, another node could
  * announce a window after the check but before the write is registered.
  *
@@ -63,7 +63,7 @@ public final class SuspendedWriteRanges {
     this.ticker = ticker;
   }
 
-  /** Sets the listener that receives a node's old and new windows. The listener must not block. */
+  /** Sets the listener to call when the ranges that another node is copying change. It receives the old and the new ranges. The listener must not block. */
   public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
     listener = receiver;
   }
@@ -76,8 +76,7 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Registers a write as in flight unless its range overlaps a window, and returns whether it was
-   * registered.
+   * Registers a write as in flight, unless another node is copying part of its range. Returns whether the write was registered.
    */
   public boolean tryEnter(SectorRange range) {
     if (!shared) {

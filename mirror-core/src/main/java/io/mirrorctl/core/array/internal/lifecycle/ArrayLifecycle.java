@@ -265,8 +265,7 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records in the cluster that the array has started. The first node to start the array stores the
-   * member list in the cluster, and only then writes the superblocks with a higher event count. In
+   * Records in the cluster that the array has started. The first node to start the array stores the member list in the cluster. Only then does it raise the event count in the superblocks. In
    * the opposite order, a crash between the two steps would leave an outdated member list in the
    * cluster. The outdated list could allow the array to start from a disk that the superblocks had
    * already dropped.
@@ -388,7 +387,7 @@ public final class ArrayLifecycle {
     return stoppedDurably;
   }
 
-  /** The identity that a standalone node records as the owner when it uses a clustered array. */
+  /** The identity under which a standalone node claims ownership of a clustered array. */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
     private final ArrayOwnerIdentity owner;
     private final Consumer<String> overruled;

@@ -25,8 +25,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Performs this node's last metadata updates when it stops an array. These updates clear bitmap
- * bits, record in the superblocks whether the members are identical, and apply any requested change
+ * Performs this node's last metadata updates when it stops an array. These updates clear bitmap bits and record in the superblocks whether the members are identical. They also apply any requested change
  * of the bitmap or the logical block size.
  */
 public final class ArrayShutdownMetadataWriter {
@@ -203,8 +202,7 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Returns the resync offset to record: either the value for a clean array or the sector at which
-   * a resync must start.
+   * Returns the sector at which the next resync must start, or {@code Superblock.MAX_SECTOR} if the array is clean.
    */
   private long resyncOffsetAtStop() {
     if (writes.isDurabilityInDoubt()) {

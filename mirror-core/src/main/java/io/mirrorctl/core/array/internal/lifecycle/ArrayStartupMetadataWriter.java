@@ -23,9 +23,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
- * mark the array as dirty, and this node's bitmap slot contains the bits of all slots for which the
- * node is responsible.
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks mark the array as dirty. This node's bitmap slot then also holds the dirty bits of any slots that it has taken over.
  */
 public final class ArrayStartupMetadataWriter {
   private final BitmapKind kind;
@@ -102,8 +100,7 @@ public final class ArrayStartupMetadataWriter {
   /**
    * Records in the superblocks which members are being rebuilt. This method must run before the
    * bitmap slots are written, because writing the slots destroys the evidence that a member is
-   * outdated. A missing member may record a different state of the array, even though its
-   * superblock has the current event count.
+   * outdated. On a degraded clustered array, this method also raises the event count. A missing member could otherwise have the same count but record a different state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -121,9 +118,7 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Marks for resync the ranges in which the members may differ because of late writes (writes that
-   * completed after this node's lease had expired). The whole array is marked if a late write may
-   * have changed a bitmap slot, because that slot may now belong to another node.
+   * Schedules a resync wherever a write completed after this node's lease had expired. Such late writes may have left the members different. A late write may also have hit a bitmap slot that now belongs to another node. In that case, the whole array is resynced.
    */
   private void markLateWritesForResync(LateWriteImpact lateWrites) throws IOException {
     List<SectorRange> needed =

@@ -262,8 +262,7 @@ public final class ArrayResizer {
 
   /**
    * Records the new size in the superblocks. This method first checks again that the array can be
-   * resized. The array may have changed since the first check, because a surviving node may have
-   * completed a dead node's unfinished change.
+   * resized. Since the first check, another node may have changed the array, for example by finishing the work of a dead node.
    */
   private void commitSize(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

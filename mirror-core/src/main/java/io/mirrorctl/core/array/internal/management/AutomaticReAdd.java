@@ -111,7 +111,7 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Returns whether all nodes of the array support and have enabled the automatic re-add. Does not
+   * Returns whether automatic re-add is supported and enabled on all nodes of the array. Does not
    * block.
    */
   public boolean isActive() {
@@ -232,9 +232,7 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. A node that never
-   * opened the faulty member can add a new disk at the same address, which leaves two members with
-   * one address.
+   * Removes each faulty member whose address now belongs to another member. Two members can share an address if a new disk was added there by a node that never opened the old one.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

@@ -20,9 +20,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
- * the disk events that no I/O error reports. It records which members were missing at startup, and
- * which members have returned or been replaced. It also records read errors on the last in-sync
+ * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records disk events that cause no I/O error: a member is missing at startup, returns, or is replaced. It also records read errors on the last in-sync
  * member.
  *
  * <p>Threading: one thread at a time.

@@ -125,8 +125,7 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk carries the temporary superblock that announces a new disk of this
-   * array. The temporary superblock lists no members. A node leaves the temporary superblock behind
+   * Returns whether the disk has the temporary superblock that this array writes while adding a disk. The temporary superblock lists no members. A node leaves the temporary superblock behind
    * if it dies while adding the disk.
    */
   private boolean hasAnnouncement(BlockDevice device) throws IOException {
@@ -391,7 +390,7 @@ public final class NewMemberDiskInitializer {
             candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
-  /** Returns the highest event count at which any node has cleared a bit. */
+  /** Returns the array's event count from the last time that any node cleared a bitmap bit. */
   private long eventsCleared() throws IOException {
     long own = bitmap.header().eventsCleared();
     return cluster.isShared() ? Math.max(own, storage.maxEventsCleared()) : own;
@@ -399,8 +398,7 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
-   * overwriting the disk's bitmap slots. The old slots are the evidence that the disk was restored
-   * from a snapshot. If the re-add is interrupted after the slots are overwritten, only the
+   * overwriting the disk's bitmap slots. If the disk was restored from a snapshot, its old slots are what reveals that. If the re-add is interrupted after the slots are overwritten, only the
    * superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {

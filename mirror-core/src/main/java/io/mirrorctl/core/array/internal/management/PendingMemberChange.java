@@ -23,8 +23,7 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * This node's preparations for a change that another node is about to make to the array's members
- * or size. An instance holds the disks to be added, the device numbers of the members to be
+ * The state that this node prepares before another node changes the array's members or size. An instance holds the disks to be added, the device numbers of the members to be
  * removed, and the new end of the array. A disk to be added (an incoming disk) is already open on
  * this node but is not a member yet.
  *
@@ -155,8 +154,7 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Clears the prepared state after the membership change has been applied, and closes the incoming
-   * disks that did not become members.
+   * Clears the prepared state after the membership change has been applied. Disks that were opened for the change but did not become members are closed.
    */
   public void onApplied(MemberSet set) {
     List<Member> dropped;
@@ -187,7 +185,7 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Clears the pending state and returns the incoming disks. The caller must hold this object's
+   * Clears the pending state and returns the disks that were to be added. The caller must hold this object's
    * lock.
    */
   private List<Member> clearPending() {

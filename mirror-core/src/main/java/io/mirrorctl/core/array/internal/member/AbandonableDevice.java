@@ -389,7 +389,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
     excludeFromDrain();
   }
 
-  /** Stops the node from waiting for this disk's in-flight requests when it drains its I/O. */
+  /** Lets the node drain its I/O without waiting for the requests in flight on this disk. */
   public void excludeFromDrain() {
     if (device instanceof LeasedDevice leased) {
       leased.abandonRequests();
@@ -419,7 +419,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Waits up to {@code nanos} for a count of requests in flight to reach zero, and returns whether
+   * Waits up to {@code nanos} for {@code inFlightCount} to reach zero, and returns whether
    * it did. The caller holds the lock.
    */
   private boolean awaitDrained(IntSupplier inFlightCount, long nanos)
@@ -445,8 +445,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns the error that prevents the disk from being reinstated, if an earlier write may still
-   * modify it.
+   * Returns an error if an earlier write may still modify the disk. Such a disk cannot be put back into use.
    */
   public Optional<ArrayException> pendingWritesError() {
     return detector.mutationsInFlight() > 0 || hasWritesInDoubt()
@@ -553,8 +552,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. If all requests are still waiting for the node's
-   * lease, the timers are paused, because the disk is not causing the delay.
+   * Advances the timers of the requests in flight. The timers pause while all requests are waiting for the node to renew its lease, because that delay is not the disk's fault.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {

@@ -10,8 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that has a bad-block log. The write first covers the sectors that are not
- * known to be bad, and locates any new bad blocks among them. It then tries to overwrite the known
+ * A write to a member that has a bad-block log. The sectors that are not in the log are written first, and any new bad blocks among them are located. The write then tries to overwrite the known
  * bad blocks as well, unless the member has had a write error before. Sector numbers are relative
  * to the array.
  */
@@ -34,7 +33,7 @@ public final class BadBlockAwareWrite {
   private final RangeWriter writer;
   private final Ticker ticker;
 
-  /** The size of the smallest part, in sectors. */
+  /** The smallest size, in sectors, into which a failed write is split for retrying. */
   private final long minPartSectors;
 
   private long failedAt;

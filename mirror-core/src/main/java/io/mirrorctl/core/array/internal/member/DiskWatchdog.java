@@ -57,8 +57,7 @@ public final class DiskWatchdog {
   private volatile boolean closing;
 
   /**
-   * The number of callers that currently require the shortened disk timeout because they are
-   * waiting for the array.
+   * The number of callers that currently need the disk timeout to be shortened.
    */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 

@@ -169,7 +169,7 @@ public final class Member {
   }
 
   /**
-   * Returns the faulty state for this member after another node has marked it as failed. The state
+   * Returns the state to give this member when another node has marked it as failed. The state
    * includes the cause of the failure if this node knows it.
    */
   public MemberState peerFailureState() {
@@ -406,9 +406,7 @@ public final class Member {
   }
 
   /**
-   * Returns whether the given array sectors can be removed from the bad-block log. The log must
-   * list at least one of the given sectors, and must have space for the ranges that remain after
-   * the removal.
+   * Returns whether the given array sectors can be removed from the bad-block log. At least one of them must be listed. Removing sectors can split an entry in two, so the log must also have room for the result.
    */
   public boolean canClearBadBlocks(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(toDeviceSectors(good));

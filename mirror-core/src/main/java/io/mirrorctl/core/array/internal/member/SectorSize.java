@@ -25,8 +25,7 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. The size is a guess,
-     * based on inconclusive signs of how the array was used before.
+     * The sector size is stored in the superblock extension, but may be wrong. It was guessed, because there was no clear evidence of which size clients had used before.
      */
     UNCERTAIN
   }
@@ -48,8 +47,7 @@ public record SectorSize(int bytes, Source source) {
 
   /**
    * Returns the superblock extension that records this size. The extension omits the size if md's
-   * {@code logical_block_size} field already holds it. If the size were stored twice, an earlier
-   * release could clear md's field and leave a stale value in the extension.
+   * {@code logical_block_size} field already holds it. If the size were stored in both places, an older version of mirrorctl could clear md's field and leave a stale value in the extension.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(

@@ -29,7 +29,7 @@ public final class DiskReAddConsensus {
     this.recorder = recorder;
   }
 
-  /** Registers this node if necessary, and learns which other nodes have registered. */
+  /** Records that this node has automatic re-add enabled, unless that is already recorded. Also learns which other nodes have it enabled. */
   public void register() throws IOException {
     if (cluster.isShared() && !(enabledNodes.contains(ownIncarnation()) && allEnabled())) {
       enabledNodes =
@@ -42,7 +42,7 @@ public final class DiskReAddConsensus {
     }
   }
 
-  /** Returns whether all other nodes are known to have registered. Does not block. */
+  /** Returns whether all other nodes are known to have automatic re-add enabled. Does not block. */
   public boolean allEnabled() {
     return enabledNodes.containsAll(otherNodes());
   }
@@ -74,7 +74,7 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns a copy of the stored set of nodes that includes or excludes this node, as requested.
+   * Returns a copy of the stored set of nodes, with this node added or removed as requested.
    * The copy omits nodes that no longer use the array.
    */
   private Set<Long> withSelf(Set<Long> stored, boolean included) {

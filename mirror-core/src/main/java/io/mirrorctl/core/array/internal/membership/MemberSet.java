@@ -84,8 +84,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether a write has reached every member that needs it, given the members that have
-   * completed it.
+   * Returns whether a write has reached every writable member. The set {@code done} holds the members that have completed it.
    */
   public boolean reachedAllWritable(Set<Member> done) {
     for (MirrorLeg leg : writable) {
@@ -117,8 +116,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns the members that have been added since the given earlier set, or that have started to
-   * receive writes since then.
+   * Returns the members that are new, or newly writable, compared with {@code before}.
    */
   List<Member> incoming(MemberSet before) {
     List<MirrorLeg> activated = newlyWritable(before);
@@ -149,7 +147,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether every role is in sync and no member is being rebuilt. Only then may bitmap bits
+   * Returns whether the array has its full number of in-sync members and no member is being rebuilt. Only then may bitmap bits
    * be cleared.
    */
   public boolean isComplete() {
@@ -275,7 +273,7 @@ public final class MemberSet {
     return new MemberSet(legs, raidDisks, nextSectors, events);
   }
 
-  /** Returns the in-sync members in the form in which the cluster records them. */
+  /** Returns the list of in-sync members, in the format that the cluster stores. */
   public ClusterPort.InSyncMembers inSyncMembers() {
     return new ClusterPort.InSyncMembers(
         events(),

@@ -241,8 +241,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Records that a rebuild cannot copy the given array sectors to a member, because no other member
-   * holds valid data for those sectors.
+   * Records that the given array sectors cannot be rebuilt on a member, because no other member has a valid copy.
    */
   public void recordMissingSectors(Member member, BadBlockLog sectors) {
     var next =
@@ -453,9 +452,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. Until the change completes,
-   * other nodes could still decide to keep using a member that this node has removed. Writes that
-   * skipped the removed member must therefore not be acknowledged any earlier.
+   * Resumes I/O after a change of members has completed on all nodes. Resuming earlier would acknowledge writes that skip a removed member. That is unsafe, because other nodes could still decide to keep using the member.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -519,7 +516,7 @@ public final class MemberSetManager {
     update(() -> proposed = null);
   }
 
-  /** Removes the member failures that the superblocks now record. */
+  /** Removes failures from the pending list after they have been written to the superblocks. */
   void clearRecordedFailures(FailureBatch recorded) {
     update(() -> pendingFailures.remove(recorded));
   }
@@ -544,8 +541,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns the device numbers of the members that are about to lose their in-sync state because of
-   * a failure that is not recorded yet.
+   * Returns the device numbers of the members with a failure that is not recorded yet. Members that only need to log bad blocks are omitted.
    */
   Set<Integer> failingNumbers() {
     return numbers(verdict -> !verdict.onlyLogsBadBlocks());
@@ -628,9 +624,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #markFailing} does. The member may already have a milder
-   * failure waiting to be recorded, one that would leave it in the array. This method replaces any
-   * such earlier failure and marks the member as faulty.
+   * Stops using a member, as {@link #markFailing} does. If the member already has an unrecorded failure, it is marked as faulty, even if that earlier failure would have left it in the array.
    */
   boolean escalateFailure(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

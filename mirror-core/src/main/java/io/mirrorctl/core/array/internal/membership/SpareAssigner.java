@@ -17,7 +17,7 @@ public final class SpareAssigner {
   private volatile boolean stopped;
 
   /**
-   * Creates the handler.
+   * Creates the assigner.
    *
    * @param changeExecutor the executor that runs changes sequentially
    * @param enabled whether spares are activated at all
@@ -78,8 +78,7 @@ public final class SpareAssigner {
   /**
    * Returns the given set with spares assigned to its vacant roles. This method lets spares be
    * activated while the members are being changed for another reason. A clustered array instead
-   * activates spares in a separate change. A node may refuse a spare that it cannot reach, which
-   * would make a combined change fail as a whole.
+   * activates spares in a separate change. Otherwise, a node that cannot reach the spare would reject the rest of the change too.
    */
   MemberSet withSparesAssigned(MemberSet set) {
     return enabled && !shared ? set.withSparesAssigned() : set;

@@ -29,7 +29,7 @@ final class SuperblockFailureRecorder {
   private final Ticker ticker;
   private volatile boolean failuresPending;
 
-  /** The time at which a member failure started waiting to be recorded. */
+  /** The time since which there have been unrecorded member failures. */
   private long pendingSince;
 
   private boolean running;
@@ -90,8 +90,7 @@ final class SuperblockFailureRecorder {
   }
 
   /**
-   * Starts recording the member failures, unless no failure needs recording or an attempt is
-   * already in progress.
+   * Starts recording any pending member failures, unless an attempt is already in progress.
    */
   void startRecording() {
     if (running || !failuresPending) {

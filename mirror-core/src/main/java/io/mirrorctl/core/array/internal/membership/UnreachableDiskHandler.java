@@ -53,7 +53,7 @@ public final class UnreachableDiskHandler {
   }
 
   /**
-   * Checks a disk that has no connection and for which requests are waiting. This method does not
+   * Decides whether to fail a disconnected disk that has requests waiting. This method does not
    * block.
    */
   public void check(AbandonableDevice device) {

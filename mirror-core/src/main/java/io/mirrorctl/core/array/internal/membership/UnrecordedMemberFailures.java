@@ -50,7 +50,7 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Records a failure of a member and the consequence of that failure. The bad sectors of
+   * Adds a member's failure to the pending list, together with what should happen to the member. The bad sectors of
    * successive failures accumulate.
    */
   void add(Member member, Verdict verdict) {
@@ -93,7 +93,7 @@ final class UnrecordedMemberFailures {
         (member, verdict) -> numbers.contains(member.devNumber()) ? verdict.confirmed() : verdict);
   }
 
-  /** Stops waiting for the requests to every member whose failure is confirmed for all nodes. */
+  /** Stops waiting for in-flight requests to failed members. This applies only to members that all nodes will stop using. */
   void abandonRequests() {
     verdicts.forEach((member, verdict) -> {
       if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
@@ -131,7 +131,7 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Removes the pending failures that the superblocks now record. A member's entry stays if the
+   * Removes failures from the pending list after they have been written to the superblocks. A member's entry stays if the
    * member has failed again in the meantime.
    */
   void remove(FailureBatch recorded) {
@@ -139,8 +139,7 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Forgets the pending member failures that another node has already recorded in the given member
-   * set.
+   * Removes failures from the pending list if another node has already recorded them in the given member set.
    */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
@@ -166,7 +165,7 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The consequence of a member's failure.
+   * The decision on what happens to a member after a failure, such as being marked as faulty or being rebuilt.
    *
    * @param next the member's next state, unless the member {@linkplain #onlyLogsBadBlocks stays} in
    *     its current state
@@ -244,8 +243,7 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Acknowledges that the member has lost writes. Call this method only after all reads that were
-     * directed to the member earlier have completed.
+     * Acknowledges that the member has lost writes, so that its device accepts requests again. The caller must first wait for all reads in flight on the member.
      */
     void acknowledgeLoss(Member member) {
       if (!onlyLogsBadBlocks() && !(next instanceof MemberState.Faulty)) {

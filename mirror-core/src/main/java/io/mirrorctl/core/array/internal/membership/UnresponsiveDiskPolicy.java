@@ -70,7 +70,7 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Fails the member of an unresponsive disk.
+   * Marks an unresponsive disk as failed.
    *
    * @return false if the member is the last in-sync member or all other members are known to be
    *     gone; the member then remains in the array, but other nodes are not kept waiting for it
@@ -161,8 +161,7 @@ public final class UnresponsiveDiskPolicy {
    * to record the failure. If all disk servers of an idle array go down together, no member is
    * failed.
    *
-   * <p>This method does not read from a disconnected disk. Such a read would time out much later,
-   * and fail the member when the other members may be offline too.
+   * <p>This method does not read from a disconnected disk. Such a read would fail the member only after a long timeout. By then, the other members might be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

@@ -65,8 +65,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Sets the task that writes other metadata, such as checksums, that must be durable before bitmap
-   * bits are cleared.
+   * Sets the task that writes other metadata, such as checksums. This metadata must be durable before bitmap bits are cleared.
    */
   public void setPreFlushTask(IoTask task) {
     preFlushTask = task;
@@ -185,8 +184,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused bitmap slots on a member that is not in sync. Each cleared slot receives the
-   * {@code RollbackDetectionCounter} (trace) that the in-sync members have for it. Without these
+   * Clears the unused bitmap slots on a member that is not in sync. Each slot's {@code RollbackDetectionCounter} is copied from the in-sync members. Without these
    * counters, the member would be mistaken for a restored snapshot after its next failure.
    *
    * @param inUse the slots of other nodes
@@ -204,8 +202,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Returns the highest trace (rollback detection counter) that the in-sync members store for each
-   * bitmap slot. Read errors are ignored, because an error on an in-sync member must not cause the
+   * Returns, for each bitmap slot, the highest rollback detection counter on the in-sync members. Read errors are ignored, because an error on an in-sync member must not cause the
    * new member to fail. If a counter cannot be read, the worst result is a full rebuild later.
    */
   private RollbackDetectionCounter[] inSyncTraces(int slots) {
@@ -333,8 +330,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot. Without this copy,
-   * the highest value could be lost when another node's slot is cleared.
+   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise, that value could be lost when another node's slot is cleared.
    */
   public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = maxEventsCleared();

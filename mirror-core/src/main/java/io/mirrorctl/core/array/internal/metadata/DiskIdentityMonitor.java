@@ -188,7 +188,7 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Returns the members at whose address a different disk responds. A member stays listed until its
+   * Returns the members whose address now leads to the wrong disk. A member stays listed until its
    * server has the correct disk again.
    */
   public List<ArrayWait> waits() {
@@ -206,8 +206,7 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * A record of an unexpected disk that was found at a member's address, and of the ticker time
-   * when it was first seen.
+   * An unexpected disk at a member's address, and the ticker time when it was first seen.
    */
   private record UnexpectedDisk(String disk, String contents, long since) {}
 

@@ -12,7 +12,7 @@ import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 
-/** A read-only check of whether a member's device still refers to the member's disk. */
+/** A read-only check that a member's device still leads to the same disk. */
 public final class MemberIdentityCheck {
   private MemberIdentityCheck() {}
 

@@ -221,8 +221,7 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each bitmap slot, the lowest value of the rollback detection counter (trace) that
-   * an up-to-date member can have. The value is 0 for a slot that has no counter. The counters are
+   * Returns the minimum rollback detection counter for each bitmap slot. A member with a lower counter is out of date. The value is 0 for a slot that has no counter. The counters are
    * read from another member that is currently responsive.
    */
   private long[] readMinCounters(Member excluded, BitmapGeometry geometry) {

@@ -31,7 +31,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The writer of the superblocks of all members that are not faulty. The array-wide fields are the
+ * The component that writes the superblocks to all members except faulty ones. The array-wide fields are the
  * same on each member, and are durable before a write method returns (invariant I5).
  */
 public final class SuperblockWriter {
@@ -246,8 +246,7 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. It states that the member
-   * holds no data, and stays on the disk until the other members record that disk as active.
+   * Returns the interim superblock for a member that is to be rebuilt. This superblock states that the member holds no data. It stays in place until the other members' superblocks list the member as active.
    */
   private static Superblock interimSuperblock(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -274,8 +273,7 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns a superblock that flags newly failed members as leaving, rather than as faulty. A
-   * member that is flagged as leaving keeps its role for now. If another member takes over the role
+   * Returns the superblock for the first phase of removing failed members. They are flagged as leaving instead of faulty, and keep their roles until all nodes have adopted the change. If another member takes over the role
    * of a failed member, the failed one is listed as faulty immediately.
    */
   private static Superblock withLeavingFlags(Superblock own, Superblock next) {

@@ -17,8 +17,7 @@ import java.util.function.LongSupplier;
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
  * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals.
- * The time between two polls counts as at most one renewal interval, because a host or disk stall
- * that delayed the polls may also have delayed the owner's renewals.
+ * A host or disk stall that delays the polls may also delay the owner's renewals. The time between two polls therefore counts as at most one renewal interval.
  *
  * <p>Threading: thread-safe.
  */
@@ -41,7 +40,7 @@ final class OwnerLivenessMonitor {
   private record Key(UUID member, int slot) {}
 
   /**
-   * A claim that has not changed between polls.
+   * An ownership record as last read, and how long it has stayed unchanged.
    *
    * @param polledAtMillis the time at which the last poll ended
    * @param silentMillis how long the owner has had the opportunity to renew the claim, in
@@ -50,9 +49,9 @@ final class OwnerLivenessMonitor {
   private record Observation(
       OwnershipClaimReadResult read, long polledAtMillis, long silentMillis) {}
 
-  /** The state of a slot's claim, as determined by the polls so far. */
+  /** What the polls so far show about the owner named in a slot's ownership record. */
   enum ClaimState {
-    /** No owner from another ensemble holds the claim. */
+    /** No node that uses another ZooKeeper ensemble holds the ownership record. */
     NONE,
     /**
      * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and it

@@ -96,7 +96,7 @@ public final class OwnershipClaimManager {
   private boolean acquired;
   private volatile boolean ownershipLost;
 
-  /** The location of a member's claim blocks. */
+  /** The location of the ownership records on a member. */
   private record ClaimLocation(MirrorLeg leg, OwnershipClaimArea area) {
     Member member() {
       return leg.member();
@@ -111,7 +111,7 @@ public final class OwnershipClaimManager {
     }
   }
 
-  /** A claim of another owner. */
+  /** An ownership record that was written by a node outside this cluster. */
   private record ForeignClaim(
       ClaimLocation location,
       int slot,

@@ -28,8 +28,7 @@ public final class SharedDiskVerifier {
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.RENEWAL_INTERVAL_MILLIS;
 
   /**
-   * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this
-   * node's I/O must have been paused. The other nodes were then paused too, so they could not renew
+   * The number of polls needed before an unchanged disk is treated as a clone. If {@code TIMEOUT_MILLIS} passes without that many polls, this node's I/O must have been paused. The other nodes were then paused too, so they could not renew
    * their ownership records.
    */
   private static final long MIN_POLLS =
@@ -62,7 +61,7 @@ public final class SharedDiskVerifier {
    * declared first in this enum wins.
    */
   private enum Verdict {
-    /** The claim was renewed. */
+    /** Another node renewed its ownership record on this disk, which proves that the disk is shared. */
     SAME_DISK,
     NOT_YET_KNOWN,
     /**
@@ -119,9 +118,7 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * Checks whether the other nodes are renewing their ownership records on one member. One renewed
-   * record is enough to prove that the disk is shared, because the remaining nodes may have lost
-   * their paths to it.
+   * Checks whether the other nodes are renewing their ownership records on one member. One renewed record proves that the disk is shared. Renewals from every node are not required, because some nodes may have lost their paths to the disk.
    */
   private Verdict poll(Member member) throws IOException {
     Optional<OwnershipClaimArea> area = areas.claimArea(member);

@@ -23,7 +23,7 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The outcome of another node's change to the members, as recorded in the members' superblocks. The
+ * The outcome of another node's change to the array's member disks, as recorded in their superblocks. The
  * outcome determines the member set that all nodes use after the change. Reading the outcome
  * changes nothing.
  *
@@ -153,8 +153,7 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the active members that may have lost writes from this node. Members that this change
-   * starts to rebuild are omitted.
+   * Returns the active members that may have lost writes from this node. Members whose rebuild starts with this change are omitted.
    */
   List<ParallelMemberIo.Failure> cacheLosses(MemberSet next) {
     List<ParallelMemberIo.Failure> losses = new ArrayList<>();
@@ -197,9 +196,7 @@ final class MemberChangeOutcome {
   /**
    * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
    * far the change got. If a member was being re-added but its superblock was not updated, the
-   * member stays faulty. An unreadable member becomes faulty. Because an unreadable member may have
-   * newer metadata than all the others, the new event count is set higher than any count that it
-   * could have.
+   * member stays faulty. An unreadable member becomes faulty. Such a member may have newer metadata than all the others. The new event count is therefore set above any count that this member could hold.
    */
   MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {
@@ -332,7 +329,7 @@ final class MemberChangeOutcome {
         role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().peerFailureState());
   }
 
-  /** Returns whether the disk that replaces this member becomes in sync with this change. */
+  /** Returns whether this change marks the member's replacement disk as in sync. */
   private boolean isReplaced(MirrorLeg leg) {
     return before.legs().stream()
         .filter(other ->

@@ -81,8 +81,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final AtomicBoolean pausedByPeer = new AtomicBoolean();
 
   /**
-   * The locally failed members that have already been reported to the peer that paused this node's
-   * I/O.
+   * The member disks whose failure this node has already reported to the peer that paused its I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 

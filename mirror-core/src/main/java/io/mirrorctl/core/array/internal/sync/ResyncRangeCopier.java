@@ -107,12 +107,12 @@ public final class ResyncRangeCopier {
     MEMBERS_CHANGED,
     /** The range cannot be read as a whole, and must be copied piece by piece. */
     UNREADABLE,
-    /** The source does not have the expected checksums, so nothing was copied. */
+    /** The source's data does not match the expected checksums, so nothing was copied. */
     NEEDS_RECONCILING
   }
 
   /**
-   * Makes the targets identical to the source in a range that lies within one read unit.
+   * Copies a range from the source member to the target members. The range must not cross a {@code ReadBalancingStrategy.UNIT_BYTES} boundary.
    *
    * @param shouldContinue returns whether to continue. The condition is checked between pieces,
    *     because each piece may take a long time
@@ -486,8 +486,7 @@ public final class ResyncRangeCopier {
 
   /**
    * The ranges in which this node's late writes may have overwritten newer data, grouped by member.
-   * A late write is a write that completed after the node's lease had expired. The first copy of an
-   * affected range reads from a member that had no late write there, if such a member exists. Later
+   * A late write is a write that completed after the node's lease had expired. The first time that such a range is copied, the source is an unaffected member if possible. Later
    * copies of the range use the member that serves reads, just as all other nodes do (invariant
    * I10).
    *

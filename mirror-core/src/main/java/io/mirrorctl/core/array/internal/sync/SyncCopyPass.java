@@ -50,7 +50,7 @@ public final class SyncCopyPass {
   private boolean chunkNeedsCopy;
 
   /**
-   * Whether the copy of the current chunk also makes the in-sync members identical to each other.
+   * Whether the current chunk needs a resync among the in-sync members, rather than only a copy to rebuilding members.
    */
   private boolean chunkNeedsResync;
 
@@ -175,8 +175,7 @@ public final class SyncCopyPass {
 
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
-   * from {@code from}. The run may be longer than requested, because its end is rounded up to the
-   * next range boundary of {@link #next}. It is shorter if fewer sectors need copying.
+   * from {@code from}. The run ends when it is {@code sectors} long or reaches a sector that needs no copying. Its end is rounded up to the end of a range that {@link #next} would return.
    */
   public Optional<SectorRange> lookAhead(long from, long sectors) {
     long start = lookAheadStart(from);
@@ -216,7 +215,7 @@ public final class SyncCopyPass {
 
   /**
    * Returns the first sector at or after the given position that has to be copied, or -1 if there
-   * is none. The caller has already found that the bitmap requires no copy of the given chunk.
+   * is none. The bitmap search starts after the given chunk, which the caller has already checked.
    */
   private long firstSectorToCopy(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
@@ -256,8 +255,7 @@ public final class SyncCopyPass {
   /**
    * Resolves mismatches in the neighboring sectors that share a checksum page with the current
    * chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
-   * for these neighboring sectors. A shared array skips this step, because other nodes suspend
-   * their writes only inside the resync window, which excludes the neighboring sectors. On a shared
+   * for these neighboring sectors. A shared array skips this step, because those sectors lie outside the resync window and other nodes may be writing to them. On a shared
    * array, mismatches in the neighboring sectors are reported later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
