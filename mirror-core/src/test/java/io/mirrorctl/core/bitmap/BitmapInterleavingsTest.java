@@ -174,8 +174,8 @@ class BitmapInterleavingsTest {
     var bug =
         Patch.of(
             BitmapWaitQueue.class,
-            "parked.add(new Parked(durable, write));",
-            "ready.add(write::marked);");
+            "waiting.add(new WaitingWrite(durable, write));",
+            "ready.add(write::onMarked);");
     assertThatThrownBy(() -> ScheduleExplorer.of(AsyncWriteAndSweep.class, bug).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
@@ -190,8 +190,8 @@ class BitmapInterleavingsTest {
     var early =
         Patch.of(
             BitmapSlotBits.class,
-            "setStableWord(known, word, known[word] & bits[word]);",
-            "setStableWord(known, word, bits[word]);");
+            "setStableWord(stableWords, word, stableWords[word] & bits[word]);",
+            "setStableWord(stableWords, word, bits[word]);");
     assertThatThrownBy(() -> ScheduleExplorer.of(SequentialWriterAndSweep.class, early).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
@@ -221,8 +221,8 @@ class BitmapInterleavingsTest {
     var notAtomic =
         Patch.of(
             ChunkCounterPage.class,
-            "    return change(index, 1, 0);",
-            "    drop(index);\n    return true;");
+            "    return compareAndSet(index, 1, 0);",
+            "    reset(index);\n    return true;");
     assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndSweep.class, notAtomic).explore(1))
         .hasStackTraceContaining("cleared bits of unflushed writes");
   }

@@ -143,7 +143,7 @@ class MemberLayoutTest {
   void anImpossibleLayoutIsRejectedWithTheReason() {
     assertThat(refusal(0, 0, BitmapKind.NONE, 0, 0)).contains("the device has 0 sectors");
     assertThat(refusal(2048, 0, BitmapKind.INTERNAL, 0, 0)).contains("metadata takes 2048");
-    assertThat(refusal(2056, 0, BitmapKind.INTERNAL, 0, 0)).contains("data at least 10");
+    assertThat(refusal(2056, 0, BitmapKind.INTERNAL, 0, 0)).contains("data needs at least 10");
     assertThat(refusal(65536, 63490, BitmapKind.INTERNAL, 0, 0)).contains("data 63490");
     assertThat(refusal(65536, Long.MAX_VALUE, BitmapKind.INTERNAL, 0, 512 << 3))
         .contains("the device has 65536 sectors");

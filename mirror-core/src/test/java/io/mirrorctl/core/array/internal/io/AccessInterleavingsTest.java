@@ -149,9 +149,9 @@ class AccessInterleavingsTest {
     var overtaking =
         Patch.of(
             RangeLock.class,
-            "        if (earlier.overlaps(mine)) {\n          mine.ahead++;",
-            "        if (earlier.overlaps(mine) && earlier.ahead == 0) {\n"
-                + "          mine.ahead++;");
+            "        if (earlier.overlaps(request)) {\n          request.blockerCount++;",
+            "        if (earlier.overlaps(request) && earlier.blockerCount == 0) {\n"
+                + "          request.blockerCount++;");
     assertThatThrownBy(() -> ScheduleExplorer.of(RangeLockContention.class, overtaking).explore(2))
         .hasStackTraceContaining("at once in one range");
   }

@@ -179,7 +179,7 @@ class MemberTraitsTest {
                       false),
                   Env.system()))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("more than 31");
+          .hasMessageContaining("the maximum is 31");
     }
   }
 
